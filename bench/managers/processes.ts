@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 const JIFFY_MS = 10;
 
 /** Returns the CPU time that all threads of a process have used so far, in milliseconds. */
-export function cpuMs({ pid }: ChildProcess): number {
+export function cpuMs({ pid }: Pick<ChildProcess, 'pid'>): number {
   // The format is `pid (name) state ...`. The name can contain any character. utime and stime are the 12th and 13th
   // fields after it.
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')

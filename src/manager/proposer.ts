@@ -44,7 +44,7 @@ export const MAX_REQUEST_BYTES = MAX_TRANSACTION_BYTES - 100_000;
 
 /**
  * The maximum number of changes per entry. Applying this many and notifying loops and sessions blocks the event loop
- * for 5 ms (see the `agents` benchmark).
+ * for 5 ms.
  */
 export const MAX_ENTRY_CHANGES = 256;
 

@@ -6,7 +6,7 @@ const waiters: (() => void)[] = [];
 /**
  * The real implementation; tests and the simulator pass their own. Each waiter gets a separate event loop iteration, in
  * order. Node.js runs all due immediates back to back, so many short steps would otherwise add up and delay timers and
- * I/O (see the `agents` benchmark).
+ * I/O.
  */
 export const nextTurn: NextTurn = () =>
   new Promise((resolve) => {

@@ -1,0 +1,202 @@
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { assert } from '../../src/base/index.ts';
+import { callApi } from '../../src/client/index.ts';
+import {
+  ensureLab,
+  fetchPoolStatuses,
+  type Host,
+  hostPaths,
+  killHosts,
+  type Lab,
+  type PoolStatus,
+  planHosts,
+  removeLab,
+} from '../../src/lab/index.ts';
+import { planPools, poolPaths } from '../../src/lab/plan/simulated.ts';
+import { findByArguments } from '../../src/os/index.ts';
+import { cpuMs } from '../managers/processes.ts';
+import type { Size } from './size.ts';
+
+const MANAGERS = 3;
+const POLL_INTERVAL_MS = 500;
+const LOG_INTERVAL_MS = 10_000;
+/** A wait fails if its count has not increased for this long. */
+const STALL_TIMEOUT_MS = 90_000;
+const COMMAND_TIMEOUT_MS = 600_000;
+const MAX_OUTPUT_BYTES = 256 * 1024 * 1024;
+
+type Counter = Exclude<keyof PoolStatus, 'ingressServices'>;
+
+/** The resources that a process has used since it started. */
+export interface ProcessUsage {
+  readonly cpuMs: number;
+  readonly peakMemoryBytes: number;
+}
+
+interface LogLine {
+  readonly level: string;
+  readonly msg: string;
+  readonly nodeId?: string;
+  readonly reason?: string;
+}
+
+/** A lab of three managers and many simulated workers. */
+export class LargeCluster {
+  readonly log: (text: string) => void;
+  readonly signal: AbortSignal;
+  /** How long the lab took to start, in milliseconds. */
+  readonly startMs: number;
+  /** The managers that are running. */
+  managers: readonly Host[];
+  readonly #lab: Lab;
+  readonly #managerUsage = new Map<string, ProcessUsage>();
+
+  private constructor(lab: Lab, startMs: number, log: (text: string) => void, signal: AbortSignal) {
+    this.#lab = lab;
+    this.startMs = startMs;
+    this.log = log;
+    this.signal = signal;
+    this.managers = lab.hosts;
+  }
+
+  static async start({ nodes }: Size, log: (text: string) => void, signal: AbortSignal): Promise<LargeCluster> {
+    const spec = {
+      name: `bench-${process.pid}`,
+      hosts: planHosts(MANAGERS, 0),
+      cpus: 0,
+      memoryBytes: 0,
+      isSwarm: true,
+    };
+    const startedAt = performance.now();
+    const logProgress = throttled(log);
+    const lab = await ensureLab(
+      { ...spec, simulatedWorkers: nodes },
+      {
+        program: [process.execPath, resolve('dist/ruche.mjs')],
+        common: {},
+        signal,
+        onProgress: (step, count, total) => logProgress(`${step}: ${count} of ${total}`),
+      },
+    );
+    return new LargeCluster(lab, performance.now() - startedAt, log, signal);
+  }
+
+  /** Runs a docker command whose arguments are separated by spaces, and returns the lines of its output. */
+  docker(command: string, { input = '', host }: { input?: string; host?: Host | undefined } = {}): Promise<string[]> {
+    const args = ['--host', `unix://${this.#socket(host)}`, ...command.split(' ')];
+    const options = { signal: this.signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES };
+    return new Promise((resolve, reject) => {
+      const child = execFile('docker', args, options, (error, stdout) =>
+        error === null ? resolve(stdout.split('\n').filter((line) => line !== '')) : reject(error),
+      );
+      // If the command exits without reading its input, its exit status reports the failure.
+      child.stdin?.on('error', () => undefined).end(input);
+    });
+  }
+
+  /** Reads fields that the list commands of the docker CLI do not show. */
+  async get<Body>(path: string): Promise<Body> {
+    const response = await callApi(this.#socket(), path, { signal: this.signal });
+    if (!response.ok) throw new Error(`GET ${path} failed: ${response.message}`);
+    return response.body as Body;
+  }
+
+  async leader(): Promise<Host> {
+    const lines = await this.docker('node ls --filter role=manager --format {{.Hostname}}={{.ManagerStatus}}');
+    const leader = this.managers.find(({ name }) => lines.includes(`${name}=Leader`));
+    assert(leader !== undefined, 'a running manager is the leader');
+    return leader;
+  }
+
+  async kill(host: Host): Promise<void> {
+    await this.managerUsage();
+    this.managers = this.managers.filter((other) => other !== host);
+    await killHosts(this.#lab, [host]);
+  }
+
+  async pools(): Promise<readonly PoolStatus[]> {
+    const statuses = await fetchPoolStatuses(this.#lab);
+    if (statuses.length < planPools(this.#lab).length) throw new Error('a process of simulated workers has stopped');
+    return statuses;
+  }
+
+  /** Returns the sum of a counter over all simulated workers. */
+  async total(counter: Counter): Promise<number> {
+    return (await this.pools()).reduce((sum, pool) => sum + pool[counter], 0);
+  }
+
+  /** Returns the usage of each manager's daemon. A killed manager keeps its last values. */
+  async managerUsage(): Promise<readonly ProcessUsage[]> {
+    for (const host of this.managers) {
+      const { configuration } = hostPaths(this.#lab, host);
+      const [pid] = await findByArguments((args) => args.includes(configuration));
+      if (pid === undefined) throw new Error(`the daemon on ${host.name} has stopped`);
+      this.#managerUsage.set(host.name, await usageOf(pid));
+    }
+    return [...this.#managerUsage.values()];
+  }
+
+  async poolUsage(): Promise<readonly ProcessUsage[]> {
+    return Promise.all((await this.pools()).map(({ pid }) => usageOf(pid)));
+  }
+
+  /** Polls `count` until it reaches `target`. Fails if it stops increasing. */
+  async waitFor(what: string, target: number, count: () => Promise<number>): Promise<void> {
+    const logProgress = throttled(this.log);
+    let best = { count: Number.NEGATIVE_INFINITY, at: 0 };
+    for (let current = await count(); current < target; current = await count()) {
+      if (current > best.count) best = { count: current, at: performance.now() };
+      else if (performance.now() - best.at > STALL_TIMEOUT_MS)
+        throw new Error(`stalled at ${current} of ${target} ${what}`);
+      logProgress(`${current} of ${target} ${what}`);
+      await delay(POLL_INTERVAL_MS, undefined, { signal: this.signal });
+    }
+  }
+
+  /** Returns the warnings and errors in the logs of all managers. */
+  managerWarnings(): Promise<readonly LogLine[]> {
+    return readWarnings(this.#lab.hosts.map((host) => hostPaths(this.#lab, host).log));
+  }
+
+  /** Returns one line for each kind of warning that the managers and workers have logged. */
+  async warningSummary(): Promise<readonly string[]> {
+    const workerWarnings = await readWarnings(planPools(this.#lab).map((pool) => poolPaths(pool).log));
+    const groups = Map.groupBy([...(await this.managerWarnings()), ...workerWarnings], ({ msg, reason = '' }) =>
+      `${msg} ${reason.replace(/\S*\d\S*/g, 'N').slice(0, 100)}`.trim(),
+    );
+    return [...groups].map(([text, lines]) => `logged ${lines.length} times: ${text}`);
+  }
+
+  remove(): Promise<void> {
+    return removeLab(this.#lab);
+  }
+
+  #socket(host = this.managers[0]): string {
+    assert(host !== undefined, 'a manager is running');
+    return hostPaths(this.#lab, host).socket;
+  }
+}
+
+async function readWarnings(files: readonly string[]): Promise<readonly LogLine[]> {
+  const texts = await Promise.all(files.map((file) => readFile(file, 'utf8')));
+  const lines = texts.flatMap((text) => text.split('\n').slice(0, -1));
+  return lines.filter((line) => /^\{"level":"(warn|error|fatal)"/.test(line)).map((line) => JSON.parse(line));
+}
+
+async function usageOf(pid: number): Promise<ProcessUsage> {
+  const [, kibibytes] = /VmHWM:\s+(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8')) ?? [];
+  return { cpuMs: cpuMs({ pid }), peakMemoryBytes: Number(kibibytes) * 1024 };
+}
+
+/** Returns a logger that drops the lines that follow the previous one too soon. */
+function throttled(log: (text: string) => void): (text: string) => void {
+  let loggedAt = performance.now();
+  return (text) => {
+    if (performance.now() - loggedAt < LOG_INTERVAL_MS) return;
+    loggedAt = performance.now();
+    log(text);
+  };
+}

@@ -1,0 +1,204 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { SIMULATED_LABEL } from '../../src/lab/index.ts';
+import type { Service, Task } from '../../src/model/index.ts';
+import { timed } from '../runner/bench.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
+import type { LargeCluster, ProcessUsage } from './large-cluster.ts';
+import type { Size } from './size.ts';
+import { ROLLED_ENV, type Workload } from './workloads.ts';
+import { WriteProbe } from './write-probe.ts';
+
+const IDLE_MS = 5_000;
+const LIST_SAMPLES = 5;
+const DRAINED_FRACTION = 0.1;
+/** `docker node update` takes one node, so several commands run at the same time. */
+const DRAIN_CONCURRENCY = 4;
+const LIST_WORKERS = `node ls --filter label=${SIMULATED_LABEL} --format`;
+
+/** Runs the phases of the benchmark and yields their results. Throws if a check fails. */
+export function runScenario(cluster: LargeCluster, workload: Workload, size: Size): AsyncGenerator<Result> {
+  return new Scenario(cluster, workload, size).run();
+}
+
+class Scenario {
+  readonly #cluster: LargeCluster;
+  readonly #workload: Workload;
+  readonly #size: Size;
+
+  constructor(cluster: LargeCluster, workload: Workload, size: Size) {
+    this.#cluster = cluster;
+    this.#workload = workload;
+    this.#size = size;
+  }
+
+  async *run(): AsyncGenerator<Result> {
+    const cluster = this.#cluster;
+    yield this.#result(`start ${this.#size.nodes} nodes`, 'ms', [cluster.startMs]);
+    await cluster.docker(`swarm update --dispatcher-heartbeat ${this.#size.heartbeat}s`);
+    await this.#workload.prepare(cluster);
+    await this.#waitForReadyWorkers();
+    yield* this.#phase('create', () => this.#create());
+    const latencies: number[] = [];
+    while (latencies.length < LIST_SAMPLES) latencies.push(await timed(() => cluster.docker('service ls')));
+    yield this.#result('docker service ls', 'ms', latencies);
+    yield* this.#phase('idle', () => delay(IDLE_MS, undefined, { signal: cluster.signal }));
+    const probe = new WriteProbe(cluster);
+    try {
+      yield* this.#phase('roll and failover', () => this.#roll());
+      yield* this.#phase('drain', () => this.#drain());
+    } finally {
+      await probe.stop();
+    }
+    yield this.#result('time between writes', 'ms', probe.gapsMs);
+    yield* this.#totals();
+    yield this.#result('writes verified', 'requests', [await probe.verify()]);
+    await this.#verifyEndpoints();
+    await this.#verifyNoFalseFailure();
+    for (const line of await cluster.warningSummary()) cluster.log(line);
+    cluster.log('verified: no false node failure, no lost write, and no endpoints of other networks');
+  }
+
+  /** Measures one phase. The CPU time of the managers has one sample for each manager. */
+  async *#phase(name: string, work: () => Promise<void>): AsyncGenerator<Result> {
+    const cluster = this.#cluster;
+    const { nodes } = this.#size;
+    const measure = async () => ({
+      managers: await cluster.managerUsage(),
+      workersCpuMs: sum(await cluster.poolUsage(), 'cpuMs'),
+      bytes: await cluster.total('receivedBytes'),
+    });
+    cluster.log(name);
+    const before = await measure();
+    const elapsedMs = await timed(work);
+    const after = await measure();
+    const managersCpuMs = after.managers.map(({ cpuMs }, index) => cpuMs - (before.managers[index]?.cpuMs ?? 0));
+    yield this.#result(name, 'ms', [elapsedMs]);
+    yield this.#result(`${name}, manager CPU`, 'ms', managersCpuMs);
+    yield this.#result(`${name}, worker CPU`, 'ms', [(after.workersCpuMs - before.workersCpuMs) / nodes]);
+    yield this.#result(`${name}, per node`, 'B', [(after.bytes - before.bytes) / nodes]);
+  }
+
+  async #create(): Promise<void> {
+    const cluster = this.#cluster;
+    await Promise.all([
+      this.#workload.create(cluster),
+      cluster.waitFor('tasks started', this.#size.replicas, () => cluster.total('startedTasks')),
+    ]);
+    await this.#waitForRunningTasks();
+  }
+
+  async #roll(): Promise<void> {
+    const cluster = this.#cluster;
+    const { replicas } = this.#size;
+    const before = await cluster.total('startedTasks');
+    const updated = async () => (await cluster.total('startedTasks')) - before;
+    await Promise.all([this.#workload.update(cluster), cluster.waitFor('tasks updated', replicas / 2, updated)]);
+    const leader = await cluster.leader();
+    await cluster.kill(leader);
+    cluster.log(`killed the leader ${leader.name} with ${await updated()} of ${replicas} tasks updated`);
+    await cluster.waitFor('tasks updated', replicas, updated);
+    const { length: services } = await cluster.get<Service[]>('/services');
+    const isUpdated = ({ Spec, UpdateStatus }: Service) =>
+      UpdateStatus?.State === 'completed' && Spec.TaskTemplate?.ContainerSpec?.Env?.includes(ROLLED_ENV);
+    await cluster.waitFor('updates completed', services, async () => {
+      return (await cluster.get<Service[]>('/services')).filter(isUpdated).length;
+    });
+    await this.#waitForRunningTasks();
+    await this.#waitForReadyWorkers();
+  }
+
+  async #drain(): Promise<void> {
+    const cluster = this.#cluster;
+    const all = await cluster.docker(`${LIST_WORKERS} {{.ID}}`);
+    const drained = all.filter((_, index) => index % Math.round(1 / DRAINED_FRACTION) === 0);
+    const remaining = drained.values();
+    const drainNodes = async () => {
+      for (const id of remaining) await cluster.docker(`node update --availability drain ${id}`);
+    };
+    await Promise.all(Array.from({ length: DRAIN_CONCURRENCY }, drainNodes));
+    // The filter for all nodes would exceed the size limit of a request's headers.
+    let emptied = 0;
+    await cluster.waitFor('nodes drained', drained.length, async () => {
+      while (emptied < drained.length) {
+        const node = drained.slice(emptied, emptied + 50);
+        const tasks = await cluster.get<Task[]>(`/tasks?filters=${encodeURIComponent(JSON.stringify({ node }))}`);
+        if (tasks.some(({ Status }) => Status.State === 'running')) break;
+        emptied += node.length;
+      }
+      return emptied;
+    });
+    await this.#waitForRunningTasks();
+    const states = await cluster.docker(`${LIST_WORKERS} {{.Availability}}`);
+    if (states.filter((state) => state === 'Drain').length !== drained.length)
+      throw new Error('a node update was lost');
+  }
+
+  /** Waits until `docker service ls` and the workers agree that exactly the requested tasks are running. */
+  async #waitForRunningTasks(): Promise<void> {
+    const cluster = this.#cluster;
+    const { replicas } = this.#size;
+    const matching = (count: number) => replicas - Math.abs(replicas - count);
+    await cluster.waitFor('tasks running', replicas, async () => {
+      const lines = await cluster.docker('service ls --format {{.Replicas}}');
+      return matching(lines.reduce((total, line) => total + Number.parseInt(line, 10), 0));
+    });
+    await cluster.waitFor('tasks on workers', replicas, async () => matching(await cluster.total('runningTasks')));
+  }
+
+  #waitForReadyWorkers(): Promise<void> {
+    return this.#cluster.waitFor('nodes ready', this.#size.nodes, async () => {
+      return (await this.#cluster.docker(`${LIST_WORKERS} {{.Status}}`)).filter((state) => state === 'Ready').length;
+    });
+  }
+
+  async *#totals(): AsyncGenerator<Result> {
+    const cluster = this.#cluster;
+    const { nodes } = this.#size;
+    const managersBytes = (await cluster.managerUsage()).map(({ peakMemoryBytes }) => peakMemoryBytes);
+    const mostBytes = Math.max(...(await cluster.pools()).map(({ maxReceivedBytes }) => maxReceivedBytes));
+    yield this.#result(
+      'peak memory, manager',
+      'MB',
+      managersBytes.map((bytes) => bytes / 1e6),
+    );
+    yield this.#result('peak memory, worker', 'B', [sum(await cluster.poolUsage(), 'peakMemoryBytes') / nodes]);
+    yield this.#result('received, average node', 'MB', [(await cluster.total('receivedBytes')) / nodes / 1e6]);
+    yield this.#result('received, busiest node', 'MB', [mostBytes / 1e6]);
+    yield this.#result('records per node', 'objects', [(await cluster.total('receivedRecords')) / nodes]);
+    yield this.#result('sessions per node', 'events', [(await cluster.total('sessionsOpened')) / nodes]);
+  }
+
+  /** Checks that the nodes received only the endpoints of their own networks and of the published services. */
+  async #verifyEndpoints(): Promise<void> {
+    const cluster = this.#cluster;
+    const foreign = await cluster.total('foreignNetworks');
+    if (foreign > 0)
+      throw new Error(`in ${foreign} cases, a node received the endpoints of a network that it never used`);
+    const names = new Map((await cluster.get<Service[]>('/services')).map(({ ID, Spec }) => [ID, Spec.Name]));
+    for (const { ingressServices } of await cluster.pools()) {
+      const received = ingressServices.map((id) => names.get(id)).sort();
+      if (received.join() !== this.#workload.published.toSorted().join())
+        throw new Error(`the ingress network did not carry exactly the published services: ${received.join(', ')}`);
+    }
+  }
+
+  /** Checks that no manager has ever marked a node as down, except for the killed leader. */
+  async #verifyNoFalseFailure(): Promise<void> {
+    const cluster = this.#cluster;
+    const nodes = (await cluster.docker('node ls --format {{.ID}}={{.Hostname}}')).map((line) => line.split('='));
+    const isAlive = (name = '') => name.startsWith('sim') || cluster.managers.some((host) => host.name === name);
+    const alive = new Set(nodes.filter(([, name]) => isAlive(name)).map(([id]) => id));
+    const lost = (await cluster.managerWarnings()).filter(
+      ({ msg, nodeId }) => msg === 'node lost' && alive.has(nodeId),
+    );
+    if (lost.length > 0) throw new Error(`live nodes were marked as down ${lost.length} times`);
+  }
+
+  #result(name: string, unit: Result['unit'], samples: readonly number[]): Result {
+    return summarize({ bench: 'cluster', case: `${this.#workload.name}: ${name}`, unit }, samples);
+  }
+}
+
+function sum(usages: readonly ProcessUsage[], field: keyof ProcessUsage): number {
+  return usages.reduce((total, usage) => total + usage[field], 0);
+}

@@ -1,0 +1,79 @@
+import { SIMULATED_LABEL } from '../../src/lab/index.ts';
+import type { LargeCluster } from './large-cluster.ts';
+import type { Size } from './size.ts';
+
+/** The services of one variant of the benchmark. */
+export interface Workload {
+  readonly name: string;
+  /** The names of the services that publish a port. */
+  readonly published: readonly string[];
+  /** Runs before the measurement. */
+  prepare(cluster: LargeCluster): Promise<unknown>;
+  create(cluster: LargeCluster): Promise<unknown>;
+  /** Starts a rolling update of every task, which sets `ROLLED_ENV`. */
+  update(cluster: LargeCluster): Promise<unknown>;
+}
+
+export const ROLLED_ENV = 'VERSION=2';
+
+const CONSTRAINT = `engine.labels.${SIMULATED_LABEL}==true`;
+const STACK = 'app';
+const FIRST_PUBLISHED_PORT = 20_000;
+
+/** One service with all replicas and no network. */
+export function plainWorkload({ replicas, parallelism }: Size): Workload {
+  const options = `--replicas ${replicas} --update-parallelism ${Math.ceil((replicas * parallelism) / 100)}`;
+  return {
+    name: 'plain',
+    published: [],
+    prepare: () => Promise.resolve(),
+    create: (cluster) =>
+      cluster.docker(
+        `service create --detach --no-resolve-image --name web ${options} --constraint ${CONSTRAINT} nginx`,
+      ),
+    update: (cluster) => cluster.docker(`service update --detach --no-resolve-image --env-add ${ROLLED_ENV} web`),
+  };
+}
+
+/** A stack of many services. Each has its own /20 overlay network, and some publish a port on a /16 ingress network. */
+export function overlayWorkload(size: Size): Workload {
+  const count = Math.ceil(size.replicas / size['service-size']);
+  const indexes = Array.from({ length: count }, (_, index) => index);
+  const publishedCount = Math.ceil((count * size.published) / 100);
+  const service = (index: number, environment: string) => {
+    const replicas = Math.min(size['service-size'], size.replicas - index * size['service-size']);
+    return {
+      image: 'nginx',
+      environment: [environment],
+      networks: [`net${index}`],
+      ports: index < publishedCount ? [`${FIRST_PUBLISHED_PORT + index}:80`] : [],
+      deploy: {
+        replicas,
+        placement: { constraints: [CONSTRAINT] },
+        update_config: { parallelism: Math.ceil((replicas * size.parallelism) / 100) },
+      },
+    };
+  };
+  const network = (index: number) => ({
+    ipam: { config: [{ subnet: `10.${1 + (index >> 4)}.${(index & 15) << 4}.0/20` }] },
+  });
+  const deploy = (cluster: LargeCluster, environment: string) => {
+    const stack = {
+      version: '3.8',
+      services: Object.fromEntries(indexes.map((index) => [`web${index}`, service(index, environment)])),
+      networks: Object.fromEntries(indexes.map((index) => [`net${index}`, network(index)])),
+    };
+    const command = `stack deploy --detach=true --resolve-image never --compose-file - ${STACK}`;
+    return cluster.docker(command, { input: JSON.stringify(stack) });
+  };
+  return {
+    name: 'overlay',
+    published: indexes.slice(0, publishedCount).map((index) => `${STACK}_web${index}`),
+    prepare: async (cluster) => {
+      await cluster.docker('network rm ingress', { input: 'y\n' });
+      await cluster.docker('network create --driver overlay --ingress --subnet 10.255.0.0/16 ingress');
+    },
+    create: (cluster) => deploy(cluster, 'VERSION=1'),
+    update: (cluster) => deploy(cluster, ROLLED_ENV),
+  };
+}
