@@ -38,12 +38,15 @@ export class AddressState {
   /** Sets an owner's addresses, to be released at `until` if set. See `NumberSpace.restore` for `isInitialLoad`. */
   setOwned(owner: string, attachments: readonly NetworkAttachment[], until?: Instant, isInitialLoad = false): void {
     const before = this.#byOwner.get(owner) ?? noAttachments;
-    if (before !== attachments && haveSameAddresses(before, attachments)) {
-      // The committed object has the same addresses as the proposed one. Keep the new reference.
-      this.#byOwner.set(owner, attachments);
-    } else if (before !== attachments) {
-      for (const attachment of attachments) this.#claim(attachment, isInitialLoad);
-      for (const attachment of before) this.#release(attachment);
+    if (before !== attachments) {
+      // A node has an attachment for each of its networks, and a write changes few of them.
+      const dropped = [...before];
+      for (const attachment of attachments) {
+        const at = dropped.findIndex((other) => hasSameAddresses(attachment, other));
+        if (at < 0) this.#claim(attachment, isInitialLoad);
+        else dropped.splice(at, 1);
+      }
+      for (const attachment of dropped) this.#release(attachment);
       if (attachments.length === 0) this.#byOwner.delete(owner);
       else this.#byOwner.set(owner, attachments);
     }
@@ -106,17 +109,8 @@ export class AddressState {
   }
 }
 
-function haveSameAddresses(a: readonly NetworkAttachment[], b: readonly NetworkAttachment[]): boolean {
-  return (
-    a.length === b.length &&
-    a.length > 0 &&
-    a.every((attachment, index) => {
-      const other = b[index];
-      return (
-        attachment.Network === other?.Network &&
-        attachment.Addresses.length === other.Addresses.length &&
-        attachment.Addresses.every((address, addressIndex) => address === other.Addresses[addressIndex])
-      );
-    })
-  );
+function hasSameAddresses(a: NetworkAttachment, b: NetworkAttachment): boolean {
+  if (a.Network !== b.Network) return false;
+  if (a.Addresses === b.Addresses) return true;
+  return a.Addresses.length === b.Addresses.length && a.Addresses.every((address, at) => address === b.Addresses[at]);
 }

@@ -20,7 +20,7 @@ import { IpamState } from './ipam-state.ts';
 import { allocateNetwork } from './networks.ts';
 import { allocateNode } from './node-attachments.ts';
 import { NodeReserve } from './node-reserve.ts';
-import { allocationChanged, networksInUse } from './task-addresses.ts';
+import { allocationChanged } from './task-addresses.ts';
 import { attachTask, markAllocated, markWaiting, staticAddressKey } from './tasks.ts';
 import { expireVxlanCooldowns } from './vxlan-cooldown.ts';
 import { Waiters } from './waiters.ts';
@@ -53,10 +53,6 @@ class Allocator implements Loop {
   readonly #waitingServices = new Map<ServiceId, NonNullable<EndpointDecision['waiting']>>();
   /** Nodes that are waiting for an address, by network. */
   readonly #waitingNodes = new Map<NetworkId, Set<NodeId>>();
-  /** For each node, the networks of tasks that were recently assigned to it. */
-  readonly #addedNetworks = new Map<NodeId, Set<NetworkId>>();
-  /** Nodes that may have lost their last task in a network. */
-  readonly #nodesToRescan = new Set<NodeId>();
 
   start(view: View): Steps {
     this.#clear();
@@ -104,10 +100,7 @@ class Allocator implements Loop {
   *#markAll(view: View) {
     yield* eachInSteps(view.list('network'), ({ ID }) => this.#ipam.markNetwork(ID));
     yield* eachInSteps(view.list('service'), (service) => this.#onServiceChange(undefined, service, service.ID));
-    yield* eachInSteps(view.list('node'), ({ ID, Internal }) => {
-      this.#ipam.markNode(ID);
-      if (Internal.Attachments !== undefined) this.#nodesToRescan.add(ID);
-    });
+    yield* eachInSteps(view.list('node'), ({ ID }) => this.#ipam.markNode(ID));
     yield* eachInSteps(view.list('task'), (task) => this.#onTaskChange(undefined, task));
   }
 
@@ -118,8 +111,6 @@ class Allocator implements Loop {
     for (const waiting of [this.#waitingTasks, this.#waitingNetworks, this.#waitingServices, this.#waitingNodes])
       waiting.clear();
     this.#reserve.clear();
-    this.#addedNetworks.clear();
-    this.#nodesToRescan.clear();
   }
 
   #isAnyWaiting(): boolean {
@@ -158,9 +149,8 @@ class Allocator implements Loop {
 
   #onNodeChange(before: Node | undefined, after: Node | undefined, id: NodeId): void {
     if (before?.Internal.Attachments !== after?.Internal.Attachments || before === undefined || after === undefined) {
-      this.#ipam.markNode(id);
       // This also covers a dropped write of the node's attachments. They are recomputed from its tasks.
-      this.#nodesToRescan.add(id);
+      this.#ipam.markNode(id);
       this.#reserve.onNodeChange();
     }
     if (after === undefined) this.#waitingTasks.wakeAllQueues();
@@ -177,23 +167,7 @@ class Allocator implements Loop {
       this.#waitingTasks.wakeFirst(Network);
       for (const waiter of this.#waitingTasks.waitingFor(staticAddressKey(Network))) this.#tasks.mark(waiter);
     }
-    if (!allocationChanged(before, after)) return;
-    this.#ipam.markTask(id);
-    const removed = new Set(networksInUse(before));
-    for (const network of networksInUse(after))
-      if (!removed.delete(network)) this.#onTaskAssigned(after?.NodeID, network);
-    if (removed.size > 0 && before?.NodeID !== undefined) {
-      this.#nodesToRescan.add(before.NodeID);
-      this.#nodes.mark(before.NodeID);
-    }
-  }
-
-  #onTaskAssigned(id: NodeId | undefined, network: NetworkId): void {
-    if (id === undefined) return;
-    const networks = this.#addedNetworks.get(id);
-    if (networks === undefined) this.#addedNetworks.set(id, new Set([network]));
-    else networks.add(network);
-    this.#nodes.mark(id);
+    if (allocationChanged(before, after)) this.#ipam.markTask(id);
   }
 
   /** Syncs the IPAM state with the store and marks the objects that the changes affect. */
@@ -283,17 +257,12 @@ class Allocator implements Loop {
 
   #decideNode(view: View, id: NodeId, now: Instant): Decision {
     const node = view.get('node', id);
-    const changes = {
-      addedNetworks: this.#addedNetworks.get(id) ?? new Set<NetworkId>(),
-      needsRescan: this.#nodesToRescan.delete(id),
-    };
-    this.#addedNetworks.delete(id);
     for (const [network, nodes] of this.#waitingNodes) {
-      if (nodes.delete(id) && node !== undefined) changes.addedNetworks.add(network);
+      nodes.delete(id);
       if (nodes.size === 0) this.#waitingNodes.delete(network);
     }
     if (node === undefined) return settled;
-    const { exhaustedNetworks, ...decision } = allocateNode(view, node, changes, this.#ipam, now);
+    const { exhaustedNetworks, ...decision } = allocateNode(node, this.#ipam, now);
     for (const network of exhaustedNetworks) {
       const nodes = this.#waitingNodes.get(network);
       if (nodes === undefined) this.#waitingNodes.set(network, new Set([id]));

@@ -18,6 +18,7 @@ import { AddressState } from './address-state.ts';
 import { DirtySet } from './dirty-set.ts';
 import { groupVipsByNetwork } from './endpoints.ts';
 import { NetworkState } from './network-state.ts';
+import { NodeNetworks } from './node-networks.ts';
 import { PortState } from './port-state.ts';
 import { ownedAddresses } from './task-addresses.ts';
 
@@ -38,6 +39,7 @@ export class IpamState {
   readonly addresses = new AddressState();
   readonly ports = new PortState();
   readonly networks = new NetworkState();
+  readonly nodeNetworks = new NodeNetworks();
   /** The ingress network, even if it is not allocated yet. */
   ingress: NetworkId | undefined;
   readonly #dirty = {
@@ -55,6 +57,7 @@ export class IpamState {
     this.addresses.clear();
     this.ports.clear();
     this.networks.clear();
+    this.nodeNetworks.clear();
     this.ingress = undefined;
     this.#cooldowns.clear();
     this.#isClusterSynced = false;
@@ -105,9 +108,10 @@ export class IpamState {
     const synced = {
       networks: networks.drain(pass, (id) => this.#syncNetwork(view.get('network', id), id, now), onError),
       services: services.drain(pass, (id) => this.#syncService(view.get('service', id), id), onError),
-      nodes: nodes.drain(pass, (id) => this.#syncNode(view.get('node', id), id), onError),
+      nodes: [...nodes.drain(pass, (id) => this.#syncNode(view.get('node', id), id), onError)],
     };
-    tasks.drain(pass, (id) => this.#syncTask(view.get('task', id), id, now), onError);
+    const onNetworksChanged = (id: NodeId) => synced.nodes.push(id);
+    tasks.drain(pass, (id) => this.#syncTask(view.get('task', id), id, now, onNetworksChanged), onError);
     if (this.isSynced) this.#isInitialLoad = false;
     return synced;
   }
@@ -143,7 +147,8 @@ export class IpamState {
     this.addresses.setOwned(id, groupVipsByNetwork(VirtualIPs), undefined, this.#isInitialLoad);
   }
 
-  #syncTask(task: Task | undefined, id: TaskId, now: Instant): void {
+  #syncTask(task: Task | undefined, id: TaskId, now: Instant, onNetworksChanged: (id: NodeId) => void): void {
+    this.nodeNetworks.sync(id, task, onNetworksChanged);
     const { attachments, until } = ownedAddresses(task, now);
     this.addresses.setOwned(id, attachments, until, this.#isInitialLoad);
   }

@@ -1,18 +1,9 @@
 import type { Instant } from '../../base/index.ts';
-import { cooldownEnd, type NetworkId, type Node, type NodeAttachment, type NodeId } from '../../model/index.ts';
-import type { Transaction, View } from '../../store/index.ts';
+import { cooldownEnd, type NetworkId, type Node, type NodeAttachment } from '../../model/index.ts';
+import type { Transaction } from '../../store/index.ts';
 import type { Decision } from '../runtime/worklist.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
-import type { AddressState } from './address-state.ts';
-import { networksInUse } from './task-addresses.ts';
-
-/** The task changes on a node since it was last reconciled. */
-export interface NodeTaskChanges {
-  /** The networks of tasks that were assigned to the node. */
-  readonly addedNetworks: ReadonlySet<NetworkId>;
-  /** Whether a task left the node, so that some of its networks may now be unused. */
-  readonly needsRescan: boolean;
-}
+import type { IpamState } from './ipam-state.ts';
 
 export interface NodeDecision extends Decision {
   /** The networks that had no free address for the node. */
@@ -21,59 +12,43 @@ export interface NodeDecision extends Decision {
 
 /**
  * Allocates a node's own addresses: one in the ingress network, and one in each network in which the node runs a task.
- * An address is held from the assignment of the first task until the cooldown after the last one. Scans the node's
- * tasks if one of them left.
+ * An address is held from the assignment of the first task until the cooldown after the last one.
  */
-export function allocateNode(
-  view: View,
-  node: Node,
-  changes: NodeTaskChanges,
-  { addresses, ingress }: { readonly addresses: AddressState; readonly ingress: NetworkId | undefined },
-  now: Instant,
-): NodeDecision {
+export function allocateNode(node: Node, { addresses, ingress, nodeNetworks }: IpamState, now: Instant): NodeDecision {
   const before = node.Internal.Attachments ?? [];
-  const hasIdle = before.some(({ IdleSince }) => IdleSince !== undefined);
-  const shouldScan = changes.needsRescan || hasIdle;
-  const used = new Set<NetworkId>();
-  const scanned = shouldScan ? collectTaskNetworks(view, node.ID, used) : 0;
-  if (ingress !== undefined) used.add(ingress);
-  for (const id of changes.addedNetworks) used.add(id);
+  const used = new Set(ingress === undefined ? [] : [ingress]);
+  for (const id of nodeNetworks.of(node.ID)) used.add(id);
   const next: NodeAttachment[] = [];
   let recheckAt: Instant | undefined;
   for (const attachment of before) {
-    const { IdleSince, ...busy } = attachment;
+    const { IdleSince } = attachment;
     // Drop attachments to deleted networks.
     if (!addresses.isAllocated(attachment.Network)) continue;
-    if (used.delete(attachment.Network) || !shouldScan) next.push(IdleSince === undefined ? attachment : busy);
+    if (used.delete(attachment.Network)) next.push(IdleSince === undefined ? attachment : inUse(attachment));
     else if (IdleSince === undefined) next.push({ ...attachment, IdleSince: now });
     else if (cooldownEnd(IdleSince) > now) next.push(attachment);
     const idle = next.at(-1)?.IdleSince;
     if (idle !== undefined) recheckAt = Math.min(recheckAt ?? Number.POSITIVE_INFINITY, cooldownEnd(idle));
   }
   const exhaustedNetworks: NetworkId[] = [];
+  const allocated: NodeAttachment[] = [];
   for (const id of used) {
     if (!addresses.isAllocated(id)) continue;
-    const allocated = addresses.allocate(id);
-    if (allocated === undefined) exhaustedNetworks.push(id);
-    else next.push({ Network: id, Addresses: allocated });
+    const Addresses = addresses.allocate(id);
+    if (Addresses === undefined) exhaustedNetworks.push(id);
+    else allocated.push({ Network: id, Addresses });
   }
-  if (isSame(before, next)) return { transactions: [], recheckAt, exhaustedNetworks, scanned };
-  const allocated = next.filter((entry) => !before.some(({ Network }) => Network === entry.Network));
+  next.push(...allocated);
+  if (isSame(before, next)) return { transactions: [], recheckAt, exhaustedNetworks };
   addresses.deallocate(allocated);
   // The node keeps released addresses until the release is committed. Otherwise a dropped write would leave them with
   // two owners.
   addresses.setOwned(node.ID, [...before, ...allocated]);
-  return { transactions: [write(node, next)], recheckAt, exhaustedNetworks, scanned };
+  return { transactions: [write(node, next)], recheckAt, exhaustedNetworks };
 }
 
-/** Adds the networks of a node's tasks to `used` and returns the number of tasks scanned. */
-function collectTaskNetworks(view: View, id: NodeId, used: Set<NetworkId>): number {
-  let scanned = 0;
-  for (const task of view.tasksOfNode(id)) {
-    scanned++;
-    for (const network of networksInUse(task)) used.add(network);
-  }
-  return scanned;
+function inUse({ IdleSince: _idleSince, ...attachment }: NodeAttachment): NodeAttachment {
+  return attachment;
 }
 
 function isSame(before: readonly NodeAttachment[], next: readonly NodeAttachment[]): boolean {

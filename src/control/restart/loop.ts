@@ -9,6 +9,7 @@ import {
   unreachableTimeoutMs,
 } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
+import { Dependents } from '../runtime/dependents.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
@@ -37,22 +38,21 @@ export function restartLoop(): Loop {
   /** Services whose unreachable timeout was shortened. */
   const shortenedTimeouts = new Worklist<ServiceId>('restart');
   /** Tasks on drained nodes that are waiting for their replacement to run. */
-  const migrating = new Map<SlotKey, Task>();
+  const migrating = new Dependents<TaskId>();
+
+  const trackMigration = (task: Task) => migrating.set(task.ID, [slotKeyOf(task), task.ServiceID, task.NodeID ?? '']);
 
   /** Marks a migrating task when its slot, service or node changes. */
   const markMigrating = (changed: Changed) => {
+    let key = changed.id;
     if (changed.table === 'task') {
       const task = changed.after ?? changed.before;
       if (task === undefined) return;
-      const key = slotKeyOf(task);
-      if (changed.after !== undefined && isMigrating(changed.after)) migrating.set(key, changed.after);
-      else if (migrating.get(key)?.ID === task.ID) migrating.delete(key);
-      const waiting = migrating.get(key);
-      if (waiting !== undefined) tasks.mark(waiting.ID);
-    } else if (changed.table === 'service' || changed.table === 'node') {
-      for (const { ID, NodeID, ServiceID } of migrating.values())
-        if (NodeID === changed.id || ServiceID === changed.id) tasks.mark(ID);
+      key = slotKeyOf(task);
+      if (changed.after !== undefined && isMigrating(changed.after)) trackMigration(changed.after);
+      else migrating.delete(task.ID);
     }
+    for (const id of migrating.of(key)) tasks.mark(id);
   };
 
   const markTask = (task: Task) => {
@@ -129,7 +129,7 @@ export function restartLoop(): Loop {
     yield* eachInSteps(view.list('task'), (task) => {
       if (isLive(task)) markTask(task);
       if (isMigrating(task)) {
-        migrating.set(slotKeyOf(task), task);
+        trackMigration(task);
         tasks.mark(task.ID);
       }
       if (task.NodeID !== undefined && view.get('node', task.NodeID) === undefined) nodes.mark(task.NodeID);

@@ -3,23 +3,42 @@ import type { Candidate } from './candidate.ts';
 /** Marks a node that is not in the queue. Bucket indexes are stored plus one. */
 const ABSENT = 0;
 
+/** Two entries per candidate index: its bucket, and its position in that bucket. Disjoint queues can share them. */
+export interface Positions {
+  entries: Int32Array;
+}
+
 /** A bucket queue of nodes, ordered by ascending number of active tasks. Moving a node takes constant time. */
 export class BucketQueue {
   readonly #buckets: Candidate[][] = [];
-  /** Two entries per candidate index: its bucket, and its position in that bucket. */
-  #positions = new Int32Array(0);
+  readonly #positions: Positions;
   /** All buckets below this one are empty. */
   #lowest = 0;
   #size = 0;
+
+  constructor(positions: Positions = { entries: new Int32Array(0) }) {
+    this.#positions = positions;
+  }
 
   get size(): number {
     return this.#size;
   }
 
+  /** Orders queues by the task count of their least loaded node, and then by how few nodes have that count. */
+  get load(): number {
+    const lowest = this.#lowestBucket();
+    return lowest + 1 / (1 + (this.#buckets[lowest]?.length ?? 0));
+  }
+
+  /** Reports whether a node is in this queue, or in one that shares its positions. */
+  has(candidate: Candidate): boolean {
+    return this.#bucketOf(candidate) !== undefined;
+  }
+
   /** Adds a node unless it is already in the queue. */
   add(candidate: Candidate): void {
-    if (2 * candidate.index >= this.#positions.length) this.#grow(candidate);
-    if (this.#positions[2 * candidate.index] !== ABSENT) return;
+    if (2 * candidate.index >= this.#positions.entries.length) this.#grow(candidate);
+    if (this.#positions.entries[2 * candidate.index] !== ABSENT) return;
     this.#insert(candidate);
     this.#size++;
   }
@@ -28,7 +47,7 @@ export class BucketQueue {
   remove(candidate: Candidate): void {
     if (this.#bucketOf(candidate) === undefined) return;
     this.#unlink(candidate);
-    this.#positions[2 * candidate.index] = ABSENT;
+    this.#positions.entries[2 * candidate.index] = ABSENT;
     this.#size--;
   }
 
@@ -48,9 +67,8 @@ export class BucketQueue {
 
   /** Returns the first acceptable node among the `limit` nodes with the fewest tasks. */
   first(filter: { accepts(candidate: Candidate): boolean }, limit: number): Candidate | undefined {
-    while (this.#lowest < this.#buckets.length && this.#buckets[this.#lowest]?.length === 0) this.#lowest++;
     let remaining = limit;
-    for (let bucket = this.#lowest; bucket < this.#buckets.length; bucket++) {
+    for (let bucket = this.#lowestBucket(); bucket < this.#buckets.length; bucket++) {
       for (const candidate of this.#buckets[bucket] ?? []) {
         if (remaining-- <= 0) return undefined;
         if (filter.accepts(candidate)) return candidate;
@@ -59,24 +77,29 @@ export class BucketQueue {
     return undefined;
   }
 
+  #lowestBucket(): number {
+    while (this.#lowest < this.#buckets.length && this.#buckets[this.#lowest]?.length === 0) this.#lowest++;
+    return this.#lowest;
+  }
+
   /** Returns undefined for a removed node, because its index may have been reused. */
   #bucketOf({ index, isRemoved }: Candidate): number | undefined {
-    const stored = this.#positions[2 * index] ?? ABSENT;
+    const stored = this.#positions.entries[2 * index] ?? ABSENT;
     return stored === ABSENT || isRemoved ? undefined : stored - 1;
   }
 
   #grow({ index }: Candidate): void {
     const positions = new Int32Array(4 * (index + 1));
-    positions.set(this.#positions);
-    this.#positions = positions;
+    positions.set(this.#positions.entries);
+    this.#positions.entries = positions;
   }
 
   #insert(candidate: Candidate): void {
     const bucket = candidate.activeTasks;
     while (this.#buckets.length <= bucket) this.#buckets.push([]);
     const nodes = this.#buckets[bucket];
-    this.#positions[2 * candidate.index] = bucket + 1;
-    this.#positions[2 * candidate.index + 1] = nodes?.length ?? 0;
+    this.#positions.entries[2 * candidate.index] = bucket + 1;
+    this.#positions.entries[2 * candidate.index + 1] = nodes?.length ?? 0;
     nodes?.push(candidate);
     if (bucket < this.#lowest) this.#lowest = bucket;
   }
@@ -86,8 +109,8 @@ export class BucketQueue {
     const nodes = this.#buckets[this.#bucketOf(candidate) ?? -1];
     const last = nodes?.pop();
     if (nodes === undefined || last === undefined || last === candidate) return;
-    const position = this.#positions[2 * candidate.index + 1] ?? 0;
+    const position = this.#positions.entries[2 * candidate.index + 1] ?? 0;
     nodes[position] = last;
-    this.#positions[2 * last.index + 1] = position;
+    this.#positions.entries[2 * last.index + 1] = position;
   }
 }

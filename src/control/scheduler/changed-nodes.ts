@@ -1,4 +1,3 @@
-import type { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
 
 /** Changes retained beyond the node count. A reader that is further behind scans all nodes at about the same cost. */
@@ -36,7 +35,7 @@ export class ChangedNodes {
   }
 
   /** Updates a queue with the nodes changed after a sequence number. Returns false if the log was trimmed past it. */
-  applyTo(queue: BucketQueue, change: number): boolean {
+  applyTo(queue: { update(candidate: Candidate): void }, change: number): boolean {
     if (change < this.#from) return false;
     for (let index = change - this.#from; index < this.#changes.length; index++) {
       const candidate = this.#changes[index];

@@ -59,7 +59,7 @@ test('the eligible nodes and their order match a full scan after any sequence of
         if (action === 'place many' && candidate !== undefined)
           for (let time = 0; time < 9_000; time++) nodeSet.changedNodes.record(candidate, 6);
         if (action !== 'query') continue;
-        const queue = nodeSet.eligible(request);
+        const queue = nodeSet.eligible(request).queue();
         const expected = [...nodeSet.candidates()].filter((node) => isEligible(node, request));
         expect(
           queue
@@ -83,7 +83,7 @@ test('a node change does not read other nodes', () => {
   for (const request of requests) nodeSet.eligible(request);
   reads = 0;
   write('other', nodeObject({ id: 'other', labels: { zone: 'a' } }));
-  expect(requests.map((request) => nodeSet.eligible(request).size)).toEqual([2, 1]);
+  expect(requests.map((request) => nodeSet.eligible(request).queue().size)).toEqual([2, 1]);
   expect(reads).toBe(0);
 });
 
@@ -95,6 +95,6 @@ test('a request kind whose filter throws does not block node updates for other k
   const broken = { ...inZoneA, requirements: { ...inZoneA.requirements, nodeKey: 'broken', constraints } };
   for (const request of [broken, inZoneA]) nodeSet.eligible(request);
   write('node', nodeObject({ id: 'node', labels: { zone: 'a' } }));
-  expect(nodeSet.eligible(inZoneA).size).toBe(1);
+  expect(nodeSet.eligible(inZoneA).queue().size).toBe(1);
   expect(() => nodeSet.eligible(broken)).toThrow(TypeError);
 });

@@ -2,16 +2,21 @@ import { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
 import type { ChangedNodes } from './changed-nodes.ts';
 import { isEligible } from './filters.ts';
+import { Partition } from './partition.ts';
 import { ANY_NODE, type Requirements } from './requirements.ts';
 
 /** Number of request kinds in the LRU cache of eligible nodes. One entry takes 0.3 MB for 10,000 nodes. */
 const MAX_KINDS = 32;
 
+/** Number of distinct lists of spread preferences whose partitions are cached for one kind of request. */
+const MAX_PARTITIONS = 8;
+
 /** The nodes that pass the static filters for one kind of request. Their remaining capacity is not considered. */
-class EligibleSet {
+export class EligibleSet {
   readonly requirements: Requirements;
   readonly #changedNodes: ChangedNodes;
   readonly #queue = new BucketQueue();
+  readonly #partitions = new Map<string, Partition>();
   #seen: number;
 
   constructor(requirements: Requirements, changedNodes: ChangedNodes) {
@@ -22,12 +27,27 @@ class EligibleSet {
 
   /** Reevaluates a node that was added or changed. */
   evaluate(candidate: Candidate): void {
+    if (this.#partitions.size > 0) this.#partitions.clear();
     if (isEligible(candidate, this)) this.#queue.add(candidate);
     else this.remove(candidate);
   }
 
   remove(candidate: Candidate): void {
+    if (this.#partitions.size > 0) this.#partitions.clear();
     this.#queue.remove(candidate);
+  }
+
+  /** Returns the eligible nodes, split by the labels of spread preferences. */
+  partition(spread: Requirements['spread']): Partition {
+    const key = spread.map(({ owner, label }) => `${owner}.${label}`).join('\n');
+    let partition = this.#partitions.get(key);
+    if (partition === undefined) {
+      if (this.#partitions.size === MAX_PARTITIONS) this.#partitions.clear();
+      partition = new Partition(this.queue().all(), spread, this.#changedNodes);
+      this.#partitions.set(key, partition);
+    }
+    partition.refresh();
+    return partition;
   }
 
   /** Returns the eligible nodes, ordered by their current task count. */
@@ -84,21 +104,18 @@ export class EligibleNodes {
     for (const eligible of this.#kinds.values()) eligible.remove(candidate);
   }
 
-  /**
-   * Returns the eligible nodes among `candidates`, which must contain all nodes. The queue is valid until the next
-   * change.
-   */
-  get(requirements: Requirements, candidates: ReadonlyMap<unknown, Candidate>): BucketQueue {
+  /** Returns the eligible nodes among `candidates`, which must contain all nodes. */
+  get(requirements: Requirements, candidates: ReadonlyMap<unknown, Candidate>): EligibleSet {
     const kind = requirements.nodeKey;
-    if (kind === ANY_NODE.nodeKey) return this.#anyNode.queue();
-    if (this.#last?.requirements.nodeKey === kind) return this.#last.queue();
+    if (kind === ANY_NODE.nodeKey) return this.#anyNode;
+    if (this.#last?.requirements.nodeKey === kind) return this.#last;
     const eligible = this.#kinds.get(kind) ?? this.#scan(requirements, candidates.values());
     // Reinsert the entry to mark it as the most recently used.
     this.#kinds.delete(kind);
     this.#kinds.set(kind, eligible);
     if (this.#kinds.size > MAX_KINDS) this.#dropOldest();
     this.#last = eligible;
-    return eligible.queue();
+    return eligible;
   }
 
   #scan(requirements: Requirements, candidates: Iterable<Candidate>): EligibleSet {

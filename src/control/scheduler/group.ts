@@ -3,7 +3,6 @@ import type { Task, TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isLive } from '../tasks/index.ts';
 import { type Request, requestKey } from './request.ts';
-import type { Chooser } from './spread.ts';
 
 /** Number of dequeued tasks from which the list may be compacted. Copying then costs no more than dequeuing did. */
 const COMPACTION_THRESHOLD = 1_024;
@@ -29,9 +28,9 @@ export class Group {
   request: Request;
   /** Set if the group stands for a single task, which is preassigned or follows its local volumes. */
   readonly onlyTask: TaskId | undefined;
+  /** Whether `onlyTask` follows its local volumes. */
+  followsVolumes = false;
   blocked: Blocked | undefined;
-  /** The previous pass's chooser, if that pass reached its change limit. It is valid until the node set changes. */
-  chooser: { readonly chooser: Chooser; readonly epoch: number; readonly changeSequence: number } | undefined;
   /** Priority among blocked groups. The lowest value is retried first. */
   order: number;
   /** Whether the group is in the `GroupQueue`. */

@@ -1,12 +1,14 @@
 import type { NodeId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
+import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
-import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
-import { hasSlotHistory } from '../volumes/index.ts';
+import { isAssigned, isLive, replaceTask, slotKeyOf, withObservedStatus } from '../tasks/index.ts';
+import { findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
+import { ChooserCache } from './chooser.ts';
 import { Group } from './group.ts';
 import { GroupQueue } from './group-queue.ts';
 import { entryMatches, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
@@ -14,6 +16,7 @@ import { PendingReleases } from './pending-releases.ts';
 import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
 import type { Request } from './request.ts';
+import { hostnameOf } from './volume-affinity.ts';
 
 /**
  * Creates the loop that assigns pending tasks to nodes.
@@ -29,6 +32,7 @@ export function scheduleLoop(): Loop {
 class Scheduler implements Loop {
   readonly name = 'schedule';
   readonly #nodeSet = new NodeSet();
+  readonly #choosers = new ChooserCache();
   readonly #queue = new GroupQueue('schedule');
   readonly #pendingReleases = new PendingReleases();
   /** The groups of preassigned tasks. Other groups are stored in their service's state. */
@@ -37,8 +41,12 @@ class Scheduler implements Loop {
   readonly #withVolumes = new Map<TaskId, Group>();
   /** These groups go first, so that no other task takes the capacity that their predecessors release. */
   readonly #volumeQueue = new GroupQueue('schedule');
-  /** Groups that could not be scheduled. */
+  /** Groups that could not be scheduled and may go to any node. */
   readonly #blocked = new Set<Group>();
+  /** Single tasks that wait for a particular node, by the keys of the changes that may end the wait. */
+  readonly #waiting = new Dependents<Group>();
+  /** The groups in `#waiting` that a change has affected since the last retry. */
+  readonly #woken = new Set<Group>();
   /** The last priority given to a group, when it was created or made progress. */
   #lastOrder = 0;
   readonly #dirtyNodes = new Set<NodeId>();
@@ -53,10 +61,13 @@ class Scheduler implements Loop {
     this.#withVolumes.clear();
     this.#volumeQueue.clear();
     this.#blocked.clear();
+    this.#waiting.clear();
+    this.#woken.clear();
     this.#quarantinedNodes.clear();
     this.#quarantinedTasks.clear();
     this.#dirtyTasks.clear();
     this.#dirtyNodes.clear();
+    this.#choosers.clear();
     this.#nodeSet.reset();
     return this.#rebuild(view);
   }
@@ -66,8 +77,9 @@ class Scheduler implements Loop {
       if (changed.table === 'node') this.#dirtyNodes.add(changed.id as NodeId);
       if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
       if (changed.table === 'service' && changed.before?.Spec.Labels !== changed.after?.Spec.Labels)
-        for (const group of this.#withVolumes.values())
-          if (group.request.service.id === changed.id) this.#volumeQueue.mark(group);
+        for (const group of this.#waiting.of(changed.id)) this.#volumeQueue.mark(group);
+      // The cluster object holds the eviction pause, which extends the wait for a down node.
+      if (changed.table === 'cluster') for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
       if (changed.table === 'template') {
         const template = changed.after ?? changed.before;
         if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
@@ -91,7 +103,14 @@ class Scheduler implements Loop {
     this.#syncNodes(view, context, changes);
     this.#retry(changes);
     const assignments = new Assignments();
-    const pass = { view, nodeSet: this.#nodeSet, pendingReleases: this.#pendingReleases, assignments, context };
+    const pass = {
+      view,
+      nodeSet: this.#nodeSet,
+      choosers: this.#choosers,
+      pendingReleases: this.#pendingReleases,
+      assignments,
+      context,
+    };
     this.#volumeQueue.decide(context, out, assignments, (group) => this.#scheduleWithVolumes(pass, group));
     if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
       this.#queue.decide(context, out, assignments, (group) => this.#scheduleGroup(pass, group));
@@ -158,8 +177,22 @@ class Scheduler implements Loop {
     const released = this.#nodeSet.syncTask(view, task, id, context.now, changes);
     if (released !== undefined || task === undefined || !isLive(task))
       this.#recordPendingRelease(view, task, id, released, context);
+    if (released !== undefined) this.#wakeForNode(released.nodeId);
+    if (released !== undefined && task !== undefined && this.#waiting.size > 0) this.#wake(slotKeyOf(task));
+    if (task === undefined || !isLive(task) || isAssigned(task)) this.#wake(id);
     if (task !== undefined) this.#enqueue(view, task, !wasAssigned);
     return task;
+  }
+
+  #wakeForNode(id: NodeId): void {
+    if (this.#waiting.size === 0) return;
+    this.#wake(id);
+    const hostname = this.#nodeSet.candidate(id)?.node.Description?.Hostname;
+    if (hostname !== undefined) this.#wake(hostname);
+  }
+
+  #wake(key: string): void {
+    if (this.#waiting.size > 0) for (const group of this.#waiting.of(key)) this.#woken.add(group);
   }
 
   /** Records resources that the task releases before the commit. `released` is its previous entry, if that shrank. */
@@ -183,7 +216,9 @@ class Scheduler implements Loop {
     for (const id of this.#dirtyNodes) {
       if (this.#quarantinedNodes.has(id)) continue;
       try {
+        const { epoch } = this.#nodeSet;
         this.#nodeSet.syncNode(view, id, changes);
+        if (this.#nodeSet.epoch !== epoch) this.#wakeForNode(id);
       } catch (error) {
         this.#quarantine(this.#quarantinedNodes, id, error, context);
       }
@@ -214,6 +249,7 @@ class Scheduler implements Loop {
     if (group === undefined) {
       if (task.NodeID !== undefined || !hasSlotHistory(view, task)) return false;
       group = new Group(request, ++this.#lastOrder, task.ID);
+      group.followsVolumes = true;
       this.#withVolumes.set(task.ID, group);
     }
     this.#volumeQueue.mark(group);
@@ -228,7 +264,14 @@ class Scheduler implements Loop {
     // The state of a service without active tasks may have been dropped, and the task must count in the current one.
     if (isPending) group.request = pass.nodeSet.services.requestForTask(pass.view, task) ?? group.request;
     const decision = isPending ? placeWithVolumes(pass, group, task) : settled;
-    if (!isPending || pass.nodeSet.hasTask(id)) this.#withVolumes.delete(id);
+    const isWaiting = isPending && !pass.nodeSet.hasTask(id);
+    if (isWaiting) this.#waiting.set(group, volumeWaitKeys(pass.view, task));
+    else {
+      this.#waiting.delete(group);
+      this.#withVolumes.delete(id);
+    }
+    if (isWaiting && group.blocked !== undefined) this.#blocked.add(group);
+    else this.#blocked.delete(group);
     return decision;
   }
 
@@ -244,11 +287,13 @@ class Scheduler implements Loop {
 
   /** Requeues the blocked groups that the changes may unblock, longest waiting first. */
   #retry(changes: SchedulingChanges): void {
-    if (!changes.nodes && !changes.capacity) return;
-    for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
-    const waiting = [...this.#blocked].sort((a, b) => a.order - b.order);
-    for (const group of waiting)
-      if (group.blocked !== undefined && (changes.nodes || group.blocked.dependsOnTasks)) this.#queue.mark(group);
+    const groups = [...this.#woken];
+    this.#woken.clear();
+    if (changes.nodes || changes.capacity)
+      for (const group of this.#blocked)
+        if (changes.nodes || group.blocked?.dependsOnTasks === true) groups.push(group);
+    for (const group of groups.sort((a, b) => a.order - b.order))
+      (group.followsVolumes ? this.#volumeQueue : this.#queue).mark(group);
   }
 
   /** Schedules a group. An assigned task leaves it, and returns through a reverted change if that is dropped. */
@@ -267,7 +312,8 @@ class Scheduler implements Loop {
     }
     // A group that made progress moves behind the others, so that they get the next free capacity.
     if (group.size < waiting) group.order = ++this.#lastOrder;
-    if (group.blocked === undefined) this.#blocked.delete(group);
+    if (first.NodeID !== undefined) this.#waiting.set(group, [first.ID, first.NodeID]);
+    else if (group.blocked === undefined) this.#blocked.delete(group);
     else this.#blocked.add(group);
     return decision;
   }
@@ -275,12 +321,23 @@ class Scheduler implements Loop {
   #drop(group: Group): void {
     this.#blocked.delete(group);
     if (group.onlyTask !== undefined) {
+      this.#waiting.delete(group);
       this.#preassigned.delete(group.onlyTask);
       return;
     }
     group.request.service.drop(group);
     this.#nodeSet.services.release(group.request.service);
   }
+}
+
+/**
+ * Returns the keys of the changes that may end a task's wait for its volumes: changes to the task, its service, its
+ * slot, the node with the data, or another node with the same hostname.
+ */
+function volumeWaitKeys(view: View, task: Task): readonly string[] {
+  const site = findVolumeSite(view, task.ServiceID, task.Slot) ?? findStartingSite(view, task.ServiceID, task.Slot);
+  const nodeKeys = site === undefined ? [] : [site.NodeID, hostnameOf(view, site)];
+  return [task.ID, task.ServiceID, slotKeyOf(task), ...nodeKeys];
 }
 
 /** Marks a task as shut down if it was stopped before assignment, because no agent will report its status. */

@@ -15,7 +15,7 @@ test('always chooses a node that ranks as well as the best in a freshly built qu
       (nodes, tasks, maxReplicas) => {
         const { nodeSet, request: unlimited, assign } = createNodeSet(nodes);
         const request = { ...unlimited, requirements: { ...unlimited.requirements, maxReplicas } };
-        const candidates = nodeSet.eligible(request).all();
+        const candidates = nodeSet.eligible(request).queue().all();
         const queue = new NodeQueue(candidates, request, requestKey(request), NOW);
         for (let task = 0; task < tasks; task++) {
           const chosen = queue.best();

@@ -3,10 +3,13 @@ import { type Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { hasCapacity } from './filters.ts';
 import type { Request } from './request.ts';
 
+/** A node's rank when it was last read. The entry is stale once the node has a newer one. */
 interface Ranked {
   readonly candidate: Candidate;
+  /** Recent failures of the spec, or 0 if they are below the threshold. */
   readonly failures: number;
   serviceTasks: number;
+  activeTasks: number;
 }
 
 /**
@@ -17,32 +20,27 @@ interface Ranked {
  * the same amount, so the ring stays sorted. This is a hot path (see the `scheduler` benchmark).
  */
 export class NodeQueue {
+  /** Whether a node is ranked last for its failures. They expire, so the queue must not be kept for later passes. */
+  hasFailingNodes = false;
   readonly #request: Request;
-  /** Nodes that have not received a task from this queue. */
+  readonly #spec: string;
   readonly #heap: Ranked[];
   /** Nodes that have received a task, in a ring buffer sized for all nodes. */
   readonly #ring: Ranked[] = [];
   readonly #nodes: number;
   #head = 0;
   #length = 0;
+  /** The current entry of each node that was updated. Its earlier entries are dropped when they reach the head. */
+  readonly #updated = new Map<Candidate, Ranked>();
   /** The node that `best` last returned. */
   #chosen: Ranked | undefined;
-  #tasks = 0;
 
   constructor(candidates: readonly Candidate[], request: Request, spec: string, now: Instant) {
     this.#request = request;
-    this.#heap = candidates.map((candidate) => {
-      const serviceTasks = request.service.activeOn(candidate);
-      this.#tasks += serviceTasks;
-      return { candidate, failures: candidate.recentFailures(spec, now), serviceTasks };
-    });
+    this.#spec = spec;
+    this.#heap = candidates.map((candidate) => this.#rank(candidate, now));
     this.#nodes = this.#heap.length;
     for (let index = (this.#heap.length >> 1) - 1; index >= 0; index--) this.#siftDown(index);
-  }
-
-  /** Number of the service's tasks on these nodes. */
-  get tasks(): number {
-    return this.#tasks;
   }
 
   /**
@@ -55,7 +53,9 @@ export class NodeQueue {
       const next = this.#length === 0 ? undefined : this.#ring[this.#head];
       const best = top === undefined || (next !== undefined && isBetter(next, top)) ? next : top;
       this.#chosen = best;
-      if (best === undefined || hasCapacity(best.candidate, this.#request)) return best?.candidate;
+      if (best === undefined) return undefined;
+      const isCurrent = this.#updated.size === 0 || (this.#updated.get(best.candidate) ?? best) === best;
+      if (isCurrent && hasCapacity(best.candidate, this.#request)) return best.candidate;
       this.#removeHead(best);
     }
   }
@@ -66,8 +66,38 @@ export class NodeQueue {
     if (chosen === undefined) return;
     this.#removeHead(chosen);
     chosen.serviceTasks++;
-    this.#tasks++;
-    this.#ring[(this.#head + this.#length++) % this.#nodes] = chosen;
+    chosen.activeTasks++;
+    const last = this.#length === 0 ? undefined : this.#ring[(this.#head + this.#length - 1) % this.#nodes];
+    // After an update, the ring may be full of stale entries, or end with a node that ranks lower.
+    if (this.#length === this.#nodes || (last !== undefined && isBetter(chosen, last))) this.#push(chosen);
+    else this.#ring[(this.#head + this.#length++) % this.#nodes] = chosen;
+  }
+
+  /** Ranks one of the queue's nodes again after its tasks changed. O(log n). */
+  update(candidate: Candidate, now: Instant): void {
+    const ranked = this.#rank(candidate, now);
+    this.#updated.set(candidate, ranked);
+    this.#push(ranked);
+  }
+
+  #rank(candidate: Candidate, now: Instant): Ranked {
+    const recent = candidate.recentFailures(this.#spec, now);
+    const failures = recent < FAILURE_THRESHOLD ? 0 : recent;
+    if (failures > 0) this.hasFailingNodes = true;
+    const serviceTasks = this.#request.service.activeOn(candidate);
+    return { candidate, failures, serviceTasks, activeTasks: candidate.activeTasks };
+  }
+
+  #push(ranked: Ranked): void {
+    const heap = this.#heap;
+    let index = heap.length;
+    while (index > 0) {
+      const parent = heap[(index - 1) >> 1];
+      if (parent === undefined || !isBetter(ranked, parent)) break;
+      heap[index] = parent;
+      index = (index - 1) >> 1;
+    }
+    heap[index] = ranked;
   }
 
   /** Removes the head of the heap or of the ring. */
@@ -106,8 +136,7 @@ export class NodeQueue {
 }
 
 function isBetter(a: Ranked, b: Ranked): boolean {
-  if ((a.failures >= FAILURE_THRESHOLD || b.failures >= FAILURE_THRESHOLD) && a.failures !== b.failures)
-    return a.failures < b.failures;
+  if (a.failures !== b.failures) return a.failures < b.failures;
   if (a.serviceTasks !== b.serviceTasks) return a.serviceTasks < b.serviceTasks;
-  return a.candidate.activeTasks < b.candidate.activeTasks;
+  return a.activeTasks < b.activeTasks;
 }

@@ -2,10 +2,9 @@ import { IdMap, type Instant } from '../../base/index.ts';
 import { type GenericResource, isTerminal, type Node, type NodeId, type Task, type TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned, isLive, placementChanged } from '../tasks/index.ts';
-import type { BucketQueue } from './bucket-queue.ts';
 import { Candidate, FAILURE_WINDOW_MS, type Reservation } from './candidate.ts';
 import { ChangedNodes } from './changed-nodes.ts';
-import { EligibleNodes } from './eligible.ts';
+import { EligibleNodes, type EligibleSet } from './eligible.ts';
 import { type Request, ServiceStates } from './request.ts';
 
 /** A task's reservation and its node. There is one per assigned task, about 64 bytes each. */
@@ -85,8 +84,8 @@ export class NodeSet {
     return this.#candidates.values();
   }
 
-  /** Returns the nodes that pass the static filters for a request, ordered by their current task count. */
-  eligible({ requirements }: Request): BucketQueue {
+  /** Returns the nodes that pass the static filters for a request. The set is valid until a node changes. */
+  eligible({ requirements }: Request): EligibleSet {
     return this.#eligible.get(requirements, this.#candidates);
   }
 

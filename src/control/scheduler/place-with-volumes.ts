@@ -9,12 +9,12 @@ import type { Candidate } from './candidate.ts';
 import type { Group } from './group.ts';
 import {
   assignIndividually,
-  chooserFor,
   explainBlocked,
   noSuitableNode,
   PLACED_MESSAGE,
   type SchedulingPass,
   stayPending,
+  withChooser,
 } from './place.ts';
 import { describeVolumePlan, hostnameOf, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
@@ -77,7 +77,7 @@ function placeAnywhere(
   moved?: VolumeNotice,
 ): Decision {
   const { nodeSet, context } = pass;
-  const candidate = chooserFor(nodeSet, group, context).best();
+  const candidate = withChooser(pass, group, (chooser) => chooser.best());
   if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
   group.blocked = explainBlocked(nodeSet, group, group.request, false);
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;

@@ -6,13 +6,13 @@ import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklis
 import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
 import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
+import type { Chooser, ChooserCache } from './chooser.ts';
 import { explain, hasCapacity, isEligible } from './filters.ts';
 import type { Group } from './group.ts';
+import { NodeQueue } from './node-queue.ts';
 import type { NodeSet } from './node-set.ts';
 import type { PendingReleases } from './pending-releases.ts';
 import { type Request, requestKey } from './request.ts';
-import { isSmallGroup, SmallGroupChooser } from './small-group.ts';
-import { type Chooser, createChooser } from './spread.ts';
 
 export const PLACED_MESSAGE = 'scheduler assigned task to node';
 const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node';
@@ -21,6 +21,7 @@ const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node'
 export interface SchedulingPass {
   readonly view: View;
   readonly nodeSet: NodeSet;
+  readonly choosers: ChooserCache;
   readonly pendingReleases: PendingReleases;
   readonly assignments: Assignments;
   readonly context: LoopContext;
@@ -28,9 +29,12 @@ export interface SchedulingPass {
 
 /** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
 export function placeGroup(pass: SchedulingPass, group: Group): Decision {
-  const { view, nodeSet, pendingReleases, assignments, context } = pass;
+  return withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser));
+}
+
+function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decision {
+  const { view, nodeSet, pendingReleases, assignments } = pass;
   const { request } = group;
-  const chooser = chooserFor(nodeSet, group, context);
   const before = assignments.count;
   const others: Transaction[] = [];
   for (;;) {
@@ -39,7 +43,6 @@ export function placeGroup(pass: SchedulingPass, group: Group): Decision {
     const placed = assignments.count - before + others.length;
     if (placed >= MAX_CHANGES_PER_PASS) {
       group.blocked = undefined;
-      group.chooser = { chooser, epoch: nodeSet.epoch, changeSequence: nodeSet.changedNodes.sequence };
       return { transactions: others, more: true };
     }
     const candidate = chooser.best();
@@ -87,20 +90,22 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text + advice }, { transactions: [], placed: 0 });
 }
 
-/** Returns a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
-export function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Chooser {
-  const { chooser: cached, blocked, request } = group;
-  group.chooser = undefined;
-  if (cached?.epoch === nodeSet.epoch && cached.changeSequence === nodeSet.changedNodes.sequence) return cached.chooser;
+/** Calls `place` with a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
+export function withChooser<T>(pass: SchedulingPass, group: Group, place: (chooser: Chooser) => T): T {
+  const { nodeSet, choosers, context } = pass;
+  const { blocked, request } = group;
   const changedNodes =
-    blocked?.epoch === nodeSet.epoch ? nodeSet.changedNodes.since(blocked.changeSequence) : undefined;
-  if (changedNodes !== undefined && request.requirements.spread.length === 0) {
+    blocked?.epoch === nodeSet.epoch && request.requirements.spread.length === 0
+      ? nodeSet.changedNodes.since(blocked.changeSequence)
+      : undefined;
+  if (changedNodes !== undefined) {
     const changed = changedNodes.filter((candidate) => isEligible(candidate, request));
-    return createChooser(changed, request, requestKey(request), context.now);
+    return place(new NodeQueue(changed, request, requestKey(request), context.now));
   }
-  const eligible = nodeSet.eligible(request);
-  if (isSmallGroup(request, group.size, eligible.size)) return new SmallGroupChooser(nodeSet, request, context.now);
-  return createChooser(eligible.all(), request, requestKey(request), context.now);
+  const chooser = choosers.take(nodeSet, request, group.size, context.now);
+  const result = place(chooser);
+  choosers.keep(chooser);
+  return result;
 }
 
 /** Scans all nodes to explain why a group is blocked, unless no node changed and no task was assigned since. */

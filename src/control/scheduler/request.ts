@@ -20,11 +20,12 @@ export class ServiceStates {
     this.#states.clear();
   }
 
-  /** Invalidates the cached request after one of the service's templates was written or removed. */
+  /** Invalidates the cached requests after one of the service's templates was written or removed. */
   invalidate(serviceId: ServiceId): void {
     const state = this.#states.get(serviceId);
     if (state === undefined) return;
     state.request = undefined;
+    state.earlierRequest = undefined;
     this.release(state);
   }
 
@@ -37,6 +38,7 @@ export class ServiceStates {
   requestForTask(view: View, { ServiceID, Internal }: Task): Request | undefined {
     const existing = this.#states.get(ServiceID);
     if (existing?.request?.specVersion === Internal.SpecVersion) return existing.request;
+    if (existing?.earlierRequest?.specVersion === Internal.SpecVersion) return existing.earlierRequest;
     const template = view.template(ServiceID, Internal.SpecVersion);
     return template === undefined ? undefined : this.#create(view, template, existing);
   }
@@ -57,6 +59,7 @@ export class ServiceStates {
       state,
       this.#requirements.get(template, networkRequirements(view, template)),
     );
+    state.earlierRequest = state.request;
     state.request = request;
     return request;
   }

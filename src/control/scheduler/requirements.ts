@@ -1,6 +1,7 @@
 import {
   type Constraint,
   equalCanonical,
+  INGRESS,
   isEncrypted,
   localVolumeMounts,
   maxReplicasPerNode,
@@ -178,7 +179,7 @@ export function networkRequirements(view: View, template: TaskTemplate): Network
     const network = view.get('network', Target);
     return network === undefined ? none : [network];
   });
-  const ingress = usesIngress(template) ? [...view.list('network')].filter(({ Spec }) => Spec.Ingress === true) : none;
+  const ingress = usesIngress(template) ? [...view.find('network', 'role', INGRESS)] : none;
   if (named.length + ingress.length === 0) return noNetworks;
   const isOverlay = ({ Spec: { Driver = '' } }: Network) => Driver === '' || Driver === 'overlay';
   return {

@@ -15,8 +15,9 @@ export class ServiceState {
   readonly id: ServiceId;
   /** Number of active tasks across all nodes. */
   active = 0;
-  /** The most recently used request. Requests for the other spec of a rolling update are rare enough to recreate. */
+  /** The two most recently created requests. A rolling update alternates between its old and its new spec. */
   request: Request | undefined;
+  earlierRequest: Request | undefined;
   /** The groups of pending tasks that are not preassigned, one per spec. */
   groups: readonly Group[] = none;
   /** Fast path for a service whose tasks are all on one node. */
@@ -32,6 +33,11 @@ export class ServiceState {
   activeOn(candidate: Candidate): number {
     if (this.#byNode === undefined) return candidate === this.#node ? this.#onNode : 0;
     return this.#byNode.get(candidate) ?? 0;
+  }
+
+  /** Returns the number of the service's active tasks on each node that has any. */
+  activeByNode(): Iterable<readonly [Candidate, number]> {
+    return this.#byNode ?? (this.#node === undefined || this.#onNode === 0 ? none : [[this.#node, this.#onNode]]);
   }
 
   count(candidate: Candidate, delta: 1 | -1): void {

@@ -1,10 +1,8 @@
 import type { Instant } from '../../base/index.ts';
 import {
   ADDRESS_COOLDOWN_MS,
-  isTerminal,
   type Node,
   parseInstant,
-  runningSince,
   type Service,
   stopGraceMs,
   type Task,
@@ -18,7 +16,6 @@ import {
   createTask,
   isDirty,
   isLive,
-  mayStillRun,
   parseSlotKey,
   put,
   type SlotKey,
@@ -62,7 +59,7 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
     const needsAddress = blocked.Status.State === 'new';
     // The capacity of other nodes is of no use to a global task.
     if (needsAddress || !rollout.isGlobal) {
-      releaseTime ??= lastReleaseTime(view, service);
+      releaseTime ??= rollout.releases.lastTime(view);
       const usableAt = releaseTime + RELEASE_MARGIN_MS + (needsAddress ? ADDRESS_COOLDOWN_MS : 0);
       if (now < Math.min(usableAt, waitLimit(service, blocked))) continue;
     }
@@ -109,21 +106,6 @@ function freesAddress(view: View, blocked: Task, old: readonly Task[], now: Inst
       return network !== undefined && isFull && freesAddressForTask(view, network, task, now);
     }),
   );
-}
-
-/**
- * Returns when another task of the service last released its resources, or `Infinity` if one is about to. Waiting for
- * those resources avoids downtime: with one spare node, each new task takes the node that the previous slot left.
- */
-function lastReleaseTime(view: View, service: Service): Instant {
-  let last = Number.NEGATIVE_INFINITY;
-  for (const task of view.tasksOfService(service.ID)) {
-    const { Status, Internal } = task;
-    if (isTerminal(Status.State) && runningSince(task) !== undefined) last = Math.max(last, Internal.AppliedAt);
-    const isTakingOver = Internal.ByUpdate === true && task.DesiredState === 'running' && Status.State !== 'running';
-    if ((isTakingOver || !isLive(task)) && mayStillRun(view, task)) return Number.POSITIVE_INFINITY;
-  }
-  return last;
 }
 
 /** Returns the time after which a task no longer waits for other slots, which may be stuck themselves. */

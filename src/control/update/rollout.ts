@@ -19,6 +19,7 @@ import {
 import { possiblyMissedTerminations } from './failure.ts';
 import { monitoredTask, settledTime } from './monitored-task.ts';
 import { UpdateProgress } from './progress.ts';
+import { Releases } from './releases.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import { isRolling } from './status.ts';
 
@@ -58,6 +59,7 @@ export class Rollout {
   /** Unassigned slots whose only task was created by the update and cannot be allocated or scheduled. */
   readonly unplaced = new Map<SlotKey, Task>();
   readonly progress: UpdateProgress;
+  readonly releases = new Releases();
   /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
   readonly #changedOverlaps = new Set<SlotKey>();
   readonly #dirty = new Set<SlotKey>();
@@ -140,6 +142,7 @@ export class Rollout {
 
   #evaluate(view: View, service: Service, key: SlotKey, tasks: readonly Task[], committed = view): void {
     const wasActive = this.progress.reset(key);
+    this.releases.record(key, tasks);
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
     for (const slots of [this.blocked, this.unavailable, this.unassigned, this.unplaced]) slots.delete(key);

@@ -7,7 +7,6 @@ import {
   parseInstant,
   type Service,
   type ServiceSpec,
-  type Task,
   type Timestamp,
   updatePolicy,
   withNextJobIteration,
@@ -81,10 +80,16 @@ function isRollbackTarget(view: View, service: Service, now: Timestamp): boolean
 function hasPassedMonitoring(view: View, service: Service, now: Instant): boolean {
   if (service.UpdateStatus?.State !== 'updating' || service.Internal.Rollout?.Failed.length !== 0) return false;
   const latestStart = now - updatePolicy(service.Spec).monitorMs;
-  const live = [...view.tasksOfService(service.ID)].filter(isLive);
-  const hasPassed = (task: Task) =>
-    task.Status.State === 'running' && task.Internal.AppliedAt <= latestStart && !isDirty(view, service, task);
-  return live.length > 0 && live.every(hasPassed);
+  let hasLiveTask = false;
+  // Slots are updated in ascending order, so the last ones usually end the search.
+  for (const slot of [...view.slotsOfService(service.ID)].reverse())
+    for (const task of view.tasksOfSlot(service.ID, slot)) {
+      if (!isLive(task)) continue;
+      if (task.Status.State !== 'running' || task.Internal.AppliedAt > latestStart) return false;
+      if (isDirty(view, service, task)) return false;
+      hasLiveTask = true;
+    }
+  return hasLiveTask;
 }
 
 /** Reports whether the current spec was rolled out completely, or needed no rollout. */

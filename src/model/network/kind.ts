@@ -1,10 +1,11 @@
 import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
+import { INGRESS } from '../task-template/task-template.ts';
 import type { Network } from './network.ts';
 
-export const networkKind: Kind<Network> = {
+export const networkKind: Kind<Network, 'role'> = {
   nameOf: (network) => network.Spec.Name,
-  indexes: {},
+  indexes: { role: ({ Spec }) => (Spec.Ingress === true ? INGRESS : undefined) },
   present: presentNetwork,
   // Allocation does not change the version, but `docker network inspect` shows the subnets from then on.
   events: { isPublished: (before, after) => before.Allocated === undefined && after.Allocated !== undefined },

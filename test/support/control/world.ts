@@ -2,6 +2,7 @@ import { assert, messageOf } from '../../../src/base/index.ts';
 import { cooldownWrites, networkRemoval } from '../../../src/control/allocator/index.ts';
 import { createLoops } from '../../../src/control/loops.ts';
 import type { Loop, QuarantineReport } from '../../../src/control/runtime/loop.ts';
+import { earliest } from '../../../src/control/runtime/worklist.ts';
 import { isLive } from '../../../src/control/tasks/index.ts';
 import { rollBackSpec, updateSpec } from '../../../src/control/update/index.ts';
 import {
@@ -266,10 +267,7 @@ export class World {
     const end = this.clock.now() + seconds * 1000;
     for (;;) {
       this.settle();
-      const next = Math.min(
-        this.clock.nextTimer() ?? Infinity,
-        ...this.#loops.map((loop) => loop.nextDeadline() ?? Infinity),
-      );
+      const next = earliest(this.clock.nextTimer(), this.nextDeadline()) ?? Infinity;
       if (next > end) break;
       this.clock.advance(Math.max(0, next - this.clock.now()));
     }
@@ -306,6 +304,11 @@ export class World {
   /** Reports whether any loop has work left that it can do immediately. */
   hasMore(): boolean {
     return this.#loops.some((loop) => loop.nextDeadline() === Number.NEGATIVE_INFINITY);
+  }
+
+  /** Returns the earliest time at which a loop has work to do. */
+  nextDeadline(): number | undefined {
+    return earliest(...this.#loops.map((loop) => loop.nextDeadline()));
   }
 
   /** Returns the transactions that the loops propose next. They must all be applied or dropped before the next call. */

@@ -1,4 +1,4 @@
-import type { Network } from '../../../model/index.ts';
+import { INGRESS, type Network } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { ambiguousError } from '../lookup.ts';
 
@@ -16,8 +16,8 @@ export function findNetwork(view: View, idOrName: string): Network | undefined {
   return found[0];
 }
 
-/** Returns the ingress network, if there is one. Scans all networks. */
+/** Returns the ingress network, if there is one. */
 export function ingressNetwork(view: View): Network | undefined {
-  for (const network of view.list('network')) if (network.Spec.Ingress === true) return network;
-  return undefined;
+  const [network] = view.find('network', 'role', INGRESS);
+  return network;
 }

@@ -1,0 +1,61 @@
+import { BucketQueue } from './bucket-queue.ts';
+import type { Candidate } from './candidate.ts';
+import type { ChangedNodes } from './changed-nodes.ts';
+import type { Requirements } from './requirements.ts';
+
+/** The nodes that share the values of the first spread labels. A leaf has no label left to split by. */
+export type Subset = BucketQueue | ReadonlyMap<string, Subset>;
+
+/**
+ * The eligible nodes of a request, split by the labels of its spread preferences. All services with the same
+ * requirements share it. It is valid until a node is added, changed or removed.
+ */
+export class Partition {
+  readonly root: Subset;
+  readonly #changedNodes: ChangedNodes;
+  readonly #candidates: readonly Candidate[];
+  readonly #leafByIndex: (BucketQueue | undefined)[] = [];
+  readonly #positions = { entries: new Int32Array(0) };
+  #seen: number;
+
+  constructor(candidates: readonly Candidate[], spread: Requirements['spread'], changedNodes: ChangedNodes) {
+    this.#candidates = candidates;
+    this.#changedNodes = changedNodes;
+    this.#seen = changedNodes.sequence;
+    this.root = this.#split(candidates, spread);
+  }
+
+  /** Returns the leaf that contains a node, or `undefined` if the node is not eligible. */
+  leafOf(candidate: Candidate): BucketQueue | undefined {
+    return candidate.isRemoved ? undefined : this.#leafByIndex[candidate.index];
+  }
+
+  /** Orders the nodes of each leaf by their current task count. */
+  refresh(): void {
+    if (!this.#changedNodes.applyTo(this, this.#seen)) for (const candidate of this.#candidates) this.update(candidate);
+    this.#seen = this.#changedNodes.sequence;
+  }
+
+  update(candidate: Candidate): void {
+    this.leafOf(candidate)?.update(candidate);
+  }
+
+  #split(candidates: readonly Candidate[], [preference, ...rest]: Requirements['spread']): Subset {
+    if (preference === undefined) return this.#createLeaf(candidates);
+    const byValue = Map.groupBy(candidates, ({ node }) => {
+      const labels = preference.owner === 'node' ? node.Spec.Labels : node.Description?.Engine?.Labels;
+      return labels?.[preference.label] ?? '';
+    });
+    return new Map(Array.from(byValue, ([value, nodes]) => [value, this.#split(nodes, rest)]));
+  }
+
+  #createLeaf(candidates: readonly Candidate[]): BucketQueue {
+    const leaf = new BucketQueue(this.#positions);
+    for (const candidate of candidates) {
+      leaf.add(candidate);
+      while (this.#leafByIndex.length <= candidate.index) this.#leafByIndex.push(undefined);
+      this.#leafByIndex[candidate.index] = leaf;
+    }
+    return leaf;
+  }
+}
