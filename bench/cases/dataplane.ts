@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { BaselineNetwork } from '../dataplane/baseline.ts';
-import { BusyNode } from '../dataplane/change.ts';
+import { BusyNode, type BusyNodeSize } from '../dataplane/change.ts';
 import { type Load, latency, requestRate, reusePorts, serve, throughput, waitForServer } from '../dataplane/load.ts';
 import { type FirstResponseTimes, NewTaskCluster } from '../dataplane/new-task.ts';
 import { type NetworkPaths, THROUGHPUT_PORT } from '../dataplane/paths.ts';
@@ -50,7 +50,12 @@ const faults = [
   ['repair deleted link', 'ip link delete ruche.portsofth'],
 ] as const;
 
-const SERVICES = [10, 100, 1_000];
+const BUSY_NODES: readonly BusyNodeSize[] = [
+  { localTasks: 20, services: 10 },
+  { localTasks: 200, services: 10 },
+  { localTasks: 20, services: 100 },
+  { localTasks: 20, services: 1_000 },
+];
 
 /** The cases of a quick run, unless --only selects others. Each traffic case takes 6 s even in a quick run. */
 const QUICK_CASES: readonly string[] = [
@@ -144,16 +149,16 @@ async function* measureRepairs({ only = '', quick, signal, progress }: BenchOpti
 
 async function* measureChanges(options: BenchOptions): AsyncIterable<Result> {
   const { quick, signal, progress } = options;
-  for (const services of SERVICES) {
-    const name = `one change, ${services} services`;
+  for (const size of BUSY_NODES) {
+    const name = `one change, ${size.localTasks} tasks, ${size.services} services`;
     if (!isSelected(name, options) || signal.aborted) continue;
     progress(name);
-    const node = new BusyNode(services);
+    const node = new BusyNode(size);
     try {
       await node.start();
       const samples: number[] = [];
       for (let round = 0; round < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted; round++)
-        samples.push(await timed(() => node.setBackends(round % 2 === 0 ? 9 : 10)));
+        samples.push(await timed(() => node.setServing(round % 2 === 1)));
       if (!signal.aborted) yield summarize({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
     } finally {
       await node.stop();

@@ -13,7 +13,7 @@ import type { NetworkKernel } from './kernel/kernel.ts';
 import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';
 import { type ContainerInterface, localNodeEndpoints, taskNamespace } from './plan/build-desired-state.ts';
-import { type EngineLink, engineLink, rulesFor } from './plan/engine-link.ts';
+import { type EngineLink, engineLink } from './plan/engine-link.ts';
 import { sandboxName, stripPrefixLength } from './plan/names.ts';
 import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
@@ -165,11 +165,6 @@ export class NodeNetworks {
     if (link === undefined) throw networkError('task-address-unknown', { address });
     await this.#options.kernel.apply(link.stages);
     return link;
-  }
-
-  /** Returns the nft script for a container with these addresses that the engine has not reported yet. */
-  rulesFor(addresses: readonly string[]): string {
-    return rulesFor(this.#state.desired(), addresses);
   }
 
   /** Records the namespace that the engine created for each task address, so that those links are reconciled too. */

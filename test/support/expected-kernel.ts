@@ -86,7 +86,7 @@ export function expectedKernelState(swarm: ConvergedSwarm, host: SwarmHost): rea
     ...networks.flatMap((network) => sandboxLines(swarm, host, network)),
     ...(peers.size > 0 ? ['net-tunnels namespace'] : []),
     ...others.map(({ address }) => `net-tunnels peer ${address}:4790`),
-    ...tasks.flatMap((task) => taskLines(swarm, task)),
+    ...tasks.flatMap(taskLines),
   ].sort();
 }
 
@@ -172,7 +172,7 @@ function meshLines(swarm: ConvergedSwarm, { Id }: ApiNetwork): readonly string[]
 function balancerLines(swarm: ConvergedSwarm, networkId: string): readonly string[] {
   return swarm.services.flatMap((service) =>
     vipsOf(service, networkId).flatMap((vip) => {
-      const chain = `to_${networkId}_${service.ID}_${familyOf(vip)}`;
+      const chain = `to_${service.ID}_${familyOf(vip)}`;
       const backends = backendsOf(swarm, service, networkId).filter(
         (candidate) => familyOf(candidate) === familyOf(vip),
       );
@@ -184,12 +184,10 @@ function balancerLines(swarm: ConvergedSwarm, networkId: string): readonly strin
   );
 }
 
-function taskLines(swarm: ConvergedSwarm, { ID, NetworksAttachments = [], Status }: ApiTask): readonly string[] {
-  const isIngress = (id: string) => swarm.networks.some(({ Id, Ingress }) => Id === id && Ingress);
-  const lines = NetworksAttachments.flatMap(({ Network, Addresses }, index) => [
+function taskLines({ ID, NetworksAttachments = [], Status }: ApiTask): readonly string[] {
+  const lines = NetworksAttachments.flatMap(({ Addresses }, index) => [
     `link eth${index}`,
     ...Addresses.map((address) => `address eth${index} ${address}`),
-    ...(isIngress(Network.ID) ? [] : balancerLines(swarm, Network.ID)),
   ]);
   return [
     ...['namespace', ...lines].map((line) => `${ID} ${line}`),

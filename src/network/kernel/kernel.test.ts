@@ -90,7 +90,7 @@ test.each([
   await kernel.waitForLinksUp();
   const inTask = queries.filter((command) => command.includes('r-web1'));
   expect(inTask).toHaveLength(times);
-  expect(inTask[0]).toBe('ip -n r-web1 -batch -');
+  expect(inTask[0]).toBe('nsenter --net=/run/netns/r-web1 ip -batch -');
 });
 
 test('leaves foreign objects in the host namespace alone', async () => {

@@ -303,13 +303,8 @@ export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForce
     case 'ip':
     case 'wait':
     case 'bridge':
-      return [
-        program === 'wait' ? 'ip' : program,
-        ...(namespace === undefined ? [] : ['-n', namespace]),
-        ...(isForced ? ['-force'] : []),
-        '-batch',
-        '-',
-      ];
+      // `ip -n` would copy the mount table, which grows with the number of tasks.
+      return [...inside, program === 'wait' ? 'ip' : program, ...(isForced ? ['-force'] : []), '-batch', '-'];
     case 'nft':
       return [...inside, 'nft', '-f', '-'];
     case 'sh':

@@ -1,23 +1,23 @@
 import { deriveMac, parseAddress } from '../../model/index.ts';
 import type { DesiredNetwork, LocalTask } from './desired-state.ts';
+import { replyRules } from './load-balancer.ts';
+import { memoize } from './memoize.ts';
 import { bridgePortName, isIpv4, PORT_PREFIX, stripPrefixLength } from './names.ts';
 import { preallocated, type RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
 /**
- * Returns the anti-spoofing rules for a sandbox's bridge. A task may send only from its own IP and MAC addresses,
- * whatever capabilities it has. On the ingress network, tasks may reply to nodes but cannot reach each other.
+ * Returns the rules for a sandbox's bridge. A task may send only from its own IP and MAC addresses, whatever
+ * capabilities it has. On the ingress network, tasks may reply to nodes but cannot reach each other. On other networks,
+ * replies from backends are passed to the load balancer.
  */
-export function bridgeFilterRules({ tasks, remote, published }: DesiredNetwork): RuleSet {
-  const isIsolated = published !== undefined;
-  const nodes = remote.filter(({ gateway }) => gateway === undefined).flatMap(({ addresses }) => addresses);
+export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
+  const { tasks, published } = network;
   const ports = tasks.map(({ id }) => `"${bridgePortName(id)}" : goto ${taskChainName(id)}`);
-  const sets = new Map([['tasks', preallocated({ kind: 'map', type: 'ifname : verdict', elements: ports })]]);
-  if (isIsolated)
-    sets.set('nodes', { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(stripPrefixLength) });
+  const { sets, chains } = published === undefined ? replyRules(network) : isolationRules(network);
   return {
     family: 'bridge',
-    sets,
+    sets: new Map([['tasks', preallocated({ kind: 'map', type: 'ifname : verdict', elements: ports })], ...sets]),
     chains: new Map([
       [
         'from_tasks',
@@ -29,9 +29,20 @@ export function bridgeFilterRules({ tasks, remote, published }: DesiredNetwork):
           `iifname "${PORT_PREFIX}*" drop`,
         ],
       ],
-      ...(isIsolated ? [['between_ports', ingressIsolationRules] as const] : []),
-      ...tasks.map((task) => [taskChainName(task.id), antiSpoofingRules(task)] as const),
+      ...chains,
+      ...tasks.map((task) => taskChain(task)),
     ]),
+  };
+}
+
+const taskChain = memoize((task: LocalTask) => [taskChainName(task.id), antiSpoofingRules(task)] as const);
+
+function isolationRules({ remote }: DesiredNetwork): Pick<RuleSet, 'sets' | 'chains'> {
+  const nodes = remote.filter(({ gateway }) => gateway === undefined).flatMap(({ addresses }) => addresses);
+  const elements = nodes.filter(isIpv4).map(stripPrefixLength);
+  return {
+    sets: new Map([['nodes', { kind: 'set', type: 'ipv4_addr', elements }]]),
+    chains: new Map([['between_ports', ingressIsolationRules]]),
   };
 }
 

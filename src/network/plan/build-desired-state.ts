@@ -16,14 +16,17 @@ import type {
   DefaultBridgeTask,
   DesiredNetwork,
   DesiredNetworks,
+  DesiredService,
   HostPort,
   LocalAllocations,
   LocalTask,
   LocalTunnel,
   PublishedPort,
+  RemoteEndpoint,
   TunnelPeer,
 } from './desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
+import { memoize } from './memoize.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
 import { TUNNEL_OVERHEAD, tunnelAddress, VXLAN6_OVERHEAD } from './wireguard.ts';
 
@@ -91,7 +94,10 @@ function containerInterface(
   return containers?.get(stripPrefixLength(first)) ?? { namespace: taskNamespace(owner, ID), interface: Interface };
 }
 
-/** Builds a node's desired state from the managers' records and its local allocations, in linear time. */
+/**
+ * Builds a node's desired state from the managers' records and its local allocations. Networks, endpoints and services
+ * whose records have not changed are reused from the previous call.
+ */
 export function buildDesiredState(
   records: Iterable<EndpointRecord>,
   self: LocalNode,
@@ -113,6 +119,7 @@ export function buildDesiredState(
     network?.Driver === undefined && network?.VxlanID !== NO_VXLAN ? nodes : [],
   );
   const routes = chooseTaskRoutes(all, self);
+  const unreachableNodes = [...(self.unreachableNodes ?? [])];
   const networks = all.flatMap(({ network, ...rest }) =>
     // Every node receives the ingress network, but it is not needed until a service publishes a port. The tasks of a
     // removed service need it until they have stopped.
@@ -120,13 +127,21 @@ export function buildDesiredState(
     network.Driver !== undefined ||
     (network.Ingress && rest.services.length + rest.tasks.length === 0)
       ? []
-      : [buildNetwork(network, rest, self, routes)],
+      : [
+          buildNetwork(
+            network,
+            rest.nodes,
+            rest.tasks,
+            rest.services,
+            self.nodeId,
+            localTasks(rest.tasks, self, routes),
+            unreachableNodes,
+          ),
+        ],
   );
   // A task that started while the host had no nft moves from the default bridge to its network.
   const joined = new Set(networks.flatMap(({ tasks }) => tasks.map(({ id }) => id)));
-  const defaultBridgeTasks = [...allocations.defaultBridgeAddresses]
-    .filter(([id]) => !joined.has(id))
-    .map(([id, address]): DefaultBridgeTask => ({ id, namespace: taskNamespace(self.owner, id), address }));
+  const defaultBridgeTasks = buildDefaultBridgeTasks(allocations, self.owner).filter(({ id }) => !joined.has(id));
   // The data path port is the same for the whole cluster.
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
   return {
@@ -141,6 +156,21 @@ export function buildDesiredState(
     publishAddresses: self.publishAddresses ?? [],
     hostPorts: buildHostPorts(allocations.hostPorts, reachableAddresses(networks, defaultBridgeTasks)),
   };
+}
+
+/** The results of the last call of `buildDefaultBridgeTasks`. These tasks have no records that `memoize` could use. */
+const lastDefaultBridgeTasks = new WeakMap<LocalAllocations, ReadonlyMap<string, DefaultBridgeTask>>();
+
+function buildDefaultBridgeTasks(allocations: LocalAllocations, owner: string): readonly DefaultBridgeTask[] {
+  const previous = lastDefaultBridgeTasks.get(allocations);
+  const tasks = new Map<string, DefaultBridgeTask>();
+  for (const [id, address] of allocations.defaultBridgeAddresses) {
+    const namespace = taskNamespace(owner, id);
+    const task = previous?.get(namespace);
+    tasks.set(namespace, task?.address === address ? task : { id, namespace, address });
+  }
+  lastDefaultBridgeTasks.set(allocations, tasks);
+  return [...tasks.values()];
 }
 
 /** Returns the address at which the host reaches each task. */
@@ -207,79 +237,120 @@ function chooseTaskRoutes(all: readonly GroupedRecords[], self: LocalNode): Task
   return { defaultRoute: pick(true), dnsRoute: pick(false) };
 }
 
-function buildNetwork(
-  network: NetworkRecord,
-  { nodes, tasks, services }: Omit<GroupedRecords, 'network'>,
-  self: LocalNode,
-  routes: TaskRoutes,
-): DesiredNetwork {
-  const { Network: id, VxlanID: vxlanId, Subnets: subnets, Encrypted, MTU, Internal: isInternal, Ingress } = network;
-  const { nodeId } = self;
-  const unreachable = new Set(nodes.flatMap(({ ID, OverlayUnsupported }) => (OverlayUnsupported ? ID : [])));
-  const serving = Map.groupBy(
-    tasks.filter(({ IsServing, NodeID }) => IsServing && !unreachable.has(NodeID)),
-    ({ ServiceID }) => ServiceID,
-  );
-  const backends = ({ ID }: ServiceInNetwork, predicate: (task: TaskInNetwork) => boolean = () => true) =>
-    (serving.get(ID) ?? []).filter(predicate).map(({ Addresses }) => Addresses);
-  // Use the smallest data path MTU in the network, so that all nodes compute the same value.
-  const dataPathMtu = Math.min(
-    network.DataPathMTU ?? Number.POSITIVE_INFINITY,
-    ...nodes.map(({ DataPathMTU = DEFAULT_DATA_PATH_MTU }) => DataPathMTU),
-  );
-  const vxlan = nodes.every(({ DataPathAddr }) => isIpv4(DataPathAddr)) ? VXLAN_OVERHEAD : VXLAN6_OVERHEAD;
-  // As in Swarm, the user's MTU option describes the data path, so the overhead is subtracted from it. The kernel
-  // rejects addresses on a link below the minimum MTU.
-  const overhead = Encrypted ? TUNNEL_OVERHEAD : vxlan;
-  const minMtu = subnets.every(isIpv4) ? MTU_LIMITS.minIpv4 : MTU_LIMITS.minIpv6;
-  const isLocal = ({ NodeID }: TaskInNetwork) => NodeID === nodeId;
-  const localBackends = (service: ServiceInNetwork) => backends(service, isLocal);
-  const local = tasks.filter(isLocal);
-  const others = nodes.flatMap((node) => {
-    const destination = node.ID === nodeId ? undefined : vxlanDestination(node, Encrypted === true);
-    return destination === undefined ? [] : [{ ...node, destination }];
-  });
-  const byId = new Map(others.map((node) => [node.ID, node]));
-  return {
-    id,
-    vxlanId,
-    subnets,
-    mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(minMtu, (MTU ?? dataPathMtu) - overhead),
-    isInternal,
-    nodeAddresses: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
-    tasks: local.map((task): LocalTask => {
-      const container = containerInterface(task, self);
-      return {
-        id: task.ID,
-        ...container,
-        addresses: task.Addresses,
-        hasDefaultRoute: routes.defaultRoute.get(container.namespace) === id,
-        hasDnsRoute: routes.dnsRoute.get(container.namespace) === id,
-      };
-    }),
-    remote: [
-      ...others.map(({ Addresses, destination }) => ({ addresses: Addresses, node: destination })),
-      ...tasks.flatMap(({ NodeID, Addresses, IsServing }) => {
-        const node = byId.get(NodeID);
-        if (node === undefined) return [];
-        const endpoint = { addresses: Addresses, node: node.destination, gateway: node.Addresses, nodeId: NodeID };
-        return [
-          !IsServing && self.unreachableNodes?.has(NodeID) ? { ...endpoint, isUnreachable: true as const } : endpoint,
-        ];
-      }),
-    ],
-    services: services.map((service) => ({
-      id: service.ID,
-      vips: service.VirtualIPs,
-      backends: backends(service),
-      balance: service.Balance,
-    })),
-    ...(Encrypted && { peers: others.flatMap(tunnelPeers) }),
-    ...(Ingress && {
-      published: services.flatMap((service) => buildPublishedPorts(service, backends(service), localBackends(service))),
-    }),
-  };
+function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: TaskRoutes): readonly LocalTask[] {
+  return tasks
+    .filter(({ NodeID }) => NodeID === self.nodeId)
+    .map((task) => {
+      const { namespace, interface: index, hasEngineResolver, otherNameServers } = containerInterface(task, self);
+      const isVia = (route: TaskRoutes['dnsRoute']) => route.get(namespace) === task.Network;
+      return buildLocalTask(
+        task,
+        namespace,
+        index,
+        isVia(routes.defaultRoute),
+        isVia(routes.dnsRoute),
+        hasEngineResolver,
+        otherNameServers,
+      );
+    });
 }
+
+const buildLocalTask = memoize(
+  (
+    { ID: id, Addresses: addresses }: TaskInNetwork,
+    namespace: string,
+    index: number,
+    hasDefaultRoute: boolean,
+    hasDnsRoute: boolean,
+    hasEngineResolver: true | undefined,
+    otherNameServers: readonly string[] | undefined,
+  ): LocalTask => ({
+    id,
+    namespace,
+    interface: index,
+    ...(hasEngineResolver && { hasEngineResolver }),
+    ...(otherNameServers && { otherNameServers }),
+    addresses,
+    hasDefaultRoute,
+    hasDnsRoute,
+  }),
+);
+
+const buildRemoteNode = memoize((node: NodeInNetwork, isEncrypted: boolean): RemoteEndpoint | undefined => {
+  const destination = vxlanDestination(node, isEncrypted);
+  return destination === undefined ? undefined : { addresses: node.Addresses, node: destination };
+});
+
+const buildRemoteTask = memoize(
+  ({ Addresses, NodeID }: TaskInNetwork, host: RemoteEndpoint, isUnreachable: boolean): RemoteEndpoint => ({
+    addresses: Addresses,
+    node: host.node,
+    gateway: host.addresses,
+    nodeId: NodeID,
+    ...(isUnreachable && { isUnreachable }),
+  }),
+);
+
+const buildService = memoize((record: ServiceInNetwork, serving: readonly TaskInNetwork[], nodeId: NodeId) => {
+  const backends = serving.map(({ Addresses }) => Addresses);
+  const local = serving.filter(({ NodeID }) => NodeID === nodeId).map(({ Addresses }) => Addresses);
+  const service: DesiredService = { id: record.ID, vips: record.VirtualIPs, backends, balance: record.Balance };
+  return { service, ports: buildPublishedPorts(record, backends, local) };
+});
+
+const buildNetwork = memoize(
+  (
+    network: NetworkRecord,
+    nodes: readonly NodeInNetwork[],
+    tasks: readonly TaskInNetwork[],
+    services: readonly ServiceInNetwork[],
+    nodeId: NodeId,
+    local: readonly LocalTask[],
+    unreachableNodes: readonly NodeId[],
+  ): DesiredNetwork => {
+    const { Network: id, VxlanID: vxlanId, Subnets: subnets, Encrypted, MTU, Internal: isInternal, Ingress } = network;
+    const unsupported = new Set(nodes.filter(({ OverlayUnsupported }) => OverlayUnsupported).map(({ ID }) => ID));
+    const serving = Map.groupBy(
+      tasks.filter(({ IsServing, NodeID }) => IsServing && !unsupported.has(NodeID)),
+      ({ ServiceID }) => ServiceID,
+    );
+    const built = services.map((service) => buildService(service, serving.get(service.ID) ?? [], nodeId));
+    // Use the smallest data path MTU in the network, so that all nodes compute the same value.
+    const dataPathMtu = Math.min(
+      network.DataPathMTU ?? Number.POSITIVE_INFINITY,
+      ...nodes.map(({ DataPathMTU = DEFAULT_DATA_PATH_MTU }) => DataPathMTU),
+    );
+    const vxlan = nodes.every(({ DataPathAddr }) => isIpv4(DataPathAddr)) ? VXLAN_OVERHEAD : VXLAN6_OVERHEAD;
+    // As in Swarm, the user's MTU option describes the data path, so the overhead is subtracted from it. The kernel
+    // rejects addresses on a link below the minimum MTU.
+    const overhead = Encrypted ? TUNNEL_OVERHEAD : vxlan;
+    const minMtu = subnets.every(isIpv4) ? MTU_LIMITS.minIpv4 : MTU_LIMITS.minIpv6;
+    const others = new Map<NodeId, RemoteEndpoint>();
+    for (const node of nodes) {
+      const endpoint = node.ID === nodeId ? undefined : buildRemoteNode(node, Encrypted === true);
+      if (endpoint !== undefined) others.set(node.ID, endpoint);
+    }
+    const unreachable = new Set(unreachableNodes);
+    const remote = [...others.values()];
+    for (const task of tasks) {
+      const host = others.get(task.NodeID);
+      if (host !== undefined) remote.push(buildRemoteTask(task, host, !task.IsServing && unreachable.has(task.NodeID)));
+    }
+    return {
+      id,
+      vxlanId,
+      subnets,
+      mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(minMtu, (MTU ?? dataPathMtu) - overhead),
+      isInternal,
+      nodeAddresses: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
+      tasks: local,
+      remote,
+      services: built.map(({ service }) => service),
+      ...(Encrypted && { peers: nodes.filter(({ ID }) => others.has(ID)).flatMap(tunnelPeers) }),
+      ...(Ingress && { published: built.flatMap(({ ports }) => ports) }),
+    };
+  },
+);
 
 /** Returns the VXLAN destination for a node. On an encrypted network, a node whose key is unknown is unreachable. */
 function vxlanDestination({ DataPathAddr, TunnelKeys }: NodeInNetwork, isEncrypted: boolean): string | undefined {

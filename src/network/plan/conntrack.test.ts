@@ -3,15 +3,14 @@ import { demoDesiredState, demoNetwork } from '../../../test/support/network/pla
 import type { NetworkId } from '../../model/index.ts';
 import { flushStaleConnections } from './conntrack.ts';
 
-const remote = [{ addresses: ['10.0.1.4/24', 'fd00::4/64'], node: '192.0.2.2', gateway: ['10.0.1.1/24'] }];
+const remoteTask = { addresses: ['10.0.1.4/24', 'fd00::4/64'], node: '192.0.2.2', gateway: ['10.0.1.1/24'] };
+const remote = [remoteTask];
 
-test('flushes connections to removed tasks in the namespaces that load-balance', () => {
-  const before = demoDesiredState(demoNetwork({ remote, published: [] }));
-  const after = demoDesiredState(demoNetwork({ remote: [], published: [] }));
-  const text = ['ipv4 -r 10.0.1.4', 'ipv6 -r fd00::4'].map((what) => `conntrack -D -f ${what} > /dev/null 2>&1 || :\n`);
-  expect(flushStaleConnections(before, after)).toEqual(
-    ['r-web1', 'r-net-demo'].map((namespace) => ({ program: 'sh', namespace, text: text.join('') })),
-  );
+test('flushes connections to a removed task in the sandbox only', () => {
+  const before = demoDesiredState(demoNetwork({ remote: [{ ...remoteTask, addresses: ['10.0.1.4/24'] }] }));
+  expect(flushStaleConnections(before, demoDesiredState(demoNetwork({ remote: [] })))).toEqual([
+    { program: 'sh', namespace: 'r-net-demo', text: 'conntrack -D -f ipv4 -r 10.0.1.4 > /dev/null 2>&1 || :\n' },
+  ]);
 });
 
 test('keeps connections of running tasks, of nodes, and of added or removed networks', () => {

@@ -1,14 +1,14 @@
 import { type Batch, batch } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks } from './desired-state.ts';
-import { hasFallback } from './load-balancer.ts';
-import { HOST_NAMESPACE, isIpv4, LINK_PREFIX, sandboxName, stripPrefixLength } from './names.ts';
+import { changedElements } from './memoize.ts';
+import { familyOf, HOST_NAMESPACE, LINK_PREFIX, sandboxName, stripPrefixLength } from './names.ts';
 import { uplinkAddresses } from './uplink.ts';
 
 /**
  * Returns the commands that delete the conntrack entries that became stale between two states. A client of a stopped
  * task then fails immediately instead of timing out after minutes. A UDP flow keeps its first destination for as long
- * as packets arrive, even if it had no backend, so its entry is deleted to rebalance it. The cost is linear in the
- * number of tasks and services.
+ * as packets arrive, even if it had no backend, so its entry is deleted to rebalance it. There is at most one
+ * batch for each changed network and one for the host.
  */
 export function flushStaleConnections(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly Batch[] {
   const earlier = new Map(before?.networks.map((network) => [network.id, network]));
@@ -20,23 +20,67 @@ export function flushStaleConnections(before: DesiredNetworks | undefined, after
   };
   for (const network of after.networks) {
     const previous = earlier.get(network.id);
-    if (previous === undefined) continue;
-    const removedTasks = [...taskAddresses(previous).difference(taskAddresses(network))].map(deleteByReplySource);
-    const newlyServed = [...servedAddresses(network).difference(servedAddresses(previous))].map(deleteUdpByReplySource);
-    // TCP connections are kept, because they survive if the node returns.
-    const unreachable = [...unreachableAddresses(network).difference(unreachableAddresses(previous))];
-    const lostTasks = [...removedTasks, ...unreachable.map(deleteUdpByReplySource)];
-    const isMesh = network.published !== undefined;
-    for (const { namespace } of network.tasks) flush(namespace, isMesh ? removedTasks : [...lostTasks, ...newlyServed]);
-    const sandbox = sandboxName(after.owner, network.id);
-    if (hasFallback(network)) flush(sandbox, [...lostTasks, ...newlyServed]);
-    if (!isMesh) continue;
-    flush(sandbox, lostTasks);
-    if (!servedPorts(network).isSubsetOf(servedPorts(previous)))
-      flush(sandbox, [deleteUdpByReplySource(uplinkAddresses(network).sandbox)]);
+    if (previous !== undefined && previous !== network)
+      flush(sandboxName(after.owner, network.id), deleteFlows(staleFlows(previous, network)));
   }
   flush(HOST_NAMESPACE, [...staleUdpFlows(before, after), ...staleDataPathFlows(before, after)]);
   return [...lines].flatMap(([namespace, commands]) => batch('sh', namespace, commands));
+}
+
+/** The flows that are translated to an address. */
+interface Flows {
+  readonly address: string;
+  readonly isUdpOnly: boolean;
+}
+
+function staleFlows(previous: DesiredNetwork, network: DesiredNetwork): readonly Flows[] {
+  const [before, after] = changedParts(previous, network);
+  const removed = taskAddresses(before).difference(taskAddresses(after));
+  const udpOnly = [
+    // TCP connections are kept, because they survive if the node returns.
+    ...unreachableAddresses(after).difference(unreachableAddresses(before)),
+    ...(network.published === undefined ? servedAddresses(after).difference(servedAddresses(before)) : []),
+    ...(servedPorts(network).isSubsetOf(servedPorts(previous)) ? [] : [uplinkAddresses(network).sandbox]),
+  ];
+  return [
+    ...[...removed].map((address) => ({ address, isUdpOnly: false })),
+    ...udpOnly.map((address) => ({ address, isUdpOnly: true })),
+  ];
+}
+
+/** Returns both versions of a network with only the endpoints and services that differ. */
+function changedParts(previous: DesiredNetwork, network: DesiredNetwork): readonly [DesiredNetwork, DesiredNetwork] {
+  const tasks = changedElements(previous.tasks, network.tasks);
+  const remote = changedElements(previous.remote, network.remote);
+  const services = changedElements(previous.services, network.services);
+  return [
+    { ...previous, tasks: tasks[0], remote: remote[0], services: services[0] },
+    { ...network, tasks: tasks[1], remote: remote[1], services: services[1] },
+  ];
+}
+
+/** An awk program that prints the commands for those stale addresses that appear as a reply source in the listing. */
+const SELECT_USED_ADDRESSES = [
+  '$1 == "stale" { stale["src=" $2] = $0; next }',
+  '{ n = 0; for (i = 3; i <= NF; i++) if ($i ~ /^src=/ && ++n == 2) break;',
+  'if ($i in stale) { sub(/^stale [^ ]+ /, "", stale[$i]); print stale[$i]; delete stale[$i] } }',
+].join(' ');
+
+/**
+ * Returns the commands that delete flows. Each deletion scans the kernel's whole table. With several addresses, the
+ * table is therefore listed first, and the addresses without flows are skipped.
+ */
+function deleteFlows(flows: readonly Flows[]): readonly string[] {
+  const commandFor = ({ address, isUdpOnly }: Flows) =>
+    `conntrack -D -f ${familyName(address)} -r ${address}${isUdpOnly ? ' -p udp' : ''}`;
+  if (flows.length <= 1) return flows.map(commandFor);
+  const stale = flows.map((flow) => `'${flow.address} ${commandFor(flow)}'`).join(' ');
+  const listings = [...new Set(flows.map(({ address }) => `conntrack -L -f ${familyName(address)};`))].join(' ');
+  return [`{ printf 'stale %s\\n' ${stale}; ${listings} } 2> /dev/null | awk '${SELECT_USED_ADDRESSES}' | sh`];
+}
+
+function familyName(address: string): string {
+  return `ipv${familyOf(address)}`;
 }
 
 /** Returns the VIPs of the services that have backends. */
@@ -97,7 +141,7 @@ function staleDataPathFlows(
   { members, dataPath }: DesiredNetworks,
 ): readonly string[] {
   if (members.length === 0 || (before?.members.length ?? 0) > 0) return [];
-  const all = `conntrack -D -f ${isIpv4(dataPath.address) ? 'ipv4' : 'ipv6'} -p udp`;
+  const all = `conntrack -D -f ${familyName(dataPath.address)} -p udp`;
   return [`${all} --reply-port-src ${dataPath.port} --dst-nat`, `${all} --reply-port-dst ${dataPath.port} --src-nat`];
 }
 
@@ -124,15 +168,7 @@ function unreachableAddresses({ remote }: DesiredNetwork): Set<string> {
   );
 }
 
-function deleteUdpByReplySource(address: string): string {
-  return `${deleteByReplySource(address)} -p udp`;
-}
-
 function taskAddresses({ tasks, remote }: DesiredNetwork): Set<string> {
   const remoteTasks = remote.filter(({ gateway }) => gateway !== undefined);
   return new Set([...tasks, ...remoteTasks].flatMap(({ addresses }) => addresses.map(stripPrefixLength)));
-}
-
-function deleteByReplySource(address: string): string {
-  return `conntrack -D -f ${isIpv4(address) ? 'ipv4' : 'ipv6'} -r ${address}`;
 }

@@ -11,6 +11,7 @@ import {
   waitCommands,
 } from './commands.ts';
 import { deviceOf, type Item, keyOf, type Link, type Peer, type Rules, textOf, type Veth } from './items.ts';
+import { changedElements, memoize } from './memoize.ts';
 import { HOST_NAMESPACE } from './names.ts';
 import type { NodePlan } from './plan.ts';
 import { ruleLines } from './rules.ts';
@@ -66,9 +67,11 @@ export function diffPlan(
     ]),
     changes.flatMap(({ namespace, removedLinks }) => batch('ip', namespace, removedLinks.map(deleteLink))),
     createLinkBatches(changes),
+    // Some of a bridge's sysctls take effect only if they are set before it is configured.
+    changes.filter(({ namespace }) => isSandbox(namespace)).flatMap(batchFor('sh')),
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
-      ...batchFor('sh')(change),
+      ...(isSandbox(change.namespace) ? [] : batchFor('sh')(change)),
       ...batchFor('ip')(change),
       ...(change.namespace === HOST_NAMESPACE ? batchFor('nft')(change) : []),
     ]),
@@ -111,25 +114,36 @@ function diffNamespaces(
   state: NodeState,
   isSandbox: (namespace: string) => boolean,
 ): readonly Changes[] {
-  const missing = missingSandboxes(plan, state, isSandbox);
-  const exists = (name: string) => state.has(name) || missing.includes(name);
+  const exists = (name: string) => state.has(name) || (isSandbox(name) && plan.has(name));
   const canCreate = (link: Link) => linkedNamespaces(link).every(exists);
-  // Ignore a link whose peer the engine has not yet moved into the container's namespace.
-  const isNotAwaited = (planned: readonly Item[]) => {
-    const awaited = new Set(planned.flatMap((item) => (isVeth(item) && !canCreate(item) ? item.name : [])));
-    return ({ name }: Link) => !awaited.has(name);
-  };
   const orphaned = orphanedEnds(plan, state, exists);
-  return [...plan.keys()].filter(exists).map((namespace) =>
-    diffNamespace({
-      namespace,
-      planned: withoutLinks(plan.get(namespace) ?? [], canCreate),
-      found: withoutLinks(state.get(namespace) ?? [], isNotAwaited(plan.get(namespace) ?? [])),
-      orphaned: orphaned.get(namespace) ?? new Set(),
-      isManaged: namespace === HOST_NAMESPACE || isSandbox(namespace),
-    }),
-  );
+  const changes: Changes[] = [];
+  for (const [namespace, planned] of plan) {
+    const found = state.get(namespace) ?? [];
+    if (!exists(namespace) || (found === planned && !orphaned.has(namespace))) continue;
+    // Ignore a link whose peer the engine has not yet moved into the container's namespace.
+    const awaited = new Set(
+      linksOf(planned).flatMap((link) => (link.type === 'veth' && !canCreate(link) ? link.name : [])),
+    );
+    changes.push(
+      diffNamespace({
+        namespace,
+        planned: withoutLinks(planned, canCreate),
+        found: withoutLinks(found, ({ name }) => !awaited.has(name)),
+        orphaned: orphaned.get(namespace) ?? new Set(),
+        isManaged: namespace === HOST_NAMESPACE || isSandbox(namespace),
+      }),
+    );
+  }
+  return changes;
 }
+
+/** Returns the links among the items of a namespace. */
+export const linksOf = memoize((items: readonly Item[]): readonly Link[] =>
+  items.filter((item) => item.kind === 'link'),
+);
+
+const linkNames = memoize((items: readonly Item[]) => new Set(linksOf(items).map(({ name }) => name)));
 
 function createLinkBatches(changes: readonly Changes[]): readonly Batch[] {
   const all = changes.flatMap(({ namespace, newLinks }) =>
@@ -170,8 +184,17 @@ export function linkedNamespaces(link: Link): readonly string[] {
 
 /** Removes the links that fail the predicate, and all items that depend on them. */
 export function withoutLinks(items: readonly Item[], isRetained: (link: Link) => boolean): readonly Item[] {
-  const removed = new Set(items.flatMap((item) => (item.kind === 'link' && !isRetained(item) ? item.name : [])));
-  return removed.size === 0 ? items : items.filter((item) => !removed.has(deviceOf(item) ?? ''));
+  const removed = linksOf(items).filter((link) => !isRetained(link));
+  return withoutDevices(
+    items,
+    removed.map(({ name }) => name),
+  );
+}
+
+function withoutDevices(items: readonly Item[], names: readonly string[]): readonly Item[] {
+  if (names.length === 0) return items;
+  const removed = new Set(names);
+  return items.filter((item) => !removed.has(deviceOf(item) ?? ''));
 }
 
 /** Finds the planned veth pairs of which only one end exists. Returns those ends by namespace. */
@@ -181,13 +204,10 @@ function orphanedEnds(
   exists: (namespace: string) => boolean,
 ): ReadonlyMap<string, ReadonlySet<string>> {
   const orphaned = new Map<string, Set<string>>();
-  const links = new Set<string>();
-  for (const [namespace, items] of state)
-    for (const item of items) if (item.kind === 'link') links.add(`${namespace} ${item.name}`);
-  const has = (namespace: string, name: string) => links.has(`${namespace} ${name}`);
+  const has = (namespace: string, name: string) => linkNames(state.get(namespace) ?? []).has(name);
   for (const [namespace, items] of plan)
-    for (const item of items) {
-      if (item.kind !== 'link' || item.type !== 'veth' || item.peer === undefined) continue;
+    for (const item of linksOf(items)) {
+      if (item.type !== 'veth' || item.peer === undefined) continue;
       const { peer, name } = item;
       if (!exists(peer.namespace)) continue;
       const [near, far] = [has(namespace, name), has(peer.namespace, peer.name)];
@@ -199,23 +219,28 @@ function orphanedEnds(
 }
 
 function diffNamespace({ namespace, planned, found, orphaned, isManaged }: NamespaceComparison): Changes {
-  const plannedByKey = new Map(planned.map((item) => [keyOf(item), item]));
+  const plannedLinks = new Map(linksOf(planned).map((link) => [link.name, link]));
   const isStale = (link: Link) => {
-    const other = plannedByKey.get(keyOf(link));
+    const other = plannedLinks.get(link.name);
     if (orphaned.has(link.name)) return true;
     return other === undefined ? isManaged : !isSameDevice(link, other);
   };
-  const stale = new Set(found.flatMap((item) => (item.kind === 'link' && isStale(item) ? item.name : [])));
+  const stale = linksOf(found)
+    .filter(isStale)
+    .map(({ name }) => name);
   // Deleting a link also deletes the items that depend on it.
-  const remaining = found.filter((item) => !stale.has(deviceOf(item) ?? ''));
+  const retained = withoutDevices(found, stale);
+  // Items that were reused from the last applied plan need no comparison.
+  const [remaining, candidates] = changedElements(retained, planned);
+  const plannedKeys = new Set(candidates.map(keyOf));
   // Rule sets are long, so they are diffed separately.
   const texts = new Map(remaining.map((item) => [keyOf(item), item.kind === 'rules' ? '' : textOf(item)]));
   const rules = remaining.filter((item) => item.kind === 'rules');
-  const different = planned.filter((item) => item.kind === 'rules' || texts.get(keyOf(item)) !== textOf(item));
-  const extra = isManaged ? remaining.filter((item) => !plannedByKey.has(keyOf(item))) : [];
+  const different = candidates.filter((item) => item.kind === 'rules' || texts.get(keyOf(item)) !== textOf(item));
+  const extra = isManaged ? remaining.filter((item) => !plannedKeys.has(keyOf(item))) : [];
   return {
     namespace,
-    removedLinks: [...stale],
+    removedLinks: stale,
     newLinks: different.filter((item) => item.kind === 'link').filter((link) => !texts.has(keyOf(link))),
     commands: [
       ...extra.flatMap((item) => (item.kind === 'peer' ? [] : removeCommands(item))),
@@ -223,10 +248,6 @@ function diffNamespace({ namespace, planned, found, orphaned, isManaged }: Names
       ...peerCommands(extra.filter(isPeer), different.filter(isPeer)),
     ],
   };
-}
-
-function isVeth(item: Item): item is Veth {
-  return item.kind === 'link' && item.type === 'veth';
 }
 
 function isPeer(item: Item): item is Peer {
@@ -241,8 +262,8 @@ function applyCommands(item: Exclude<Item, Peer>, rules: readonly Rules[]): read
 }
 
 /** Whether a link can be updated in place to match the other item. */
-function isSameDevice(link: Link, other: Item): boolean {
-  if (other.kind !== 'link' || other.type !== link.type) return false;
+function isSameDevice(link: Link, other: Link): boolean {
+  if (other.type !== link.type) return false;
   if (link.type === 'wireguard' && other.type === 'wireguard') return link.port === other.port;
   if (link.type !== 'vxlan' || other.type !== 'vxlan') return true;
   return link.vxlanId === other.vxlanId && link.port === other.port && link.local === other.local;

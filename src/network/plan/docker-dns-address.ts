@@ -1,7 +1,7 @@
-import type { DesiredNetwork, LocalTask } from './desired-state.ts';
+import type { LocalTask } from './desired-state.ts';
 import type { Item } from './items.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
-import { interfaceName } from './sandbox.ts';
+import { interfaceName, type TaskNetwork } from './sandbox.ts';
 import { NAME_SERVER } from './uplink.ts';
 
 /** The address of Docker's embedded DNS server, which many nginx and HAProxy configurations hard-code. */
@@ -22,7 +22,7 @@ export function servesDockerNameServer({ hasDefaultRoute, hasDnsRoute, hasEngine
  * Returns the route that makes a task send queries for 127.0.0.11 from its own address. The source would otherwise be
  * 127.0.0.1, which cannot leave the namespace unless `route_localnet` exposes the task's loopback to its neighbors.
  */
-export function dockerNameServerItems({ nodeAddresses }: DesiredNetwork, task: LocalTask): readonly Item[] {
+export function dockerNameServerItems({ nodeAddresses }: TaskNetwork, task: LocalTask): readonly Item[] {
   const gateway = nodeAddresses.find(isIpv4);
   if (gateway === undefined || !servesDockerNameServer(task)) return [];
   const via = stripPrefixLength(gateway);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import { diffPlan } from './diff.ts';
-import { engineLink, rulesFor } from './engine-link.ts';
+import { engineLink } from './engine-link.ts';
 import { HOST_NAMESPACE } from './names.ts';
 import { planNode } from './plan.ts';
 
@@ -32,11 +32,6 @@ test('gives a task without a default route only a route to the DNS server', () =
   });
   const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1') ?? {};
   expect([gateway, routes]).toEqual([undefined, [{ to: '169.254.255.53/32', via: '10.0.1.2' }]]);
-});
-
-test("load-balances only the services on the container's networks", () => {
-  expect(rulesFor(desired, ['10.0.1.3'])).toContain('elements = { 10.0.1.9 : goto to_demo_web_4 }');
-  expect(rulesFor(desired, [])).not.toContain('10.0.1.9');
 });
 
 test('leaves a link alone until the engine has moved its peer into the container', () => {

@@ -1,8 +1,6 @@
 import { type Batch, batch, configureLinkCommand, createLinkCommands, linkAttributes } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks, LocalTask } from './desired-state.ts';
-import { clientRules } from './load-balancer.ts';
 import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
-import { ruleLines } from './rules.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
 /** A task's link for an engine that creates container namespaces itself. The routes come from the task's plan. */
@@ -41,12 +39,6 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
       .filter(({ to }) => to !== 'default')
       .map(({ to, via }) => ({ to: to.includes('/') ? to : `${to}/32`, ...(via !== undefined && { via }) })),
   };
-}
-
-/** Returns the nft script that lets a container with these addresses reach the services on its networks. */
-export function rulesFor(desired: DesiredNetworks, addresses: readonly string[]): string {
-  const networks = addresses.flatMap((address) => find(desired, address)?.network ?? []);
-  return `${ruleLines(undefined, clientRules(networks)).join('\n')}\n`;
 }
 
 function find({ networks }: DesiredNetworks, address: string): TaskEndpoint | undefined {

@@ -12,7 +12,7 @@ const HALF_CLOSED_TIMEOUT_S = 3_600;
 
 const halfClosedTimeout = replaceDefault('netfilter/nf_conntrack_tcp_timeout_close_wait', 60, HALF_CLOSED_TIMEOUT_S);
 
-/** The settings for a sandbox or task namespace that translates addresses. */
+/** The settings for a sandbox, which translates addresses. */
 export const natSysctls: readonly Item[] = [
   halfClosedTimeout,
   // By default, a segment outside the tracked window is not translated, and its receiver responds with a reset.

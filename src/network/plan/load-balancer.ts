@@ -1,116 +1,138 @@
-import type { BackendPool, DesiredNetwork, DesiredService, LocalTask } from './desired-state.ts';
+import { deriveMac } from '../../model/index.ts';
+import type { BackendPool, DesiredNetwork, DesiredService } from './desired-state.ts';
+import { memoize } from './memoize.ts';
 import { familyOf, isIpv4, stripPrefixLength } from './names.ts';
-import { hasRemoteTasks, PROBE_MATCH, probeSnatRules } from './peer-probes.ts';
-import type { RuleSet } from './rules.ts';
-import { NAME_SERVER } from './uplink.ts';
+import { PROBE_MATCH, probeSnatRules } from './peer-probes.ts';
+import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 
 const FAMILIES = [
-  { family: 4, name: 'ip', type: 'ipv4_addr' },
-  { family: 6, name: 'ip6', type: 'ipv6_addr' },
+  { family: 4, name: 'ip', type: 'ipv4_addr', icmp: 'icmp' },
+  { family: 6, name: 'ip6', type: 'ipv6_addr', icmp: 'icmpv6' },
 ] as const;
 
 /**
- * Returns the client-side load balancer for a task's namespace. A connection to a VIP is translated to one of the
- * service's tasks there, so there is no extra hop and the backend sees the client's address.
+ * The source ports of TCP connections after the load balancer. Linux picks ports from this range by default, and the
+ * load balancer moves any other port into it. A packet to a lower port therefore cannot be a reply to translate.
  */
-export function clientRules(networks: readonly DesiredNetwork[], dnsRules: readonly string[] = []): RuleSet {
-  return loadBalancerRules(networks, [
-    // The kernel tracks connections only while some rule needs it. Without this rule, established connections would lose
-    // their translation as soon as no service has a backend, although the backends may still be shutting down.
-    ...(networks.length === 0 ? [] : [['keep_conntrack', ['ct state new return']] as const]),
-    ['to_services', ['type nat hook output priority -100;', ...toServices, ...dnsRules]],
-  ]);
-}
+const CLIENT_PORTS = '32768-65535';
+
+const ICMP_ERRORS = 'type { destination-unreachable, time-exceeded, parameter-problem }';
 
 /**
- * Returns extra rules for `clientRules` that redirect DNS queries to the node, for a container whose DNS servers can no
- * longer be changed. The node forwards the queries that it cannot answer. Only queries that would leave through Ruche's
- * link are redirected, so other routes are unaffected, as is the container after it disconnects.
+ * Returns the load balancer of a network's sandbox. The sandbox owns the VIPs, so it receives the packets that local
+ * tasks send to them. It translates only the destination, and the backend sees the client's address. The rules from
+ * `replyRules` bring the replies back.
  */
-export function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
-  return addresses
-    .filter(isIpv4)
-    .flatMap((address) =>
-      otherNameServers.map(
-        (server) =>
-          `ip saddr ${stripPrefixLength(address)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
-      ),
-    );
-}
-
-/**
- * Returns the sandbox's load balancer for traffic that reaches a VIP untranslated. This happens if a container has
- * flushed its rules, has its own network stack, or forwards for others as a VPN gateway does. The backend then sees the
- * node's address. Traffic between tasks is bridged and bypasses these rules.
- */
-export function fallbackRules(network: DesiredNetwork): RuleSet {
+export function loadBalancerRules(network: DesiredNetwork): RuleSet {
+  const families = familiesOf(network);
   const within = network.subnets.map(
     (subnet) => `iifname "br0" ${isIpv4(subnet) ? 'ip' : 'ip6'} daddr ${subnet} accept`,
   );
-  return loadBalancerRules(
-    [network],
-    [
+  const services = network.services.flatMap((service) => serviceChains(service));
+  const sets = families.flatMap(({ family, type }): ReadonlyArray<readonly [string, NftSet]> => {
+    const vips = services.flatMap((service) => (service.family === family ? service.elements : []));
+    const pairs = localAddresses(network, family).map((address) => `${address} . ${address}`);
+    return [
+      [`services${family}`, { kind: 'map', type: `${type} : verdict`, elements: vips }],
+      [`hairpin${family}`, { kind: 'set', type: `${type} . ${type}`, elements: pairs }],
+    ];
+  });
+  const toServices = families.map(
+    ({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`,
+  );
+  const sourceNat = families.flatMap(({ family, name, nodeAddress }) => [
+    // A task that reaches itself would drop a packet from its own address, so it sees the node's address.
+    `ct status dnat ${name} saddr . ${name} daddr @hairpin${family} snat ${name} to ${nodeAddress}`,
+    // The source port is kept if it is in the range and no other connection to the backend has it.
+    ...['ct status dnat meta l4proto tcp', `tcp sport ${CLIENT_PORTS}`].map(
+      (match) => `${match} snat ${name} to ${name} saddr : ${CLIENT_PORTS}`,
+    ),
+  ]);
+  return {
+    family: 'inet',
+    sets: new Map(sets),
+    chains: new Map([
       // Traffic that leaves the network or comes from the host is neither balanced nor tracked.
       ['skip_conntrack', ['type filter hook prerouting priority raw;', ...within, `${PROBE_MATCH} accept`, 'notrack']],
       ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
+      // A reply can bypass the translation at the instant when the bridge's table is replaced. The client responds
+      // with a reset, which would end the backend's connection.
+      ['stray_resets', ['type filter hook forward priority filter;', 'tcp flags rst ct state invalid drop']],
+      ['source_nat', ['type nat hook postrouting priority srcnat;', ...probeSnatRules(network), ...sourceNat]],
+      ...services.map(({ chain }) => chain),
+    ]),
+  };
+}
+
+/**
+ * Returns the bridge's sets and chains that pass possible replies from backends to the sandbox's IP stack, which
+ * reverses the translation and routes them on. A bridge cannot see which connections are translated, so the rules
+ * select by protocol and port. They select both directions, so that a direct connection is tracked too and is never
+ * mistaken for a translated one with the same ports. TCP traffic to a server on this node stays on the bridge.
+ */
+export function replyRules(network: DesiredNetwork): Pick<RuleSet, 'sets' | 'chains'> {
+  const families = familiesOf(network);
+  const route = `meta pkttype set host ether daddr set ${deriveMac(network.nodeAddresses)} accept`;
+  const sets = families.map(({ family, type }) => {
+    const set = preallocated({ kind: 'set', type, elements: localAddresses(network, family) });
+    return [`local${family}`, set] as const;
+  });
+  // Packets for other destinations belong to a task that acts as a gateway.
+  const routeWithin = network.subnets.map((subnet) => `${isIpv4(subnet) ? 'ip' : 'ip6'} daddr ${subnet} ${route}`);
+  return {
+    sets: new Map(sets),
+    chains: new Map([
       [
-        'snat_to_node',
+        'select_replies',
         [
-          'type nat hook postrouting priority srcnat;',
-          ...network.nodeAddresses.map(snatRule),
-          ...probeSnatRules(network),
+          'type filter hook prerouting priority -200;',
+          // Skip broadcasts, multicasts, and frames that are already addressed to the sandbox.
+          'meta pkttype != other accept',
+          `tcp sport ${CLIENT_PORTS} iifname != "vx0" goto to_ip_stack`,
+          ...families.map(
+            ({ family, name }) => `tcp dport ${CLIENT_PORTS} ${name} daddr @local${family} goto to_ip_stack`,
+          ),
+          'meta l4proto tcp accept',
+          // Only the first fragment of a datagram has its ports.
+          'meta l4proto { udp, sctp } goto to_ip_stack',
+          ...families.map(({ icmp }) => `${icmp} ${ICMP_ERRORS} goto to_ip_stack`),
         ],
       ],
-    ],
-  );
+      // Routing would drop a packet that is limited to one hop.
+      ['to_ip_stack', ['ip ttl 1 accept', 'ip6 hoplimit 1 accept', ...routeWithin]],
+    ]),
+  };
 }
 
-/** Whether the network needs `fallbackRules`, to balance its VIPs or to pass probes to other nodes. */
-export function hasFallback(network: DesiredNetwork): boolean {
-  const { published, services } = network;
-  return published === undefined && (services.some(({ vips }) => vips.length > 0) || hasRemoteTasks(network));
-}
-
-function snatRule(address: string): string {
-  return `meta nfproto ipv${familyOf(address)} ct status dnat snat ${isIpv4(address) ? 'ip' : 'ip6'} to ${stripPrefixLength(address)}`;
-}
-
-const toServices = FAMILIES.map(
-  ({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`,
-);
-
-/** Builds a rule set with the base chains, one chain per service and address family, and the VIP maps. */
-function loadBalancerRules(
-  networks: readonly DesiredNetwork[],
-  baseChains: ReadonlyArray<readonly [string, readonly string[]]>,
-): RuleSet {
-  const services = networks.flatMap((network) => network.services.map((service) => ({ network, service })));
-  const chains = new Map(baseChains);
-  for (const { network, service } of services)
-    for (const { family, name } of FAMILIES)
-      if (vipsOf(service, family).length > 0)
-        chains.set(serviceChainName(network, service, family), dnatRules(service, family, name));
-  const sets = FAMILIES.map(({ family, type }) => {
-    const elements = services.flatMap(({ network, service }) =>
-      vipsOf(service, family).map((vip) => `${vip} : goto ${serviceChainName(network, service, family)}`),
-    );
-    return [`services${family}`, { kind: 'map', type: `${type} : verdict`, elements }] as const;
+/** Returns the address families in which the node has an address on the network. */
+function familiesOf({ nodeAddresses }: DesiredNetwork) {
+  return FAMILIES.flatMap((entry) => {
+    const address = nodeAddresses.find((candidate) => familyOf(candidate) === entry.family);
+    return address === undefined ? [] : [{ ...entry, nodeAddress: stripPrefixLength(address) }];
   });
-  return { family: 'inet', sets: new Map(sets), chains };
 }
 
-function vipsOf({ vips }: DesiredService, family: 4 | 6): readonly string[] {
-  return vips.map(stripPrefixLength).filter((vip) => familyOf(vip) === family);
+function localAddresses({ tasks }: DesiredNetwork, family: 4 | 6): readonly string[] {
+  return tasks.flatMap(({ addresses }) => addressesIn(addresses, family));
 }
 
-function serviceChainName({ id }: DesiredNetwork, service: DesiredService, family: 4 | 6): string {
-  return `to_${id}_${service.id}_${family}`;
+function addressesIn(addresses: readonly string[], family: 4 | 6): readonly string[] {
+  return addresses.filter((address) => familyOf(address) === family).map(stripPrefixLength);
 }
 
-/** Without backends, the packet reaches the VIP itself, where nothing listens, so the client is rejected. */
-function dnatRules(service: DesiredService, family: 4 | 6, name: string): readonly string[] {
-  return backendExpressions(service, family).map((target) => `dnat ${name} to ${target}`);
-}
+/**
+ * Returns a service's chain for each address family, and the map elements that lead to it. Without backends, the chain
+ * is empty. The packet then reaches the VIP itself, where nothing listens, so the client is rejected.
+ */
+const serviceChains = memoize((service: DesiredService) =>
+  FAMILIES.flatMap(({ family, name }) => {
+    const chain = `to_${service.id}_${family}`;
+    const elements = addressesIn(service.vips, family).map((vip) => `${vip} : goto ${chain}`);
+    if (elements.length === 0) return [];
+    const rules = backendExpressions(service, family).map((target) => `dnat ${name} to ${target}`);
+    return [{ family, elements, chain: [chain, rules] as const }];
+  }),
+);
 
 /**
  * Returns the nft expressions that pick a backend for each connection, one per rule. There are none without backends.

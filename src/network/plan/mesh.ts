@@ -1,7 +1,8 @@
 import { deriveMac, parseAddress } from '../../model/index.ts';
-import type { DesiredNetwork, PublishedPort } from './desired-state.ts';
+import type { DesiredNetwork, PublishedPort, RemoteEndpoint } from './desired-state.ts';
 import type { Item } from './items.ts';
 import { backendExpressions } from './load-balancer.ts';
+import { memoize } from './memoize.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
 import { probeSnatRules } from './peer-probes.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
@@ -28,26 +29,45 @@ export function meshItems(network: DesiredNetwork): readonly Item[] {
   return [
     // Disable reverse path filtering, because packets from any client address can arrive on the bridge.
     ...noRpFilterDevices.map((name): Item => ({ kind: 'setting', name: `ipv4/conf/${name}/rp_filter`, value: '0' })),
-    ...network.remote.flatMap(({ addresses, gateway = addresses }) =>
-      addresses.filter(isIpv4).map(
-        (address): Item => ({
-          kind: 'neighbor',
-          device: 'br0',
-          address: stripPrefixLength(address),
-          mac: deriveMac(gateway),
-        }),
-      ),
-    ),
+    ...network.remote.flatMap((endpoint) => gatewayNeighbors(endpoint)),
   ];
 }
+
+/** Packets for a remote task are addressed to the sandbox on its node. */
+const gatewayNeighbors = memoize(({ addresses, gateway = addresses }: RemoteEndpoint) =>
+  addresses.filter(isIpv4).map(
+    (address): Item => ({
+      kind: 'neighbor',
+      device: 'br0',
+      address: stripPrefixLength(address),
+      mac: deriveMac(gateway),
+    }),
+  ),
+);
+
+/** Returns the map elements and the chain that lead replies back to a node. */
+const returnPath = memoize(({ addresses }: RemoteEndpoint) => {
+  const mark = hex(nodeMark(addresses));
+  // Clear the mark. With a mark, the route to the node would be looked up for every packet and would be subject to the
+  // host's policy routing.
+  const rule = `meta mark set 0 fwd ip to ${stripPrefixLength(addresses.find(isIpv4) ?? '')} device "br0"`;
+  return {
+    byMac: `${deriveMac(addresses)} : ${mark}`,
+    byMark: `${mark} : goto to_${mark}`,
+    chain: [`to_${mark}`, [rule]] as const,
+  };
+});
 
 /** Returns the ingress sandbox's rule sets: one for IP packets, and one for egress toward the host. */
 export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
   const { published = [], nodeAddresses } = network;
-  const nodes = network.remote.filter(({ gateway }) => gateway === undefined).map(({ addresses }) => addresses);
+  const nodes = network.remote
+    .filter(({ gateway }) => gateway === undefined)
+    .filter(({ addresses }) => addresses.some(isIpv4))
+    .map((node) => returnPath(node));
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
   const address = stripPrefixLength(nodeAddresses.find(isIpv4) ?? '');
-  const marks = nodes.map((node) => `${deriveMac(node)} : ${hex(nodeMark(node))}`);
+  const marks = nodes.map(({ byMac }) => byMac);
   const ranges = portRanges(published);
   const keyOf = ({ protocol, published }: PublishedPort) => `${protocol} . ${published}`;
   const ports = ranges.flatMap((range) => range.map((port) => `${keyOf(port)} : goto ${portChainName(range[0])}`));
@@ -101,18 +121,15 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
           ...probeSnatRules(network),
         ],
       ],
-      ...ranges.map((range) => [portChainName(range[0]), portRules(range)] as const),
+      ...ranges.map((range) => [portChainName(range[0]), portRules(range[0], range.length > 1)] as const),
     ]),
   };
   return [packets, returnPathRules(nodes)];
 }
 
 /** Returns the egress rules that send replies back to the node that received the connection. */
-function returnPathRules(nodes: readonly (readonly string[])[]): RuleSet {
-  const paths = nodes.flatMap((node) =>
-    node.filter(isIpv4).map((address) => ({ mark: hex(nodeMark(node)), address: stripPrefixLength(address) })),
-  );
-  const elements = paths.map(({ mark }) => `${mark} : goto to_${mark}`);
+function returnPathRules(nodes: ReadonlyArray<ReturnType<typeof returnPath>>): RuleSet {
+  const elements = nodes.map(({ byMark }) => byMark);
   return {
     family: 'netdev',
     sets: new Map([['nodes', preallocated({ kind: 'map', type: 'mark : verdict', elements })]]),
@@ -127,36 +144,9 @@ function returnPathRules(nodes: readonly (readonly string[])[]): RuleSet {
           'drop',
         ],
       ],
-      // Clear the mark. With a mark, the route to the node would be looked up for every packet and would be subject to
-      // the host's policy routing.
-      ...paths.map(
-        ({ mark, address }) => [`to_${mark}`, [`meta mark set 0 fwd ip to ${address} device "br0"`]] as const,
-      ),
+      ...nodes.map(({ chain }) => chain),
     ]),
   };
-}
-
-/**
- * Adds a rule to an ingress task's rules, so that a new connection ends the TIME_WAIT state of an earlier one with the
- * same ports.
- *
- * A client that connects through several nodes, such as an external load balancer, uses independent sequence numbers
- * and timestamps for each node. The task would mistake about half of those SYNs for strays from the old connection, and
- * the client would retry up to seconds later. Ending TIME_WAIT is the only effect of `tproxy` on a non-transparent
- * server, and a transparent server receives its own traffic anyway.
- *
- * @param isTracking Whether the task already tracks connections for NAT. If so, only first packets are
- *   examined.
- */
-export function withTimeWaitReuse(rules: RuleSet, { subnets }: DesiredNetwork, isTracking: boolean): RuleSet {
-  // The chain runs after the task's own rules. NAT chains are evaluated only while some rule needs connection tracking.
-  const [hook, first] = isTracking
-    ? ['nat hook prerouting priority 0', 'ct state new ']
-    : ['filter hook prerouting priority 0', ''];
-  const tproxyRules = subnets
-    .filter(isIpv4)
-    .map((subnet) => `${first}tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`);
-  return { ...rules, chains: new Map([...rules.chains, ['time_wait_reuse', [`type ${hook};`, ...tproxyRules]]]) };
 }
 
 function portChainName({ protocol, published }: PublishedPort): string {
@@ -182,14 +172,13 @@ function portRanges(ports: readonly PublishedPort[]): readonly PortRange[] {
   return ranges;
 }
 
-function portRules(range: PortRange): readonly string[] {
-  const [port] = range;
-  const target = range.length === 1 ? `:${port.target}` : ' : meta l4proto . th dport map @range_targets';
+const portRules = memoize((port: PublishedPort, isRange: boolean): readonly string[] => {
+  const target = isRange ? ' : meta l4proto . th dport map @range_targets' : `:${port.target}`;
   const rules = backendExpressions(port, 4).map(
     (backend) => `meta l4proto ${port.protocol} dnat ip to ${backend}${target}`,
   );
   return port.preservesClientIp || rules.length === 0 ? rules : [`ct mark set ct mark | ${hex(SNAT_MARK)}`, ...rules];
-}
+});
 
 /** The last 24 bits of a node's address are unique within the network. */
 function nodeMark(addresses: readonly string[]): number {

@@ -19,11 +19,6 @@ export interface ProbePath {
   readonly self: string;
 }
 
-/** Whether other nodes run tasks on the network. Only those nodes are probed. */
-export function hasRemoteTasks({ remote }: DesiredNetwork): boolean {
-  return remote.some(({ gateway }) => gateway !== undefined);
-}
-
 /** Returns the sandbox rules that give probes the node's address, so that the responses find their way back. */
 export function probeSnatRules({ nodeAddresses }: DesiredNetwork): readonly string[] {
   return nodeAddresses.filter(isIpv4).map((address) => `${PROBE_MATCH} snat ip to ${stripPrefixLength(address)}`);

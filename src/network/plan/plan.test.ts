@@ -140,6 +140,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting bridge/bridge-nf-call-ip6tables = 0",
         "setting ipv4/conf/all/send_redirects = 0",
         "setting ipv4/conf/default/send_redirects = 0",
+        "setting ipv4/conf/br0/send_redirects = 0",
         "link vx0 vxlan mtu 1450 master br0 id 4097 port 4789 local 192.0.2.1",
         "link tweb1 veth mtu 1450 master br0",
         "link br0 bridge mtu 1450 mac 02:42:0a:00:01:02",
@@ -154,6 +155,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
         "setting netfilter/nf_conntrack_tcp_be_liberal = 1",
         "table bridge ruche_networks {
+      set local4 { type ipv4_addr; size 256; elements = { 10.0.1.3 }; }
       map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
         type filter hook prerouting priority -300;
@@ -169,29 +171,48 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         arp saddr ip { 10.0.1.3 } accept
         drop
       }
+      chain select_replies {
+        type filter hook prerouting priority -200;
+        meta pkttype != other accept
+        tcp sport 32768-65535 iifname != "vx0" goto to_ip_stack
+        tcp dport 32768-65535 ip daddr @local4 goto to_ip_stack
+        meta l4proto tcp accept
+        meta l4proto { udp, sctp } goto to_ip_stack
+        icmp type { destination-unreachable, time-exceeded, parameter-problem } goto to_ip_stack
+      }
+      chain to_ip_stack {
+        ip ttl 1 accept
+        ip6 hoplimit 1 accept
+        ip daddr 10.0.1.0/24 meta pkttype set host ether daddr set 02:42:0a:00:01:02 accept
+      }
     }",
         "table inet ruche_networks {
-      map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
-      map services6 { type ipv6_addr : verdict; }
+      set hairpin4 { type ipv4_addr . ipv4_addr; elements = { 10.0.1.3 . 10.0.1.3 }; }
+      map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_web_4 }; }
       chain skip_conntrack {
         type filter hook prerouting priority raw;
         iifname "br0" ip daddr 10.0.1.0/24 accept
         iifname "gw" ip saddr 169.254.255.53 tcp dport 9 accept
         notrack
       }
-      chain snat_to_node {
+      chain source_nat {
         type nat hook postrouting priority srcnat;
-        meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2
         iifname "gw" ip saddr 169.254.255.53 tcp dport 9 snat ip to 10.0.1.2
+        ct status dnat ip saddr . ip daddr @hairpin4 snat ip to 10.0.1.2
+        ct status dnat meta l4proto tcp snat ip to ip saddr : 32768-65535
+        tcp sport 32768-65535 snat ip to ip saddr : 32768-65535
       }
-      chain to_demo_web_4 {
-        dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
-        dnat ip to 10.0.1.3
+      chain stray_resets {
+        type filter hook forward priority filter;
+        tcp flags rst ct state invalid drop
       }
       chain to_services {
         type nat hook prerouting priority dstnat;
         meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
-        meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
+      }
+      chain to_web_4 {
+        dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
+        dnat ip to 10.0.1.3
       }
     }",
       ],
@@ -200,22 +221,9 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "address 10.0.1.3/24 dev eth0",
         "route 4 default via 10.0.1.2 dev eth0",
         "route 4 127.0.0.11 via 10.0.1.2 dev eth0",
-        "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
-        "setting netfilter/nf_conntrack_tcp_be_liberal = 1",
         "table inet ruche_networks {
-      map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
-      map services6 { type ipv6_addr : verdict; }
-      chain keep_conntrack {
-        ct state new return
-      }
-      chain to_demo_web_4 {
-        dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
-        dnat ip to 10.0.1.3
-      }
-      chain to_services {
+      chain to_dns {
         type nat hook output priority -100;
-        meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
-        meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
         ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat ip to 169.254.255.53
       }
     }",
@@ -381,8 +389,6 @@ test('forwards a published SCTP port like TCP and UDP ports', () => {
       "chain port_sctp_9899 {",
       "meta l4proto sctp dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }:99",
       "meta l4proto sctp dnat ip to 10.0.1.3:99",
-      "meta l4proto { tcp, udp, sctp } ip daddr vmap @services4",
-      "meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
     ]
   `);
 });

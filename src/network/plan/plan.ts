@@ -1,15 +1,23 @@
 import { bridgeFilterRules } from './bridge-filter.ts';
 import { defaultBridgeItems } from './default-bridge.ts';
-import { type DesiredNetwork, type DesiredNetworks, hasNetworks, type LocalTask } from './desired-state.ts';
-import { dockerNameServerItems, dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
+import {
+  type DefaultBridgeTask,
+  type DesiredNetwork,
+  type DesiredNetworks,
+  hasNetworks,
+  type LocalTask,
+} from './desired-state.ts';
+import { dockerNameServerItems } from './docker-dns-address.ts';
 import { hostRules, idleHostRules } from './host-rules.ts';
 import type { Item } from './items.ts';
 import { hostLimits, natSysctls } from './kernel-defaults.ts';
-import { clientRules, dnsRedirectRules, fallbackRules, hasFallback } from './load-balancer.ts';
-import { meshRules, withTimeWaitReuse } from './mesh.ts';
+import { loadBalancerRules } from './load-balancer.ts';
+import { memoize } from './memoize.ts';
+import { meshRules } from './mesh.ts';
 import { HOST_NAMESPACE, sandboxName } from './names.ts';
 import type { RuleSet } from './rules.ts';
 import { sandboxItems, taskItems } from './sandbox.ts';
+import { taskRules } from './task-rules.ts';
 import { hostUplinkItems } from './uplink.ts';
 import { isEncrypted, tunnelItems, tunnelNamespace } from './wireguard.ts';
 
@@ -25,83 +33,84 @@ export function watchedPlan(
   return new Map([...plan].filter(([namespace]) => !unwatched.has(namespace)));
 }
 
-/** Computes the plan for a node's desired state. The result does not depend on the order of the inputs. */
+/**
+ * Computes the plan for a node's desired state. The result does not depend on the order of the inputs. Items, and the
+ * lists of whole namespaces, are reused from earlier plans for the networks, tasks and endpoints that are unchanged.
+ */
 export function planNode(desired: DesiredNetworks): NodePlan {
-  const plan = new Map<string, Item[]>([[HOST_NAMESPACE, []]]);
-  const add = (namespace: string, items: readonly Item[]) => {
-    const found = plan.get(namespace);
-    if (found === undefined) plan.set(namespace, [...items]);
-    else found.push(...items);
-  };
-  const { isolatedLinks = [] } = desired;
-  if (hasNetworks(desired)) add(HOST_NAMESPACE, [...hostSysctls, ...hostLimits, tableItem(hostRules(desired))]);
-  else if (isolatedLinks.length > 0) add(HOST_NAMESPACE, [tableItem(idleHostRules(isolatedLinks))]);
-  for (const network of [...desired.networks].sort(byId)) {
-    // The node cannot be the gateway until it has an address on the network.
-    if (network.nodeAddresses.length === 0) continue;
-    add(HOST_NAMESPACE, hostUplinkItems(network, desired.hostRoutes));
-    const sandbox = sandboxName(desired.owner, network.id);
-    add(sandbox, [...sandboxItems(network, desired), ...natSysctls, tableItem(bridgeFilterRules(network))]);
-    if (network.published !== undefined) add(sandbox, meshRules(network).map(tableItem));
-    if (hasFallback(network)) add(sandbox, [tableItem(fallbackRules(network))]);
-    for (const task of network.tasks)
-      add(task.namespace, [...taskItems(network, task), ...dockerNameServerItems(network, task)]);
+  const { owner, dataPath, isolatedLinks = [], hostRoutes = [] } = desired;
+  const host: Item[] = [];
+  const plan = new Map<string, readonly Item[]>([[HOST_NAMESPACE, host]]);
+  if (hasNetworks(desired)) host.push(...hostSysctls, ...hostLimits, tableItem(hostRules(desired)));
+  else if (isolatedLinks.length > 0) host.push(tableItem(idleHostRules(isolatedLinks)));
+  // The node cannot be the gateway until it has an address on the network.
+  const networks = desired.networks.filter(({ nodeAddresses }) => nodeAddresses.length > 0).sort(byId);
+  const endpoints: TaskEndpoint[] = [];
+  for (const network of networks) {
+    host.push(...planUplink(network, hostRoutes));
+    plan.set(sandboxName(owner, network.id), planSandbox(network, owner, dataPath.address, dataPath.port));
+    const { mtu, subnets, nodeAddresses, published } = network;
+    const reusesTimeWait = published !== undefined && desired.isTproxyMissing !== true;
+    for (const task of network.tasks) endpoints.push(planEndpoint(task, mtu, subnets, nodeAddresses, reusesTimeWait));
   }
-  if (desired.networks.some((network) => network.nodeAddresses.length > 0 && isEncrypted(network)))
-    add(tunnelNamespace(desired.owner), tunnelItems(desired));
+  for (const [namespace, [first, ...others]] of Map.groupBy(endpoints, ({ task }) => task.namespace))
+    if (first !== undefined) plan.set(namespace, planTask(first, others));
+  if (networks.some(isEncrypted)) plan.set(tunnelNamespace(owner), tunnelItems(desired));
   const withPorts = new Set(desired.hostPorts.map(({ address }) => address));
   for (const task of [...desired.defaultBridgeTasks].sort(byId)) {
-    const items = defaultBridgeItems(task, withPorts.has(task.address));
-    add(HOST_NAMESPACE, items.host);
-    add(task.namespace, items.task);
-  }
-  const dnsRulesByNamespace = new Map(
-    desired.networks
-      .flatMap(({ tasks }) => tasks.filter(({ hasDefaultRoute, hasDnsRoute }) => hasDefaultRoute || hasDnsRoute))
-      .map((task) => [task.namespace, dnsRulesOf(task)]),
-  );
-  // Tasks on the same networks share one rule set, which is built and compared only once.
-  const rulesByKey = new Map<string, Item>();
-  for (const [namespace, networks] of networksByTaskNamespace(desired)) {
-    const dnsRules = dnsRulesByNamespace.get(namespace) ?? [];
-    const key = [...networks.map(({ id }) => id), ...dnsRules].join();
-    const rules = rulesByKey.get(key) ?? tableItem(taskRules(networks, dnsRules, desired));
-    rulesByKey.set(key, rules);
-    const isBalancing = networks.some(({ published }) => published === undefined);
-    add(namespace, [...(isBalancing ? natSysctls : []), rules]);
+    const items = planDefaultBridgeTask(task, withPorts.has(task.address));
+    host.push(...items.host);
+    plan.set(task.namespace, items.task);
   }
   return plan;
 }
 
-/** Returns the rules that redirect a task's DNS queries to the node, given its endpoint that leads to the DNS server. */
-function dnsRulesOf(task: LocalTask): readonly string[] {
-  return [
-    ...(servesDockerNameServer(task) ? [dockerNameServerRule] : []),
-    // The node does not forward DNS queries for tasks that are only on internal networks.
-    ...(task.hasDefaultRoute ? dnsRedirectRules(task) : []),
-  ];
+const planUplink = memoize((network: DesiredNetwork, hostRoutes: readonly string[]) =>
+  hostUplinkItems(network, hostRoutes),
+);
+
+const planDefaultBridgeTask = memoize((task: DefaultBridgeTask, hasPorts: boolean) =>
+  defaultBridgeItems(task, hasPorts),
+);
+
+const planSandbox = memoize(
+  (network: DesiredNetwork, owner: string, address: string, port: number): readonly Item[] => {
+    const balancer = network.published === undefined ? [loadBalancerRules(network)] : meshRules(network);
+    const tables = [bridgeFilterRules(network), ...balancer].map(tableItem);
+    return sandboxItems(network, { owner, dataPath: { address, port } }).concat(natSysctls, tables);
+  },
+);
+
+/** The part of a task's plan that belongs to one network. */
+interface TaskEndpoint {
+  readonly task: LocalTask;
+  readonly items: readonly Item[];
+  /** See `taskRules`. */
+  readonly ingressSubnets: readonly string[];
 }
 
-/** Returns the rules for a task's namespace. The ingress network is inbound only, so it is not load-balanced. */
-function taskRules(
-  networks: readonly DesiredNetwork[],
-  dnsRules: readonly string[],
-  { isTproxyMissing }: DesiredNetworks,
-): RuleSet {
-  const mesh = networks.find(({ published }) => published !== undefined);
-  const others = networks.filter((network) => network !== mesh);
-  const rules = clientRules(others, dnsRules);
-  if (mesh === undefined || isTproxyMissing === true) return rules;
-  return withTimeWaitReuse(rules, mesh, others.length > 0 || dnsRules.length > 0);
-}
+const planEndpoint = memoize(
+  (
+    task: LocalTask,
+    mtu: number,
+    subnets: readonly string[],
+    nodeAddresses: readonly string[],
+    reusesTimeWait: boolean,
+  ): TaskEndpoint => {
+    const network = { mtu, subnets, nodeAddresses };
+    const items = [...taskItems(network, task), ...dockerNameServerItems(network, task)];
+    return { task, items, ingressSubnets: reusesTimeWait ? subnets : [] };
+  },
+);
 
-function networksByTaskNamespace({ networks }: DesiredNetworks): ReadonlyMap<string, readonly DesiredNetwork[]> {
-  const clients = new Map<string, DesiredNetwork[]>();
-  for (const network of [...networks].sort(byId))
-    for (const { namespace } of network.nodeAddresses.length === 0 ? [] : network.tasks)
-      clients.set(namespace, [...(clients.get(namespace) ?? []), network]);
-  return clients;
-}
+const planTask = memoize((first: TaskEndpoint, others: readonly TaskEndpoint[]): readonly Item[] => {
+  const all = [first, ...others];
+  const rules = taskRules(
+    all.map(({ task }) => task),
+    all.flatMap(({ ingressSubnets }) => ingressSubnets),
+  );
+  return [...all.flatMap(({ items }) => items), tableItem(rules)];
+});
 
 function tableItem(rules: RuleSet): Item {
   return { kind: 'rules', family: rules.family, rules };

@@ -1,3 +1,5 @@
+import { isSame } from './memoize.ts';
+
 /** The nft table families in use: IP packets, device egress, and bridged frames. */
 export const FAMILIES = ['inet', 'netdev', 'bridge'] as const;
 
@@ -59,9 +61,6 @@ function elementsText({ elements }: NftSet): string {
   return elements.length === 0 ? '' : ` elements = { ${[...elements].sort().join(', ')} };`;
 }
 
-/** Caches diffs, because many namespaces have the same rules. */
-const diffCache = new WeakMap<RuleSet, WeakMap<RuleSet, readonly string[]>>();
-
 /**
  * Returns the commands that change a table in one transaction, without disturbing connections. Only the differences are
  * sent, so updating one service takes the same time however many there are. The list is empty if nothing differs.
@@ -69,14 +68,7 @@ const diffCache = new WeakMap<RuleSet, WeakMap<RuleSet, readonly string[]>>();
  * @param before The table's current contents, if known.
  */
 export function ruleLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
-  if (before === undefined) return signedLines(before, after);
-  const cached = diffCache.get(after) ?? new WeakMap<RuleSet, readonly string[]>();
-  const lines = cached.get(before) ?? signedLines(before, after);
-  diffCache.set(after, cached.set(before, lines));
-  return lines;
-}
-
-function signedLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
+  if (before === after) return [];
   const lines = changeLines(before, after);
   return lines.length === 0 ? lines : [...lines, `add chain ${tableName(after.family)} ${SIGNATURE}`];
 }
@@ -87,7 +79,7 @@ function changeLines(before: RuleSet | undefined, after: RuleSet): readonly stri
     // Deleting a missing table fails, and adding an existing one has no effect.
     return [`add table ${table}`, `delete table ${table}`, tableText(after)];
   const removed = [...before.chains.keys()].filter((name) => !after.chains.has(name));
-  const changed = [...after.chains].filter(([name, rules]) => before.chains.get(name)?.join('\n') !== rules.join('\n'));
+  const changed = [...after.chains].filter(([name, rules]) => !isSame(before.chains.get(name), rules));
   return [
     ...[...after.sets].flatMap(([name, set]) =>
       elementLines(`delete element ${table} ${name}`, missingElements(before.sets.get(name), set)),
@@ -126,6 +118,7 @@ function isBaseChain(rules: readonly string[]): boolean {
 
 /** Returns the elements of the first set that are missing from the second. */
 function missingElements(one: NftSet | undefined, other: NftSet | undefined): readonly string[] {
+  if (isSame(one?.elements, other?.elements)) return [];
   const existing = new Set(other?.elements);
   return (one?.elements ?? []).filter((element) => !existing.has(element)).sort();
 }

@@ -2,27 +2,33 @@ import { deriveMac } from '../../model/index.ts';
 import {
   type DesiredNetwork,
   type DesiredNetworks,
+  type DesiredService,
   type LocalTask,
   NO_VXLAN,
   type RemoteEndpoint,
 } from './desired-state.ts';
 import type { Item, Veth } from './items.ts';
+import { memoize } from './memoize.ts';
 import { meshItems } from './mesh.ts';
 import { bridgePortName, familyOf, isIpv4, singleAddressItem, stripPrefixLength, subnetContains } from './names.ts';
 import { NAME_SERVER, sandboxUplinkItems } from './uplink.ts';
 import { tunnelNamespace } from './wireguard.ts';
 
-/** A sandbox routes between its tasks and the outside. Bridge netfilter is off, because it costs 40% of throughput. */
+/** A sandbox routes between its tasks and the outside. Bridge netfilter is off, because it would see every frame. */
 const sandboxSysctls: readonly Item[] = [
   { kind: 'setting', name: 'ipv4/ip_forward', value: '1' },
   { kind: 'setting', name: 'bridge/bridge-nf-call-iptables', value: '0' },
   { kind: 'setting', name: 'bridge/bridge-nf-call-ip6tables', value: '0' },
   { kind: 'setting', name: 'ipv4/conf/all/send_redirects', value: '0' },
   { kind: 'setting', name: 'ipv4/conf/default/send_redirects', value: '0' },
+  { kind: 'setting', name: 'ipv4/conf/br0/send_redirects', value: '0' },
 ];
 
-/** IPv6 forwarding is needed to reach a service's tasks through `fallbackRules`. */
-const forwardsIpv6: Item = { kind: 'setting', name: 'ipv6/conf/all/forwarding', value: '1' };
+/** The load balancer routes IPv6 too. It cannot find its neighbors until the bridge's link-local address is usable. */
+const ipv6Sysctls: readonly Item[] = [
+  { kind: 'setting', name: 'ipv6/conf/all/forwarding', value: '1' },
+  { kind: 'setting', name: 'ipv6/conf/br0/accept_dad', value: '0' },
+];
 
 /**
  * Returns the items of a sandbox, the namespace that represents a network on this node:
@@ -33,7 +39,10 @@ const forwardsIpv6: Item = { kind: 'setting', name: 'ipv6/conf/all/forwarding', 
  *
  * Remote addresses are never learned or flooded. Their locations are static entries derived from the managers' records.
  */
-export function sandboxItems(network: DesiredNetwork, { dataPath, owner }: DesiredNetworks): readonly Item[] {
+export function sandboxItems(
+  network: DesiredNetwork,
+  { dataPath, owner }: Pick<DesiredNetworks, 'dataPath' | 'owner'>,
+): readonly Item[] {
   const { mtu, nodeAddresses, vxlanId } = network;
   const bridge: Item = { kind: 'link', type: 'bridge', name: 'br0', mtu, mac: deriveMac(nodeAddresses) };
   const underlay =
@@ -44,32 +53,35 @@ export function sandboxItems(network: DesiredNetwork, { dataPath, owner }: Desir
   const vxlan: Item = { kind: 'link', type: 'vxlan', name: 'vx0', mtu, master: 'br0', vxlanId, port, ...underlay };
   return [
     ...sandboxSysctls,
-    ...(nodeAddresses.every(isIpv4) ? [] : [forwardsIpv6]),
+    ...(nodeAddresses.every(isIpv4) ? [] : ipv6Sysctls),
     ...(vxlanId === NO_VXLAN ? [] : [vxlan]),
     ...network.tasks.map((task) => portItem(task, mtu)),
     // The bridge comes after its ports. A bridge that is brought up without ports forwards nothing until the kernel
     // updates its state, up to a second later.
     bridge,
     ...nodeAddresses.map((address): Item => ({ kind: 'address', device: 'br0', address })),
-    // Clients normally pick a backend themselves. The VIP is assigned here for services without backends, for clients
-    // without rules, and for ping.
-    ...network.services.flatMap(({ vips }) => vips.map((vip) => singleAddressItem('br0', vip))),
+    ...otherSubnetRoutes(network.subnets, nodeAddresses, 'br0'),
+    ...network.services.flatMap((service) => vipItems(service)),
     ...sandboxUplinkItems(network),
     ...(network.published === undefined ? [] : meshItems(network)),
-    ...network.remote.flatMap(endpointItems),
+    ...network.remote.flatMap((endpoint) => endpointItems(endpoint)),
   ];
 }
 
-export function portItem(task: LocalTask, mtu: number): Veth {
+/** The sandbox owns the VIPs, so that it answers ARP requests and pings, and rejects clients if there is no backend. */
+const vipItems = memoize(({ vips }: DesiredService) => vips.map((vip) => singleAddressItem('br0', vip)));
+
+/** Returns the sandbox's end of a task's link. */
+export const portItem = memoize((task: LocalTask, mtu: number): Veth => {
   const peer = { namespace: task.namespace, name: interfaceName(task) };
   return { kind: 'link', type: 'veth', name: bridgePortName(task.id), mtu, master: 'br0', peer };
-}
+});
 
 export function interfaceName(task: LocalTask): string {
   return `eth${task.interface}`;
 }
 
-function endpointItems({ addresses, node }: RemoteEndpoint): readonly Item[] {
+const endpointItems = memoize(({ addresses, node }: RemoteEndpoint): readonly Item[] => {
   const mac = deriveMac(addresses);
   return [
     { kind: 'forwarding', device: 'vx0', mac, node },
@@ -77,18 +89,26 @@ function endpointItems({ addresses, node }: RemoteEndpoint): readonly Item[] {
       (address): Item => ({ kind: 'neighbor', device: 'vx0', address: stripPrefixLength(address), mac }),
     ),
   ];
+});
+
+/** All subnets of a network share one layer 2 segment. Returns the routes to those in which a device has no address. */
+function otherSubnetRoutes(subnets: readonly string[], addresses: readonly string[], device: string): readonly Item[] {
+  return subnets
+    .filter((subnet) => !addresses.some((address) => subnetContains(subnet, address)))
+    .map((to) => ({ kind: 'route', family: familyOf(to), to, device }));
 }
 
+/** The properties of a network that determine a task's link. */
+export type TaskNetwork = Pick<DesiredNetwork, 'mtu' | 'subnets' | 'nodeAddresses'>;
+
 /** Returns the items for one network in a task's own namespace. */
-export function taskItems(network: DesiredNetwork, task: LocalTask): readonly Item[] {
+export function taskItems(network: TaskNetwork, task: LocalTask): readonly Item[] {
   const device = interfaceName(task);
   const addresses = task.addresses.map((address): Item => ({ kind: 'address', device, address }));
-  const others = network.subnets.filter((subnet) => !task.addresses.some((address) => subnetContains(subnet, address)));
   return [
     { kind: 'link', type: 'veth', name: device, mtu: network.mtu, mac: deriveMac(task.addresses) },
     ...addresses,
-    // All subnets of a network share one layer 2 segment.
-    ...others.map((to): Item => ({ kind: 'route', family: familyOf(to), to, device })),
+    ...otherSubnetRoutes(network.subnets, task.addresses, device),
     // Sandboxes route only IPv4 outward. Without an IPv6 default route, clients do not wait for IPv6 timeouts.
     ...network.nodeAddresses
       .filter(isIpv4)

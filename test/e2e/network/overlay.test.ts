@@ -121,21 +121,70 @@ describe('a service VIP', () => {
     for (const from of HOSTS) {
       const responses: string[] = [];
       for (const _ of HOSTS) responses.push(await request(from, 'tcp/10.77.1.200/80'));
-      expect(responses.sort()).toEqual(HOSTS.map((host) => `task${host} 10.77.1.1${from}`));
+      // A task that reaches itself sees the address of its node.
+      const client = (host: number) => (host === from ? `10.77.1.${from}` : `10.77.1.1${from}`);
+      expect(responses.sort()).toEqual(HOSTS.map((host) => `task${host} ${client(host)}`));
     }
-    expect(await request(1, 'udp/10.77.2.200/53')).toMatch(/^task\d 10\.77\.2\.11$/);
-    expect(await request(1, 'tcp/fd77:2::200/80')).toMatch(/^task\d \[fd77:0002:0000:0000:0000:0000:0000:0011\]$/);
+    const fromEachTask = async (address: string) =>
+      [await request(1, address), await request(1, address), await request(1, address)].sort();
+    expect(await fromEachTask('udp/10.77.2.200/53')).toEqual([
+      'task1 10.77.2.1',
+      'task2 10.77.2.11',
+      'task3 10.77.2.11',
+    ]);
+    const client6 = (last: string) => `[fd77:0002:0000:0000:0000:0000:0000:${last}]`;
+    expect(await fromEachTask('tcp/fd77:2::200/80')).toEqual([
+      `task1 ${client6('0001')}`,
+      `task2 ${client6('0011')}`,
+      `task3 ${client6('0011')}`,
+    ]);
     expect(await nodes.pings(1, '10.77.1.200')).toBe(true);
   });
 
-  test('is load-balanced by the node if the client task has flushed its own rules', async () => {
+  test('preserves the client address if the client has flushed its own rules', async () => {
+    await nodes.apply(1, desiredStateFor(1, nodes, [2]));
     await nodes.inTask(1, 'nft', 'flush ruleset');
-    const responses: string[] = [];
-    for (const _ of HOSTS) responses.push(await request(1, 'tcp/10.77.1.200/80'));
-    expect(responses.sort()).toEqual(HOSTS.map((host) => `task${host} 10.77.1.1`));
-    for (const _ of HOSTS) expect(await request(1, 'tcp/fd77:2::200/80')).toMatch(/^task\d \[fd77:0002:.*:0001\]$/);
-    expect(await request(1, 'udp/10.77.2.200/53')).toMatch(/^task\d 10\.77\.2\.1$/);
+    expect(await request(1, 'tcp/10.77.1.200/80')).toBe('task2 10.77.1.11');
     await nodes.resync(1);
+  });
+
+  test.each([999, 20_000, 40_000])('and its backend are both reachable from source port %i', async (port) => {
+    await nodes.apply(1, desiredStateFor(1, nodes, [2]));
+    for (const [protocol, vip, backend] of [
+      ['TCP4', '10.77.1.200:80', '10.77.1.12:80'],
+      ['TCP6', '[fd77:1::200]:80', '[fd77:1::12]:80'],
+      ['UDP4', '10.77.1.200:53', '10.77.1.12:53'],
+    ]) {
+      // The client closes with a reset, so that it can reuse its port immediately.
+      const script = `echo x | socat -t0.1 -,ignoreeof ${protocol}:$0,sourceport=${port},reuseaddr,readbytes=5,linger=0,shut-none`;
+      for (const address of [vip, backend, vip, backend]) {
+        const { stdout } = await nodes.inTask(1, 'timeout', '20', 'sh', '-c', script, address ?? '');
+        expect([protocol, address, stdout]).toEqual([protocol, address, 'task2']);
+      }
+    }
+    await nodes.apply(1);
+  });
+
+  test('translates fragmented datagrams and ICMP errors', async () => {
+    await nodes.apply(1, desiredStateFor(1, nodes, [2]));
+    const echo = `const s = require('dgram').createSocket('udp6').on('message', (m, r) => s.send(m, r.port, r.address));
+      s.bind(7, () => console.log('ready'));`;
+    const server = spawn('nsenter', [`--net=/run/netns/${nodes.namespace(2)}`, process.execPath, '-e', echo]);
+    onTestFinished(() => void server.kill());
+    await once(server.stdout, 'data');
+    const client = `const [, type, host, port] = process.argv; const s = require('dgram').createSocket(type);
+      const end = (result) => { console.log(String(result)); process.exit(); };
+      s.on('message', (m) => end(m.length)).on('error', (e) => end(e.code));
+      s.connect(Number(port), host, () => s.send(Buffer.alloc(port === '7' ? 9000 : 1)));`;
+    for (const vip of [
+      ['udp4', '10.77.1.200'],
+      ['udp6', 'fd77:1::200'],
+    ]) {
+      const send = async (port: string) =>
+        (await nodes.inTask(1, 'timeout', '20', process.execPath, '-e', client, ...vip, port)).stdout.trim();
+      expect([vip, await send('7'), await send('8')]).toEqual([vip, '9000', 'ECONNREFUSED']);
+    }
+    await nodes.apply(1);
   });
 
   test('resets a connection immediately when its backend task has died', async () => {
@@ -157,15 +206,24 @@ describe('a service VIP', () => {
     await nodes.apply(1);
   });
 
+  test('deletes the flows of several removed tasks, and no others', async () => {
+    const vips = ['tcp/10.77.1.200/80', 'tcp/fd77:1::200/80'];
+    for (const address of [...vips, ...vips, ...vips]) expect(await request(1, address)).toMatch(/^task/);
+    const flowsTo = async (address: string) => {
+      const command = ['conntrack', '-L', '-f', address.includes(':') ? 'ipv6' : 'ipv4', '-r', address];
+      return (await nodes.in(sandboxName(nodes.owner(1), DEMO), command)).stdout !== '';
+    };
+    const hasFlows = () => Promise.all(['10.77.1.12', 'fd77:1::12', '10.77.1.11', 'fd77:1::11'].map(flowsTo));
+    expect(await hasFlows()).toEqual([true, true, true, true]);
+    const desired = desiredStateFor(1, nodes, [1]);
+    await nodes.apply(1, { ...desired, networks: desired.networks.map((network) => ({ ...network, remote: [] })) });
+    expect(await hasFlows()).toEqual([false, false, true, true]);
+    await nodes.apply(1);
+  });
+
   test('resumes a UDP flow that started while the service had no tasks', async () => {
     const request = () => nodes.requestFromFixedPort(nodes.namespace(1), '10.77.1.200:53');
     await nodes.apply(1, desiredStateFor(1, nodes, []));
-    // Enable connection tracking in the task, as any other service on the network would.
-    await nodes.inTask(
-      1,
-      'nft',
-      'table ip tracked { chain out { type filter hook output priority 0; ct state new; }; }',
-    );
     expect(await request()).toBe('');
     await nodes.apply(1);
     expect(await request()).toMatch(/^task/);

@@ -21,11 +21,8 @@ export interface NetworkDriver {
   /** Releases an address. Succeeds even if the address was never allocated. */
   releaseAddress(subnet: EngineSubnet, address: string): Promise<void>;
   macAddress(addresses: readonly string[]): string;
-  /**
-   * Creates the endpoint's interface. `namespace` is the path of the container's network namespace, which may not exist
-   * until just before the container starts.
-   */
-  connect(endpoint: EngineEndpoint, namespace: string): Promise<EngineLink>;
+  /** Creates the endpoint's interface, which the engine then moves into the container. */
+  connect(endpoint: EngineEndpoint): Promise<EngineLink>;
   /** Removes the endpoint's interface after it has left the container. Succeeds even if it was never connected. */
   disconnect(endpointId: string): Promise<void>;
 }

@@ -27,8 +27,8 @@ function createPlugin(isServing = true): DriverPlugin {
     },
     releaseAddress: async (_subnet: EngineSubnet, address: string) => void calls.push(['release', address]),
     macAddress: () => '02:42:0a:00:01:05',
-    connect: async ({ addresses }: EngineEndpoint, namespace: string) => {
-      calls.push(['connect', addresses, namespace]);
+    connect: async ({ addresses }: EngineEndpoint) => {
+      calls.push(['connect', addresses]);
       return {
         device: 'rd1',
         gateway: '10.0.1.2',
@@ -85,7 +85,7 @@ test('allocates and releases the addresses and interfaces of a container', async
   expect(calls).toEqual([
     ['take', 'net1'],
     ['take', 'net1'],
-    ['connect', ['10.0.1.5/24'], '/run/x'],
+    ['connect', ['10.0.1.5/24']],
     ['disconnect', 'e1'],
     ['release', '10.0.1.5'],
   ]);

@@ -9,7 +9,6 @@ interface DriverRequest {
   readonly Address?: string;
   readonly Options?: Readonly<Record<string, unknown>> | null;
   readonly EndpointID?: string;
-  readonly SandboxKey?: string;
   readonly Interface?: { readonly Address?: string; readonly AddressIPv6?: string; readonly MacAddress?: string };
 }
 
@@ -87,10 +86,10 @@ export class DriverProtocol {
     return MacAddress === '' ? { Interface: { MacAddress: derivedMac } } : {};
   }
 
-  async #join({ EndpointID = '', SandboxKey = '' }: DriverRequest): Promise<DriverResponse> {
+  async #join({ EndpointID = '' }: DriverRequest): Promise<DriverResponse> {
     const endpoint = this.#endpoints.get(EndpointID);
     if (endpoint === undefined) throw engineError('endpoint-unknown', { id: EndpointID });
-    const { device, gateway, routes } = await this.#driver.connect(endpoint, SandboxKey);
+    const { device, gateway, routes } = await this.#driver.connect(endpoint);
     return {
       InterfaceName: { SrcName: device, DstPrefix: 'eth' },
       ...(gateway !== undefined && { Gateway: gateway }),

@@ -58,7 +58,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     onAllocate: (address) => sandboxes.forget(address),
   });
   const links = new ContainerLinks({
-    ...{ networks, standalone, run, clock, log },
+    ...{ networks, standalone, run },
     forgetIfExited: (address) => sandboxes.forgetIfExited(address),
   });
   plugin.serve(links);

@@ -1,0 +1,67 @@
+import type { LocalTask } from './desired-state.ts';
+import { dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
+import { isIpv4, stripPrefixLength } from './names.ts';
+import type { RuleSet } from './rules.ts';
+import { NAME_SERVER } from './uplink.ts';
+
+/**
+ * Returns the rules for a task's namespace. They depend only on the task's own endpoints, so they do not change when
+ * other tasks come and go.
+ *
+ * @param ingressSubnets The subnets of the ingress network. Empty if the task is not on it, or without tproxy support.
+ */
+export function taskRules(endpoints: readonly LocalTask[], ingressSubnets: readonly string[]): RuleSet {
+  const dnsRules = endpoints.flatMap(dnsRulesOf);
+  const chains = new Map<string, readonly string[]>();
+  if (dnsRules.length > 0) chains.set('to_dns', ['type nat hook output priority -100;', ...dnsRules]);
+  if (ingressSubnets.length > 0) chains.set('time_wait_reuse', timeWaitReuseRules(ingressSubnets, dnsRules.length > 0));
+  return { family: 'inet', sets: new Map(), chains };
+}
+
+/** Returns the rules that redirect a task's DNS queries to the node, if this endpoint leads to the DNS server. */
+function dnsRulesOf(task: LocalTask): readonly string[] {
+  return [
+    ...(servesDockerNameServer(task) ? [dockerNameServerRule] : []),
+    // The node does not forward DNS queries for tasks that are only on internal networks.
+    ...(task.hasDefaultRoute ? dnsRedirectRules(task) : []),
+  ];
+}
+
+/**
+ * Returns the rules that redirect DNS queries to the node, for a container whose DNS servers can no longer be changed.
+ * The node forwards the queries that it cannot answer. Only queries that would leave through Ruche's link are
+ * redirected, so other routes are unaffected, as is the container after it disconnects.
+ */
+function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
+  return addresses
+    .filter(isIpv4)
+    .flatMap((address) =>
+      otherNameServers.map(
+        (server) =>
+          `ip saddr ${stripPrefixLength(address)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
+      ),
+    );
+}
+
+/**
+ * Returns the chain that makes a new ingress connection end the TIME_WAIT state of an earlier one with the same ports.
+ *
+ * A client that connects through several nodes, such as an external load balancer, uses independent sequence numbers
+ * and timestamps for each node. The task would mistake about half of those SYNs for strays from the old connection, and
+ * the client would retry up to seconds later. Ending TIME_WAIT is the only effect of `tproxy` on a non-transparent
+ * server, and a transparent server receives its own traffic anyway.
+ *
+ * @param isTracking Whether the task already tracks connections for NAT. If so, only first packets are examined.
+ */
+function timeWaitReuseRules(subnets: readonly string[], isTracking: boolean): readonly string[] {
+  // The chain runs after the task's own rules. NAT chains are evaluated only while some rule needs connection tracking.
+  const [hook, first] = isTracking
+    ? ['nat hook prerouting priority 0', 'ct state new ']
+    : ['filter hook prerouting priority 0', ''];
+  return [
+    `type ${hook};`,
+    ...subnets
+      .filter(isIpv4)
+      .map((subnet) => `${first}tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`),
+  ];
+}
