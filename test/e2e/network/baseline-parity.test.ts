@@ -91,6 +91,8 @@ test('adds only the expected filter chains and rules to the baseline, which has 
       ],
       "sandbox": [
         "bridge prerouting: 3",
+        "bridge prerouting: 6",
+        "inet forward: 1",
         "inet prerouting: 3",
       ],
       "task": [],
