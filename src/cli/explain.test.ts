@@ -62,6 +62,12 @@ test('lists nodes that fit first, then the others with their reasons', () => {
     'a      no    3 tasks, 1 from this service',
     '             resource: 2 CPUs requested, 1 free',
   ]);
+  const pressure = { Filter: 'disk', Text: 'disk pressure: the file system of / is almost out of space' };
+  expect(
+    formatPlacement([node('host2', pressure)])
+      .split('\n')[1]
+      ?.trim(),
+  ).toBe(pressure.Text);
   expect(formatPlacement([{ ...node('host2'), Failures: 6, Avoided: true }]).split('\n')[1]).toBe(
     '             deprioritized: 6 tasks with this spec failed here in the last 5 minutes',
   );

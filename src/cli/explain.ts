@@ -59,8 +59,13 @@ export function formatPlacement(nodes: readonly NodePlacement[]): string {
       ...(Avoided
         ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),
-      ...Reasons.map(({ Filter, Text }) => `${indent}${Filter}: ${Text}`),
+      ...Reasons.map((reason) => `${indent}${formatReason(reason)}`),
       ...Volumes.map(({ Slot, Text }) => `${indent}slot ${Slot}: ${Text}`),
     ])
     .join('\n');
+}
+
+/** Prefixes a reason with the name of its filter, unless it already begins with that name. */
+function formatReason({ Filter, Text }: NodePlacement['Reasons'][number]): string {
+  return Text.startsWith(`${Filter} `) ? Text : `${Filter}: ${Text}`;
 }

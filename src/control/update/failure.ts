@@ -122,6 +122,7 @@ export function handleFailures(
   const { Failed, Slots } = updated.Internal.Rollout ?? { Failed: failures, Slots: failures.length };
   if (Failed.length / Math.max(1, Slots) <= policy.maxFailureRatio) return recordFailures(service, failures);
   const cause = describeCause(last);
+  // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
   if (policy.failureAction === 'pause') return pauseRollout(updated, `update paused ${cause}`);
   if (service.UpdateStatus?.State === 'rollback_started') return pauseRollout(updated, `rollback paused ${cause}`);
   const dependencies = dependenciesOf(service.PreviousSpec ?? {});

@@ -52,7 +52,7 @@ function hasFallenBack(service: Service): boolean {
   return statusOf(service).Message.endsWith(FALLBACK_NOTE);
 }
 
-/** Adds to the status message that a slot was updated with stop-first, unless the message already says so. */
+/** Adds to the status message that a slot was updated with stop-first, unless the message already has that note. */
 export function recordFallback(service: Service): readonly Transaction[] {
   if (!isRolling(service) || hasFallenBack(service)) return [];
   const status = statusOf(service);

@@ -399,7 +399,10 @@ describe('when the host leaves the swarm and joins it again', () => {
     expect(s.current().NodeID).not.toBe(rejoined);
   });
 
-  test.each(['loseNode', 'removeNode'] as const)('with require after %s, says how to use the new node', (action) => {
+  test.each([
+    'loseNode',
+    'removeNode',
+  ] as const)('with require after %s, explains how to use the new node', (action) => {
     const s = scenario(db(affinity('require')));
     s.world[action](s.home);
     const rejoined = rejoin(s);

@@ -30,7 +30,7 @@ interface Inspected {
   readonly Spec?: unknown;
 }
 
-/** A Docker Engine or a Ruche daemon that is the only manager of a swarm. Several seeds can run on it at once. */
+/** A Docker Engine or a Ruche daemon that is the only manager of a swarm. Several seeds can run on it concurrently. */
 export class Server {
   readonly #socket: string;
   /** Docker rejects a prune while another one runs. */

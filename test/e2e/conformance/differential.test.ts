@@ -12,7 +12,7 @@ import { createDaemonFixture, type EngineKind, engineKinds } from '../../support
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 
 const SEED_COUNT = 200;
-/** Seeds mostly wait for containers, so several run at once. */
+/** Seeds mostly wait for containers, so several run concurrently. */
 const CONCURRENT_SEEDS = 6;
 /** A comparison ends early if only one server accepts a change. This bound keeps that from hollowing out the test. */
 const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };

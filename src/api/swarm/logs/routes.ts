@@ -99,7 +99,7 @@ async function* followService(
   const followed = new Set<string>();
   const follow = (task: Task) => {
     if (!isReportedByNode(task) || followed.has(task.ID)) return;
-    // The logs of a removed node are gone for good.
+    // The logs of a removed node are permanently lost.
     if (
       ports.swarm
         .manager()
