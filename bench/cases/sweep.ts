@@ -6,15 +6,29 @@ import { readIfExists } from '../../src/os/index.ts';
 import type { Bench } from '../runner/bench.ts';
 import { type Result, summarize } from '../runner/statistics.ts';
 import type { Dimension, Point } from '../sweep/dimension.ts';
+import { control, overlayControl } from '../sweep/dimensions/control.ts';
 import { followers } from '../sweep/dimensions/followers.ts';
 import { health } from '../sweep/dimensions/health.ts';
+import { lists } from '../sweep/dimensions/lists.ts';
 import { networks, ports, services } from '../sweep/dimensions/networking.ts';
 import { secrets } from '../sweep/dimensions/secrets.ts';
 import { overlayTasks, tasks } from '../sweep/dimensions/tasks.ts';
 import { SweepNode } from '../sweep/node.ts';
 import { plot } from '../sweep/plot.ts';
 
-const dimensions: readonly Dimension[] = [tasks, overlayTasks, networks, services, ports, secrets, health, followers];
+const dimensions: readonly Dimension[] = [
+  tasks,
+  overlayTasks,
+  networks,
+  services,
+  ports,
+  secrets,
+  health,
+  followers,
+  lists,
+  control,
+  overlayControl,
+];
 
 /** The paths of the results, without an extension. Only runs with the default sizes update the documentation. */
 const DOCUMENTED_RESULTS = join(import.meta.dirname, '../../docs/images/sweep');

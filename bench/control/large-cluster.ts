@@ -17,6 +17,7 @@ import { World } from '../../test/support/control/world.ts';
 
 /** The ratio of the reference cluster, which has 70,000 tasks on 4,700 nodes. */
 const TASKS_PER_NODE = 15;
+/** The services of one network form a stack. */
 const SERVICES_PER_NETWORK = 5;
 /** Simulated time between two rounds of status reports, in milliseconds. */
 const TICK_MS = 100;
@@ -95,7 +96,8 @@ export function* runLargeCluster(layout: Layout): Iterable<PhaseCost> {
   assert(world.store.count('task') === 0, 'all tasks must be deleted');
 }
 
-class LargeCluster {
+/** A cluster with the store, the control loops and minimal agents. */
+export class LargeCluster {
   readonly world = new World(1, { isBare: true });
   readonly nodes: readonly Node[];
   /** The number of tasks that have reached the running state. */
@@ -119,7 +121,7 @@ class LargeCluster {
 
   createServices(): readonly ServiceId[] {
     const { tasks, replicasPerService = tasks, hasNetworks = false, spec } = this.#layout;
-    const count = tasks / replicasPerService;
+    const count = Math.ceil(tasks / replicasPerService);
     const networks = Array.from({ length: hasNetworks ? Math.ceil(count / SERVICES_PER_NETWORK) : 0 }, (_, at) => {
       const Subnet = `10.${16 + (at >> 2)}.${(at & 3) << 6}.0/18`;
       return this.world.createNetwork({ Name: `net${at}`, IPAM: { Config: [{ Subnet }] } });
@@ -127,13 +129,16 @@ class LargeCluster {
     return Array.from({ length: count }, (_, at) => {
       const network = networks[Math.floor(at / SERVICES_PER_NETWORK)];
       const networking: Partial<ServiceSpec> =
-        (network && {
-          TaskTemplate: { Networks: [{ Target: network.ID }] },
-          EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 10_000 + at }] },
-        }) ||
-        {};
-      const overrides = { Name: `web${at}`, UpdateConfig: { Parallelism: 10 }, ...networking, ...spec };
-      return this.world.createService(web(replicasPerService, overrides)).ID;
+        network === undefined
+          ? {}
+          : {
+              TaskTemplate: { Networks: [{ Target: network.ID }] },
+              EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 10_000 + at }] },
+            };
+      const Labels = { 'com.docker.stack.namespace': `stack${Math.floor(at / SERVICES_PER_NETWORK)}` };
+      const replicas = Math.min(replicasPerService, tasks - at * replicasPerService);
+      const overrides = { Name: `web${at}`, Labels, UpdateConfig: { Parallelism: 10 }, ...networking, ...spec };
+      return this.world.createService(web(replicas, overrides)).ID;
     });
   }
 
@@ -192,7 +197,7 @@ function nextState({ DesiredState, Status: { State } }: Task): TaskState | undef
   return State === 'running' ? undefined : 'running';
 }
 
-function threadCpuMs(): number {
+export function threadCpuMs(): number {
   const { user, system } = process.threadCpuUsage();
   return (user + system) / 1_000;
 }

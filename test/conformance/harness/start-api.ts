@@ -3,8 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ApiPorts, createApi } from '../../../src/api/index.ts';
 import type { Clock, Random } from '../../../src/base/index.ts';
-import { timestamp } from '../../../src/model/index.ts';
+import { type NodeId, timestamp } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
+import { MemoryManager } from './memory-manager.ts';
 import { OneNodeSwarm } from './one-node-swarm.ts';
 import { createRequester, type SendRequest } from './request.ts';
 import { loggerOutput } from './scripted-node.ts';
@@ -22,9 +24,9 @@ const wallClock: Clock = {
 
 /**
  * Starts the API on a temporary socket, for a node that is not in a swarm. Logged warnings and errors are collected in
- * `faults`.
+ * `faults`. If `view` is given, the node is a read-only manager that serves that state.
  */
-export async function startApi(): Promise<{
+export async function startApi(view?: View): Promise<{
   readonly socket: string;
   readonly request: SendRequest;
   readonly faults: readonly string[];
@@ -35,6 +37,11 @@ export async function startApi(): Promise<{
   // Use a fixed seed. The recording looks up names as short as `ov`, which could match the prefix of a random ID.
   const random = new SeededRandom(1);
   const swarm = new OneNodeSwarm(wallClock, random, 'vm');
+  if (view !== undefined) {
+    const manager = new MemoryManager(wallClock, random, 'manager' as NodeId);
+    manager.view = () => view;
+    swarm.manager = () => manager;
+  }
   const faults: string[] = [];
   const api = createApi(createPorts(swarm, random, faults));
   await api.listen({ kind: 'unix', path: socket });
