@@ -16,14 +16,19 @@
  */
 
 export {
+  addressUsage,
+  addressWarning,
   cooldownWrites,
   describeOverlaps,
   findBlockingTask,
   findOverlappingBlock,
+  missingIngressAddress,
+  NEARLY_FULL,
   networkRemoval,
   networkUsage,
   newOverlaps,
   nodeBlocks,
+  serviceAddressWarnings,
   standaloneAttachments,
   tasksInNetwork,
   WAITING_MESSAGE,

@@ -47,7 +47,7 @@ import { Admission, CertificateIssuer, MemberReconciler, RaftMembers, RemoteMana
 import { Proposer } from './proposer.ts';
 import { StoreClock } from './store-clock.ts';
 import { UptimeClock } from './uptime-clock.ts';
-import { warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolumeAffinity } from './warnings.ts';
+import { AddressWarnings, warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolumeAffinity } from './warnings.ts';
 
 /** How long an error response waits to learn which managers are online. */
 const PROBE_TIMEOUT_MS = 500;
@@ -164,6 +164,7 @@ export class Manager {
   readonly #members: RaftMembers;
   readonly #removal: Promise<void>;
   readonly #probeManager: (id: NodeId, signal: AbortSignal) => Promise<unknown>;
+  readonly #addressWarnings = new AddressWarnings();
   readonly #memberReconciler: MemberReconciler;
   readonly #nodeId: NodeId;
   readonly #logger: ManagerLog;
@@ -263,6 +264,7 @@ export class Manager {
         warnOnSubnetOverlaps(commit, this.#store, this.#logger);
         warnOnEvictionPause(commit, this.#logger);
         warnOnVolumeAffinity(commit, this.#logger);
+        this.#addressWarnings.onCommit(commit, this.#store, this.#logger);
       }),
       this.#raftLog.onLeadership((leadership) => this.#onLeadershipChange(leadership)),
     );

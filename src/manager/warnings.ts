@@ -1,7 +1,7 @@
-import { newOverlaps } from '../control/index.ts';
-import { newVolumeNotice } from '../model/index.ts';
+import { addressUsage, addressWarning, NEARLY_FULL, newOverlaps } from '../control/index.ts';
+import { type NetworkId, newVolumeNotice } from '../model/index.ts';
 import type { ManagerLog } from '../replication/index.ts';
-import type { Commit, View } from '../store/index.ts';
+import type { Changed, Commit, View } from '../store/index.ts';
 
 /** The maximum number of networks listed in one log event. */
 const MAX_LOGGED_OVERLAPS = 5;
@@ -52,4 +52,39 @@ export function warnOnVolumeAffinity({ changes }: Commit, log: ManagerLog): void
     const { Kind, ServiceName: service, Hostname: dataNode, Volumes: volumes, Message: detail } = notice;
     log.warn({ service, slot: after.Slot, taskId: after.ID, dataNode, volumes, detail }, VOLUME_EVENTS[Kind]);
   }
+}
+
+/** The share of a network's addresses below which its warnings are reset. The gap keeps churn from repeating them. */
+const RECOVERED = 0.7;
+
+/** Logs one warning when a network becomes nearly full, and another when it runs out of IP addresses. */
+export class AddressWarnings {
+  readonly #logged = new Map<NetworkId, 'nearly full' | 'full'>();
+
+  onCommit({ changes }: Commit, view: View, log: ManagerLog): void {
+    const ids = new Set<NetworkId>();
+    for (const changed of changes) for (const id of networksAffectedBy(changed)) ids.add(id);
+    for (const id of ids) {
+      const network = view.get('network', id);
+      const usage = network && addressUsage(view, network);
+      if (network === undefined || usage === undefined || usage.used < usage.capacity * RECOVERED) {
+        this.#logged.delete(id);
+        continue;
+      }
+      const level = usage.used >= usage.capacity ? 'full' : 'nearly full';
+      const logged = this.#logged.get(id);
+      if (usage.used < usage.capacity * NEARLY_FULL || logged === level || logged === 'full') continue;
+      this.#logged.set(id, level);
+      const fields = { network: network.Spec.Name, ...usage, detail: addressWarning(view, network) };
+      log.warn(fields, level === 'full' ? 'network has run out of addresses' : 'network is running out of addresses');
+    }
+  }
+}
+
+/** Returns the networks in which a change may have taken or released an address. */
+function networksAffectedBy({ table, id, before, after }: Changed): readonly NetworkId[] {
+  if (table === 'task') return (after ?? before)?.NetworksAttachments?.map(({ Network }) => Network) ?? [];
+  if (table === 'node') return (after ?? before)?.Internal.Attachments?.map(({ Network }) => Network) ?? [];
+  if (table === 'service') return (after ?? before)?.Endpoint?.VirtualIPs?.map(({ NetworkID }) => NetworkID) ?? [];
+  return table === 'network' ? [id as NetworkId] : [];
 }

@@ -9,7 +9,9 @@ import {
   type TaskState,
   type TaskTemplate,
 } from '../model/index.ts';
+import { NetworkOwners } from './indexes/network-owners.ts';
 import { SecondaryIndexes } from './indexes/secondary-indexes.ts';
+import { ServiceTotals } from './indexes/service-totals.ts';
 import { SortedIds } from './indexes/sorted-ids.ts';
 import { TaskIndex } from './indexes/task-index.ts';
 import { TemplateReferences } from './indexes/template-references.ts';
@@ -29,6 +31,8 @@ export class Contents {
   readonly states = { task: new Counts<TaskState>(), node: new Counts<NodeState>() };
   /** The number of nodes for each data path MTU. */
   readonly mtus = new Counts<number>();
+  readonly serviceTotals = new ServiceTotals(({ NodeID }) => isLiveNode(this.rows.node.get(NodeID ?? '')));
+  readonly networkOwners = new NetworkOwners();
   readonly #ids: Readonly<Record<TableName, SortedIds>> = perTable(() => new SortedIds());
   readonly #templates = new TemplateReferences();
 
@@ -69,6 +73,8 @@ export class Contents {
 
   #replaceTask(before: Task | undefined, after: Task | undefined): void {
     this.tasks.replace(before, after);
+    this.serviceTotals.replace(before, after);
+    this.networkOwners.replaceTask(before, after);
     this.states.task.replace(before?.Status.State, after?.Status.State);
     if (before?.ServiceID === after?.ServiceID && before?.Internal.SpecVersion === after?.Internal.SpecVersion) return;
     if (after !== undefined) this.#retainTemplate(after.ServiceID, after.Internal.SpecVersion);
@@ -78,9 +84,15 @@ export class Contents {
   #replaceNode(before: Node | undefined, after: Node | undefined): void {
     this.states.node.replace(before?.Status.State, after?.Status.State);
     this.mtus.replace(before && mtuOf(before), after && mtuOf(after));
+    this.networkOwners.replaceNode(before, after);
+    const node = after ?? before;
+    if (node === undefined || isLiveNode(before) === isLiveNode(after)) return;
+    const tasks = [...this.tasks.ofNode(node.ID)].flatMap((id) => this.rows.task.get(id) ?? []);
+    this.serviceTotals.onNodeChange(tasks, isLiveNode(after));
   }
 
   #replaceService(before: Service | undefined, after: Service | undefined): void {
+    this.networkOwners.replaceService(before, after);
     if (after !== undefined) {
       this.#retainTemplate(after.ID, after.Internal.SpecVersion);
       this.#retainTemplate(after.ID, after.Internal.PreviousSpecVersion);
@@ -98,6 +110,10 @@ export class Contents {
   #releaseTemplate(serviceId: ServiceId, specVersion: number | undefined): void {
     if (specVersion !== undefined) this.#templates.removeReference(serviceId, specVersion);
   }
+}
+
+function isLiveNode(node: Node | undefined): boolean {
+  return node !== undefined && node.Status.State !== 'down';
 }
 
 function mtuOf({ Description }: Node): number {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
-import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
+import type { NodeId, Service, ServiceId, ServiceSpec, Task, TaskId } from '../model/index.ts';
 import { kindNames } from '../model/index.ts';
 import type { Change, Entry, Precondition, Transaction } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
@@ -59,7 +59,7 @@ const step = fc.oneof(
     slot: fc.nat(2),
     node: fc.option(fc.constantFrom(...nodeIds), { nil: undefined }),
     after: fc.option(fc.constantFrom(...taskIds), { nil: undefined }),
-    state: fc.constantFrom('pending' as const, 'running' as const),
+    state: fc.constantFrom('pending' as const, 'running' as const, 'complete' as const),
   }),
   fc.record({
     kind: fc.constant('remove' as const),
@@ -157,6 +157,14 @@ function expectIndexesEqualScan(store: Store): void {
     expect(sorted(store.tasksOfService(service as ServiceId))).toEqual(
       sorted(tasks.filter((t) => t.ServiceID === service)),
     );
+    const count = (matches: (task: Task) => boolean) =>
+      tasks.filter((t) => t.ServiceID === service && matches(t)).length;
+    const isUp = ({ NodeID }: Task) => store.get('node', NodeID ?? '')?.Status.State === 'ready';
+    expect(store.taskTotals(service as ServiceId)).toEqual({
+      running: count((t) => t.Status.State === 'running' && isUp(t)),
+      desiredRunning: count((t) => t.DesiredState === 'running'),
+      complete: count((t) => t.Status.State === 'complete'),
+    });
     for (const slot of [0, 1, 2]) {
       const scanned = tasks.filter((t) => t.ServiceID === service && t.Slot === slot);
       expect(sorted(store.tasksOfSlot(service as ServiceId, slot))).toEqual(sorted(scanned));

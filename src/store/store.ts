@@ -3,6 +3,7 @@ import {
   type Cluster,
   DEFAULT_DATA_PATH_MTU,
   type IndexName,
+  type NetworkId,
   type NodeId,
   type NodeState,
   type Service,
@@ -15,6 +16,8 @@ import { taskAssigner } from './assign.ts';
 import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transaction } from './change.ts';
 import { type CapturedState, captureState, readSnapshot } from './codec/snapshot.ts';
 import { Contents } from './contents.ts';
+import type { AddressOwners } from './indexes/network-owners.ts';
+import type { TaskTotals } from './indexes/service-totals.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
 import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
@@ -131,6 +134,14 @@ export class Store implements View {
   smallestDataPathMtu(): number {
     const mtus = [...this.#contents.mtus.all].filter(([, nodes]) => nodes > 0).map(([mtu]) => mtu);
     return mtus.length === 0 ? DEFAULT_DATA_PATH_MTU : Math.min(...mtus);
+  }
+
+  taskTotals(serviceId: ServiceId): TaskTotals {
+    return this.#contents.serviceTotals.of(serviceId);
+  }
+
+  addressOwners(networkId: NetworkId): AddressOwners {
+    return this.#contents.networkOwners.of(networkId);
   }
 
   /** The number of tasks and nodes in each state, maintained incrementally. A state with no objects may be missing. */

@@ -1,5 +1,7 @@
 import type { Instant } from '../base/index.ts';
-import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../model/index.ts';
+import type { Cluster, IndexName, NetworkId, NodeId, ServiceId, Task, TaskTemplate } from '../model/index.ts';
+import type { AddressOwners } from './indexes/network-owners.ts';
+import type { TaskTotals } from './indexes/service-totals.ts';
 import type { TableName, Tables } from './tables.ts';
 
 /**
@@ -17,6 +19,10 @@ export interface View {
   count(table: TableName): number;
   /** Returns the smallest data path MTU of all nodes, in bytes. */
   smallestDataPathMtu(): number;
+  /** Returns the committed numbers of a service's tasks, in constant time. */
+  taskTotals(serviceId: ServiceId): TaskTotals;
+  /** Returns the committed numbers of objects that have an address in a network, in constant time. */
+  addressOwners(networkId: NetworkId): AddressOwners;
   /** Returns the objects with this name, ignoring case. Nodes match by hostname. Tasks and templates have no name. */
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]>;
   /** Returns the objects that have `key` in one of the indexes that their kind declares. */

@@ -11,6 +11,17 @@ const creation: readonly Difference[] = [
   {
     group: 'service-create',
     calls: create(
+      'limits below reservations',
+      'network host with alias',
+      'log driver unknown',
+      'every container field',
+    ),
+    expectedMismatches: [/^\.Warnings: extra /],
+    reason: 'improvement: Ruche warns about settings that will not work as intended',
+  },
+  {
+    group: 'service-create',
+    calls: create(
       'ports too large',
       'ports target 0',
       'ports no target',

@@ -51,7 +51,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   client: ['base'],
   lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'client', 'node'],
   cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
-  daemon: ['base', 'model', 'os', 'store', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
+  daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 
 /** Directories that must not import `node:*` modules or use the clock, randomness or `process`. */

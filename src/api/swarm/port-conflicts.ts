@@ -8,13 +8,11 @@ export type PortConflictLookup = (service: Service) => readonly string[];
 /**
  * Collects the port conflicts that nodes currently report, and returns a lookup by service. A node does not publish a
  * port that a host process (typically sshd) is already listening on.
- *
- * Scans all nodes, which takes 1 ms for 10,000 nodes.
  */
 export function findPortConflicts(view: View): PortConflictLookup {
   /** Hostnames, keyed by port and conflict type. */
   const nodes = new Map<string, string[]>();
-  for (const { ID, Description, Status } of view.list('node'))
+  for (const { ID, Description, Status } of view.find('node', 'has', 'portConflicts'))
     for (const port of Status.State === 'ready' ? (Description?.Internal?.ConflictingPorts ?? []) : []) {
       const key = `${port} ${Description?.Internal?.OverlayUnsupported ? 'closed' : 'taken'}`;
       const names = nodes.get(key) ?? [];

@@ -1,3 +1,4 @@
+import { missingIngressAddress } from '../../control/index.ts';
 import { describeDiskPressure, diskPressureOf, type Node, present, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ManagerPort } from '../ports.ts';
@@ -12,9 +13,11 @@ export function toApiTask(view: View, task: Task, apiMinor: number): ApiObject {
   return present('task', task, apiMinor, { template, networkOf: (id) => view.get('network', id) });
 }
 
-/** Converts a node, adding the leader flag, any port conflicts and disk pressure. */
+/** Converts a node, adding the leader flag, any problems with published ports, and disk pressure. */
 export function toApiNode(manager: ManagerPort, stored: Node, apiMinor: number): ApiObject {
-  const node = withDiskPressure({ ...stored, Status: statusWithPortConflicts(stored) });
+  const Message = stored.Status.State === 'ready' ? missingIngressAddress(manager.view(), stored) : undefined;
+  const Status = Message === undefined ? statusWithPortConflicts(stored) : { ...stored.Status, Message };
+  const node = withDiskPressure({ ...stored, Status });
   if (node.ManagerStatus === undefined) return present('node', node, apiMinor);
   const { Leader: _, ...status } = node.ManagerStatus;
   const ManagerStatus = manager.leader() === node.ID ? { Leader: true, ...status } : status;

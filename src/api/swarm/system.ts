@@ -1,7 +1,8 @@
 import type { Instant } from '../../base/index.ts';
+import { addressWarning } from '../../control/index.ts';
 import type { Cluster } from '../../model/index.ts';
 import { present } from '../../model/index.ts';
-import { storeError } from '../../store/index.ts';
+import { storeError, type View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
 import { type ApiResponse, json } from '../http/response.ts';
@@ -31,9 +32,11 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const engine = await ports.engineInfo.info(exchange.signal);
   const { Managers, ...Swarm } = swarmInfo(ports, exchange.apiMinor);
   const manager = ports.swarm.manager();
-  const pauseWarnings =
-    manager === undefined ? [] : evictionPauseWarnings(manager.view().cluster(), manager.storeNow());
-  const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagersWarning] : []), ...pauseWarnings];
+  const swarmWarnings =
+    manager === undefined
+      ? []
+      : [...evictionPauseWarnings(manager.view().cluster(), manager.storeNow()), ...addressWarnings(manager.view())];
+  const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagersWarning] : []), ...swarmWarnings];
   return json({
     ...engine,
     Swarm: { ...Swarm, ...(Managers !== undefined && { Managers }) },
@@ -76,8 +79,7 @@ function activeInfo(
   const manager = ports.swarm.manager();
   if (manager === undefined) return nodeInfo;
   const view = manager.view();
-  let managers = 0;
-  for (const node of view.list('node')) if (node.ManagerStatus !== undefined) managers += 1;
+  const managers = [...view.find('node', 'has', 'managerStatus')].length;
   const cluster = view.cluster();
   return {
     ...nodeInfo,
@@ -98,6 +100,13 @@ export function evictionPauseWarnings(cluster: Cluster | undefined, now: Instant
   return [
     `WARNING: ${pause.Lost} of ${pause.Total} nodes went down at the same time. Their tasks will be replaced in ${seconds} s unless the nodes recover.`,
   ];
+}
+
+/** Returns a warning for each network that is running out of IP addresses. */
+function addressWarnings(view: View): readonly string[] {
+  return [...view.list('network')]
+    .flatMap((network) => addressWarning(view, network) ?? [])
+    .map((text) => `WARNING: ${text}`);
 }
 
 /** Clients use the ping to negotiate the API version and to learn whether this node is a manager. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { globalWeb, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceSpec } from '../../model/index.ts';
-import { countsTowardConvergence } from './tasks.ts';
+import { countsTowardConvergence, selectTasks } from './tasks.ts';
 
 function setup(spec: ServiceSpec) {
   const world = new World();
@@ -53,4 +53,23 @@ test('the stopped tasks of a replicated service count, as in Swarm', () => {
   world.setAvailability(lost, 'drain');
   world.run(10);
   expect(counted()).toEqual(world.tasks(ID));
+});
+
+test('a filtered list reads only the tasks of the selected stack, services, nodes or IDs', () => {
+  const world = new World();
+  const nodes = world.addNodes(4).map(({ ID }) => ID);
+  const { ID } = world.createService(web(4, { Labels: { stack: 'shop' } }));
+  world.createService(web(8, { Name: 'other', Labels: { stack: 'blog' } }));
+  world.run(5);
+  const select = (filters: Readonly<Record<string, readonly string[]>>) => {
+    const { tasks, matches } = selectTasks(world.view, new Map(Object.entries(filters)));
+    const read = [...tasks];
+    return { read: read.length, listed: read.filter((task) => matches(world.view, task)).length };
+  };
+  const taskId = world.assignedTask(ID).ID;
+  expect(select({ label: ['stack=shop'] })).toEqual({ read: 4, listed: 4 });
+  expect(select({ service: [ID, 'web'] })).toEqual({ read: 4, listed: 4 });
+  expect(select({ node: nodes.slice(0, 2) })).toEqual({ read: 6, listed: 6 });
+  expect(select({ node: nodes.slice(0, 1), service: [ID] })).toEqual({ read: 3, listed: 1 });
+  expect(select({ id: [taskId, taskId.slice(0, 12)] })).toEqual({ read: 1, listed: 1 });
 });

@@ -1,7 +1,7 @@
 import { mayRunGlobal } from '../../control/restart/index.ts';
 import { isInCurrentIteration, isLive } from '../../control/tasks/index.ts';
 import { isDirty } from '../../control/update/index.ts';
-import { serviceModeKind, type Task, taskStateOrder } from '../../model/index.ts';
+import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -25,7 +25,7 @@ async function listTasks(ports: ApiPorts, exchange: Exchange): Promise<ApiRespon
   const filters = parseFilters(exchange.query);
   const view = await consistentView(ports.swarm, exchange.signal);
   const manager = requireManager(ports.swarm);
-  const selection = select(view, filters);
+  const selection = selectTasks(view, filters);
   const conflicts = findPortConflicts(view);
   return list(selection.tasks, (task) => {
     // Get a new view for each task, because a long list may yield to other work between items.
@@ -50,17 +50,17 @@ interface Selection {
 const filterKeys = ['id', 'name', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date'];
 
 /** Returns the candidate tasks from the narrowest applicable index, and a predicate for the remaining filters. */
-function select(view: View, filters: Filters): Selection {
+export function selectTasks(view: View, filters: Filters): Selection {
   allowKeys(filters, ...filterKeys);
-  const services = (filters.get('service') ?? []).map((id) => findObject(view, 'service', id).ID);
-  const nodes = (filters.get('node') ?? []).map((id) => findObject(view, 'node', id).ID);
+  const services = new Set((filters.get('service') ?? []).map((id) => findObject(view, 'service', id).ID));
+  const nodes = new Set((filters.get('node') ?? []).map((id) => findObject(view, 'node', id).ID));
   const states = (filters.get('desired-state') ?? []).map(parseTaskState);
   const runtimes = filters.get('runtime') ?? [];
   const wantsUpToDate = (filters.get('_up-to-date') ?? []).length > 0;
   return {
-    tasks: candidates(view, services, nodes),
+    tasks: candidates(view, filters, services, nodes),
     matches: (currentView, task) =>
-      (nodes.length === 0 || (task.NodeID !== undefined && nodes.includes(task.NodeID))) &&
+      (services.size === 0 || services.has(task.ServiceID)) &&
       (states.length === 0 || states.includes(task.DesiredState)) &&
       anyValue(filters, 'id', (prefix) => task.ID.startsWith(prefix)) &&
       anyValue(filters, 'name', (prefix) => taskName(currentView, task).startsWith(prefix)) &&
@@ -69,11 +69,28 @@ function select(view: View, filters: Filters): Selection {
   };
 }
 
-function candidates(view: View, services: readonly Task['ServiceID'][], nodes: readonly string[]): Iterable<Task> {
-  if (services.length > 0) return new Set(services.flatMap((id) => [...view.tasksOfService(id)]));
-  const [node, ...more] = nodes;
-  if (node !== undefined && more.length === 0) return view.tasksOfNode(node as NonNullable<Task['NodeID']>); // The ID comes from findObject.
-  return view.list('task');
+/** The result satisfies the node filter. */
+function* candidates(
+  view: View,
+  filters: Filters,
+  services: ReadonlySet<ServiceId>,
+  nodes: ReadonlySet<NodeId>,
+): Iterable<Task> {
+  const prefixes = filters.get('id') ?? [];
+  if (nodes.size > 0) for (const id of nodes) yield* view.tasksOfNode(id);
+  else if (services.size > 0) for (const id of services) yield* view.tasksOfService(id);
+  else if (prefixes.length > 0) yield* new Set(prefixes.flatMap((prefix) => view.byIdPrefix('task', prefix)));
+  else if ((filters.get('label') ?? []).length > 0)
+    for (const id of servicesWithLabels(view, filters)) yield* view.tasksOfService(id);
+  else yield* view.list('task');
+}
+
+/** Returns the services that have had the labels at some version. `docker stack ps` selects tasks by label. */
+function servicesWithLabels(view: View, filters: Filters): ReadonlySet<ServiceId> {
+  const ids = new Set<ServiceId>();
+  for (const { ServiceID, ServiceLabels } of view.list('template'))
+    if (ServiceLabels !== undefined && labelsMatch(filters, 'label', ServiceLabels)) ids.add(ServiceID);
+  return ids;
 }
 
 /** Applies the runtime and label filters. The labels are those that the service had when the task was created. */

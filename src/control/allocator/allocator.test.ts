@@ -158,9 +158,7 @@ describe('tasks', () => {
         Timestamp: expect.any(String),
         State: 'new',
         Message: 'waiting for addresses and ports',
-        Err:
-          'no available IP addresses in network small (10.1.0.0/29): wait for an address to be released, ' +
-          'or use a network with a larger subnet',
+        Err: 'no available IP addresses in network small (10.1.0.0/29): scale down, or move services to a network with a larger --subnet',
       })),
     );
     expect(waiting).toHaveLength(2);

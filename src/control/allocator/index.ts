@@ -11,6 +11,13 @@
 
 export { cooldownWrites, type Writes } from './address-cooldown.ts';
 export { allocateLoop } from './allocator.ts';
+export {
+  addressUsage,
+  addressWarning,
+  missingIngressAddress,
+  NEARLY_FULL,
+  serviceAddressWarnings,
+} from './capacity.ts';
 export { networkExhaustedReason, WAITING_MESSAGE } from './messages.ts';
 export { freesAddressForTask } from './node-reserve.ts';
 export { describeOverlaps, newOverlaps } from './overlap.ts';

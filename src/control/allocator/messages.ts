@@ -1,4 +1,4 @@
-import type { NetworkId } from '../../model/index.ts';
+import type { Network, NetworkId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** Status message of a task that is waiting for allocation. The task's `Err` field gives the reason. */
@@ -20,11 +20,21 @@ export function networkUnallocatedReason(view: View, id: NetworkId): string {
 
 export function networkExhaustedReason(view: View, id: NetworkId): string {
   const network = view.get('network', id);
-  const subnets = (network?.Allocated?.IPAM.Config ?? [])
-    .map(({ IPRange, Subnet = '' }) => IPRange || Subnet)
-    .join(', ');
+  if (network === undefined) return networkUnallocatedReason(view, id);
+  return `no available IP addresses in ${describeNetwork(network)}: ${enlargementAdvice(network)}`;
+}
+
+/** Names a network and its subnets, for example `network web (10.0.1.0/24)`. */
+export function describeNetwork({ ID, Spec, Allocated }: Network): string {
+  const subnets = (Allocated?.IPAM.Config ?? []).map(({ IPRange, Subnet = '' }) => IPRange || Subnet);
+  return `network ${Spec.Name ?? ID} (${subnets.join(', ')})`;
+}
+
+/** Explains how to get more addresses. The subnets of an existing network cannot change. */
+export function enlargementAdvice({ Spec }: Network): string {
+  if (Spec.Ingress !== true) return 'scale down, or move services to a network with a larger --subnet';
   return (
-    `no available IP addresses in network ${network?.Spec.Name ?? id} (${subnets}): wait for an address to be released, ` +
-    'or use a network with a larger subnet'
+    'scale down services that publish ports, or remove all published ports and recreate the network with ' +
+    '"docker network create --driver overlay --ingress" and a larger --subnet'
   );
 }

@@ -1,5 +1,5 @@
 import { assert, unreachable } from '../../base/index.ts';
-import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
+import type { Cluster, IndexName, NetworkId, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import {
   type Assign,
   type Changed,
@@ -152,6 +152,14 @@ export class StagedView implements View {
 
   smallestDataPathMtu(): number {
     return this.#base.smallestDataPathMtu();
+  }
+
+  taskTotals(serviceId: ServiceId) {
+    return this.#base.taskTotals(serviceId);
+  }
+
+  addressOwners(networkId: NetworkId) {
+    return this.#base.addressOwners(networkId);
   }
 
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]> {

@@ -1,4 +1,6 @@
+import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
+import type { View } from '../../store/index.ts';
 import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
 import type { Metric, Sample } from './text-format.ts';
 
@@ -20,6 +22,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
       'Feature level that all nodes in the cluster support',
       manager.view().cluster()?.Internal.FeatureLevel,
     ),
+    ...addressMetrics(manager.view()),
     gauge('ruche_agent_sessions', 'Number of agent sessions on this manager', sessions),
     durations(
       'ruche_task_scheduling_seconds',
@@ -39,6 +42,22 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     durations('ruche_raft_sync_seconds', 'Time taken to write and sync the Raft log to disk', metrics.syncs.latency),
     gauge('ruche_raft_leader', 'Whether this manager is the leader', manager.leadership().role === 'leader'),
     ...(log === undefined ? [] : raftMetrics(log)),
+  ];
+}
+
+function addressMetrics(view: View): Metric[] {
+  const used: Sample[] = [];
+  const capacity: Sample[] = [];
+  for (const network of view.list('network')) {
+    const usage = addressUsage(view, network);
+    if (usage === undefined) continue;
+    const labels = { network: network.Spec.Name ?? network.ID };
+    used.push({ labels, value: usage.used });
+    capacity.push({ labels, value: usage.capacity });
+  }
+  return [
+    gauge('ruche_network_addresses_used', 'Number of tasks, services and nodes with an address in a network', used),
+    gauge('ruche_network_addresses_capacity', 'Number of addresses that a network can assign', capacity),
   ];
 }
 

@@ -14,7 +14,34 @@ export function toApiObject(schema: TSchema, value: unknown, apiMinor: number): 
   return encodeStruct(goTypeInfo(schema), value, apiMinor);
 }
 
+/** A struct that is already in its API representation. `toApiObject` includes it without copying it. */
+class Converted {
+  readonly object: ApiObject;
+  readonly apiMinor: number;
+
+  constructor(object: ApiObject, apiMinor: number) {
+    this.object = object;
+    this.apiMinor = apiMinor;
+  }
+}
+
+/**
+ * Returns a converter for a struct that many objects embed, such as the spec of a task. It converts each immutable
+ * source once. Pass its result to `toApiObject` in place of the struct.
+ */
+export function sharedStruct<Source extends object>(schema: TSchema, toValue: (source: Source) => unknown) {
+  const cache = new WeakMap<Source, Converted>();
+  return (source: Source, apiMinor: number): unknown => {
+    const cached = cache.get(source);
+    if (cached?.apiMinor === apiMinor) return cached;
+    const converted = new Converted(toApiObject(schema, toValue(source), apiMinor), apiMinor);
+    cache.set(source, converted);
+    return converted;
+  };
+}
+
 function encodeStruct(info: GoTypeInfo, value: unknown, apiMinor: number): ApiObject {
+  if (value instanceof Converted) return value.object;
   const encoded: Record<string, unknown> = {};
   const fields = (value ?? {}) as ApiObject; // Stored objects match their schema.
   for (const [name, field] of fieldsOf(info)) {

@@ -5,9 +5,16 @@ import { metaFields } from '../meta.ts';
 import { diskPressureOf } from './disk-pressure.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
-export const nodeKind: Kind<Node> = {
+export const nodeKind: Kind<Node, 'has'> = {
   nameOf: (node) => node.Description?.Hostname,
-  indexes: {},
+  indexes: {
+    // Few nodes have these properties, and frequent requests need to find them.
+    has: ({ Description, ManagerStatus }) => {
+      const hasConflicts = (Description?.Internal?.ConflictingPorts?.length ?? 0) > 0;
+      if (ManagerStatus === undefined) return hasConflicts ? 'portConflicts' : undefined;
+      return hasConflicts ? ['managerStatus', 'portConflicts'] : 'managerStatus';
+    },
+  },
   present: (node, apiMinor) => toApiObject(nodeApiSchema, node, apiMinor),
   events: {
     attributes: (before, after) => ({

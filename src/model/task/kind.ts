@@ -1,7 +1,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import type { NetworkId } from '../ids.ts';
-import { toApiObject } from '../json/api-form.ts';
+import { sharedStruct, toApiObject } from '../json/api-form.ts';
 import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { metaFields, versionSchema } from '../meta.ts';
@@ -26,12 +25,14 @@ export const taskKind: Kind<Task, 'startAfter'> = {
     { description: 'in a slot of a service, or a network attachment' },
   ),
   present: (task, apiMinor, { template, networkOf }) => {
-    const NetworksAttachments = task.NetworksAttachments?.map(({ Network, Addresses }) => ({
-      Network: attachedNetwork(Network, networkOf?.(Network)),
-      Addresses,
-    }));
+    const NetworksAttachments = task.NetworksAttachments?.map(({ Network: ID, Addresses }) => {
+      const network = networkOf?.(ID);
+      // A network that has been deleted is reported by its ID only.
+      return { Network: network === undefined ? { ID } : sharedNetwork(network, apiMinor), Addresses };
+    });
     const { Attachment } = task.Internal;
-    const Spec = Attachment === undefined ? taskSpecView(template?.Spec ?? {}) : attachmentSpec(Attachment);
+    const Spec =
+      Attachment === undefined ? template && sharedTaskSpec(template.Spec, apiMinor) : attachmentSpec(Attachment);
     return toApiObject(taskApiSchema, { ...task, Spec, Status: statusView(task), NetworksAttachments }, apiMinor);
   },
 };
@@ -98,9 +99,10 @@ const taskApiSchema = struct('Task', {
   Volumes: since(42, always(list(string()))),
 });
 
-/** A network that has been deleted is reported by its ID only. */
-function attachedNetwork(ID: NetworkId, network: Network | undefined) {
-  if (network === undefined) return { ID };
+const sharedTaskSpec = sharedStruct(taskSpecSchema, taskSpecView);
+const sharedNetwork = sharedStruct(attachedNetworkApiSchema, attachedNetwork);
+
+function attachedNetwork(network: Network) {
   const { Spec, Allocated } = network;
   const Name = Spec.Driver ?? '';
   const Configs = (Allocated?.IPAM.Config ?? []).map(({ Subnet = '', IPRange: Range = '', Gateway = '' }) => ({

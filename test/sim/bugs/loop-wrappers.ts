@@ -154,6 +154,8 @@ function transformView(view: View, readTransform: ReadTransform): View {
     list: (table) => [...view.list(table)].map((object) => transformObject(readTransform, table, object) ?? object),
     count: (table) => view.count(table),
     smallestDataPathMtu: () => view.smallestDataPathMtu(),
+    taskTotals: (id) => view.taskTotals(id),
+    addressOwners: (id) => view.addressOwners(id),
     byName: (table, name) => view.byName(table, name),
     byIdPrefix: (table, prefix) => view.byIdPrefix(table, prefix),
     template: (serviceId, specVersion) =>

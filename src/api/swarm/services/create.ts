@@ -1,3 +1,4 @@
+import { serviceAddressWarnings } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
   newId,
@@ -16,7 +17,7 @@ import { commit, requireManager } from '../manager-access.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
-/** First API minor version whose create response includes `Warnings`. */
+/** First API minor version whose create response includes `Warnings` even if there are none. */
 const WARNINGS_SINCE_MINOR = 42;
 
 export async function createService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
@@ -30,7 +31,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
     const Spec = resolveSpec(view, accepted);
-    warnings = [...serviceWarnings(accepted), ...driverWarnings(view, accepted)];
+    warnings = [...serviceWarnings(accepted), ...driverWarnings(view, accepted), ...serviceAddressWarnings(view, Spec)];
     const now = timestamp(storeNow);
     const service: Service = {
       ID: id,
@@ -51,6 +52,6 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
       ],
     };
   });
-  const Warnings = warnings.length === 0 ? null : warnings;
-  return json(exchange.apiMinor >= WARNINGS_SINCE_MINOR ? { ID: id, Warnings } : { ID: id }, 201);
+  if (warnings.length > 0) return json({ ID: id, Warnings: warnings }, 201);
+  return json(exchange.apiMinor >= WARNINGS_SINCE_MINOR ? { ID: id, Warnings: null } : { ID: id }, 201);
 }

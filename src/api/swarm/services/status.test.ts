@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { settledWorld } from '../../../../test/support/control/settled.ts';
 import type { NodeId, Service, ServiceId, ServiceMode, Task, TaskId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -71,13 +71,13 @@ test('counts the incomplete tasks of a global job as desired', () => {
   });
 });
 
-test('counts every task of a service that is not a job', () => {
-  const tasks = [createTask('running', 'running', { Slot: 1 }), createTask('complete', 'shutdown', { Slot: 1 })];
-  expect(statusOf(createService({ Replicated: { Replicas: 3 } }), ...tasks)).toEqual({
-    RunningTasks: 1,
-    DesiredTasks: 3,
-    CompletedTasks: 1,
-  });
+test('counts the tasks of a service that is not a job without reading them', () => {
+  const { world, ID } = settledWorld(3);
+  world.agents.exit(world.assignedTask(ID), 0);
+  world.run(1);
+  const scans = vi.spyOn(world.store, 'tasksOfService');
+  expect(serviceStatus(world.view, world.service(ID))).toEqual({ RunningTasks: 2, DesiredTasks: 3, CompletedTasks: 1 });
+  expect(scans).not.toHaveBeenCalled();
 });
 
 test('does not count a task on a down node as running', () => {

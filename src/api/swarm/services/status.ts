@@ -9,42 +9,31 @@ export interface ServiceStatus {
   readonly CompletedTasks: number;
 }
 
-/** Computes the task counts for `GET /services?status=true`, in one pass over the service's tasks. */
+/** Returns the task counts for `GET /services?status=true`. Only the tasks of a job are read. */
 export function serviceStatus(view: View, service: Service): ServiceStatus {
-  const iteration = service.JobStatus?.JobIteration.Index;
+  if (service.JobStatus !== undefined) return jobStatus(view, service, service.JobStatus.JobIteration.Index);
+  const { running, desiredRunning, complete } = view.taskTotals(service.ID);
+  // A global service has no replica count, so its desired count is the number of tasks that should run.
+  const DesiredTasks = serviceModeKind(service.Spec) === 'global' ? desiredRunning : desiredReplicas(service.Spec);
+  return { RunningTasks: running, DesiredTasks, CompletedTasks: complete };
+}
+
+/** Counts the tasks of a job's current iteration. */
+function jobStatus(view: View, service: Service, iteration: number): ServiceStatus {
   let RunningTasks = 0;
-  let desired = 0;
+  let incomplete = 0;
   // A slot can complete twice if its first task was presumed lost and replaced. That counts as one completion.
   const completed = new Set<string | number | undefined>();
   for (const task of view.tasksOfService(service.ID)) {
-    // Jobs count only the tasks of their current iteration.
-    if (iteration !== undefined && task.JobIteration?.Index !== iteration) continue;
+    if (task.JobIteration?.Index !== iteration) continue;
     if (isKnownToRun(view, task)) RunningTasks += 1;
-    if (task.Status.State === 'complete') completed.add(iteration === undefined ? task.ID : jobSlotKey(task));
-    if (isDesired(service, task)) desired += 1;
+    if (task.Status.State === 'complete') completed.add(jobSlotKey(task));
+    else if (task.DesiredState === 'complete') incomplete += 1;
   }
-  return { RunningTasks, DesiredTasks: desiredTasks(service, desired), CompletedTasks: completed.size };
+  const DesiredTasks = serviceModeKind(service.Spec) === 'global-job' ? incomplete : maxConcurrent(service.Spec);
+  return { RunningTasks, DesiredTasks, CompletedTasks: completed.size };
 }
 
 function jobSlotKey({ Internal, NodeID, Slot }: Task): string | number | undefined {
   return Internal.HasSlot === true ? Slot : NodeID;
-}
-
-function desiredTasks(service: Service, desired: number): number {
-  switch (serviceModeKind(service.Spec)) {
-    case 'replicated':
-      return desiredReplicas(service.Spec);
-    case 'replicated-job':
-      return maxConcurrent(service.Spec);
-    default:
-      return desired;
-  }
-}
-
-/** Global services have no replica count, so their desired count is the number of tasks that should run. */
-function isDesired(service: Service, task: Task): boolean {
-  if (serviceModeKind(service.Spec) === 'global-job') {
-    return task.DesiredState === 'complete' && task.Status.State !== 'complete';
-  }
-  return task.DesiredState === 'running';
 }

@@ -1,4 +1,4 @@
-import { rollBackSpec, updateSpec } from '../../../control/index.ts';
+import { rollBackSpec, serviceAddressWarnings, updateSpec } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
   isEquivalentSpec,
@@ -104,6 +104,7 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   const warnings = [
     ...updateWarnings(service.Spec, spec, isRollback ? 'rollback' : 'update'),
     ...driverWarnings(view, spec, service.Spec),
+    ...serviceAddressWarnings(view, spec, service.Spec),
   ];
   return { transaction, warnings };
 }
