@@ -1,9 +1,11 @@
-import { readdirSync } from 'node:fs';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
-import type { ExecCreate, ProcessStream } from '../../../src/engine/index.ts';
+import type { ContainerCreate, ExecCreate, ProcessStream } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
+import { findByArgument } from '../../../src/os/index.ts';
 import { createEngineFixture, type EngineFixture, startLongRunning, stepTimeout } from '../../support/embedded.ts';
 
 let fixture: EngineFixture;
@@ -350,8 +352,9 @@ describe('attach', () => {
 });
 
 describe('health', () => {
+  const MS = 1_000_000;
+
   test('updates the health status from check results and emits events', async () => {
-    const MS = 1_000_000;
     const id = await startLongRunning(engine, {
       Healthcheck: {
         Test: ['CMD-SHELL', 'echo checked; until test -e /proceed; do sleep 0.02; done; test -e /healthy'],
@@ -383,6 +386,55 @@ describe('health', () => {
       Log: expect.arrayContaining([expect.objectContaining({ ExitCode: 0, Output: 'checked\n' })]),
     });
     expect(engine.listContainerSummaries({ all: false, filters: { health: ['healthy'] } })).toMatchObject([{ Id: id }]);
+    await engine.removeContainer(id, stepTimeout());
+  });
+
+  /** Starts a container and returns it with the results of its first `count` checks. */
+  async function runChecks(Test: string[], timeoutMs: number, count = 1, create: Partial<ContainerCreate> = {}) {
+    const Healthcheck = { Test, Interval: 50 * MS, Timeout: timeoutMs * MS };
+    const id = await startLongRunning(engine, { ...create, Healthcheck });
+    const log = async () => {
+      const health = (await engine.inspectContainer(id, stepTimeout()))?.State.Health;
+      return (health as { Log: readonly { ExitCode: number; Output: string }[] }).Log;
+    };
+    await expect.poll(async () => (await log()).length, { timeout: 30_000 }).toBeGreaterThanOrEqual(count);
+    return { id, results: await log() };
+  }
+
+  test("runs a check with the isolation of the container's main process", async () => {
+    const show = (pid: string) =>
+      `cd /proc/${pid}; cat cgroup oom_score_adj limits; grep -E '^(Uid|Gid|Groups|Cap|Seccomp|NoNewPrivs)' status; for n in ns/*; do readlink $n; done`;
+    const script = `a=$(${show('1')}); b=$(${show('self')}); [ "$a" = "$b" ] && echo "$b" | grep -E '^(Uid|Seccomp):'`;
+    const { id, results } = await runChecks(['CMD-SHELL', script], 30_000, 1, { User: '1000' });
+    expect(results[0]).toMatchObject({ ExitCode: 0, Output: 'Uid:\t1000\t1000\t1000\t1000\nSeccomp:\t2\n' });
+    await engine.removeContainer(id, stepTimeout());
+  });
+
+  test('kills a check that times out, and reports one that cannot start', async () => {
+    const slow = await runChecks(['CMD', 'sleep', `86400.${process.pid}`], 1, 3);
+    expect(slow.results[0]).toMatchObject({ ExitCode: -1, Output: 'Health check exceeded timeout (1ms)' });
+    await expect.poll(() => findByArgument(`86400.${process.pid}`), { timeout: 30_000 }).toEqual([]);
+    const missing = await runChecks(['CMD', '/missing'], 30_000);
+    expect(missing.results[0]).toMatchObject({ ExitCode: 126, Output: expect.stringContaining('/missing') });
+    for (const { id } of [slow, missing]) await engine.removeContainer(id, stepTimeout());
+  });
+
+  test('does not fork the daemon or write to disk for the checks of a healthy container', async () => {
+    const { id } = await runChecks(['CMD', 'true'], 30_000);
+    const saved = join(fixture.directories.root, 'state', 'containers', id, 'health.json');
+    const before = readFileSync(saved, 'utf8');
+    let checks = 0;
+    let forks = 0;
+    const countFork = () => void forks++;
+    subscribe('child_process', countFork);
+    const cancel = engine.subscribe(({ Action, Actor }) => {
+      if (Action === 'exec_die' && Actor.ID === id) checks++;
+    });
+    await expect.poll(() => checks, { timeout: 30_000 }).toBeGreaterThanOrEqual(3);
+    cancel();
+    unsubscribe('child_process', countFork);
+    expect(forks).toBe(0);
+    expect(readFileSync(saved, 'utf8')).toBe(before);
     await engine.removeContainer(id, stepTimeout());
   });
 });

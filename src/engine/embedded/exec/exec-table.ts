@@ -15,6 +15,7 @@ import { buildProcess } from '../spec/build.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { resolveUser } from '../spec/user.ts';
+import type { CheckResult } from './check.ts';
 import { ExecSession, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
 
 /** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
@@ -34,6 +35,10 @@ interface Exec {
   exitCode: number | null;
 }
 
+function directoryName({ id, container, outlivesDaemon }: Exec): string {
+  return `${container.record.id}-${id.slice(0, 16)}${outlivesDaemon ? INDEPENDENT_SUFFIX : ''}`;
+}
+
 /**
  * Tracks exec processes. An exec that was started without a client or a terminal outlives the daemon. The others write
  * to the daemon's pipes, so they are killed when it stops, or at the next startup after a crash.
@@ -42,6 +47,10 @@ export class ExecTable {
   readonly #context: EngineContext;
   readonly #directory: string;
   readonly #execs = new Map<ExecId, Exec>();
+  /** The execs that have started and not yet exited, by container. */
+  readonly #running = new Map<ContainerId, Set<ExecId>>();
+  /** The directory names of the health checks that the launcher is running. */
+  readonly #checks = new Set<string>();
 
   constructor(context: EngineContext) {
     this.#context = context;
@@ -52,11 +61,7 @@ export class ExecTable {
   async recover(): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     for (const name of await readdir(this.#directory)) {
-      const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
-      const container = name.slice(0, 64);
-      const isAbandoned = pid > 0 && !name.endsWith(INDEPENDENT_SUFFIX);
-      // The PID may have been reused, so kill the process only if it is in the container's cgroup.
-      if (isAbandoned && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+      if (!name.endsWith(INDEPENDENT_SUFFIX)) await this.#killByPidFile(name);
       await rm(join(this.#directory, name), { recursive: true, force: true });
     }
   }
@@ -95,6 +100,33 @@ export class ExecTable {
     await session.started;
   }
 
+  /** Runs a health check command to completion. As in Docker, it appears as an exec in events and in `inspect`. */
+  async runCheck(container: Container, command: readonly string[], timeoutMs: number): Promise<CheckResult> {
+    const { launcher, runc, events } = this.#context;
+    const exec = this.#require(this.create(container, { Cmd: command, AttachStdout: true, AttachStderr: true }));
+    const name = directoryName(exec);
+    const directory = join(this.#directory, name);
+    let exitCode = START_FAILED_EXIT_CODE;
+    this.#markStarted(exec);
+    this.#checks.add(name);
+    events.emit(container.record, `exec_start: ${command.join(' ')}`, { execID: exec.id });
+    try {
+      const target = { directory, runcPath: runc.path, runcRoot: runc.root, containerId: container.record.id };
+      const result = await launcher.check({ ...target, processSpec: await this.#encodeProcessSpec(exec), timeoutMs });
+      exitCode = result.exitCode;
+      return result;
+    } catch (cause) {
+      // The launcher may have died, and then nothing else enforces the timeout.
+      await this.#killByPidFile(name);
+      await rm(directory, { recursive: true, force: true });
+      throw cause;
+    } finally {
+      this.#checks.delete(name);
+      this.#markExited(exec, exitCode);
+      events.emit(container.record, 'exec_die', { execID: exec.id, exitCode: String(exitCode) });
+    }
+  }
+
   inspect(id: ExecId): ExecInspect | undefined {
     const exec = this.#execs.get(id);
     if (exec === undefined) return undefined;
@@ -129,14 +161,35 @@ export class ExecTable {
 
   /** Returns the IDs of the container's running execs. */
   runningIn(container: ContainerId): ExecId[] {
-    return [...this.#execs.values()]
-      .filter((exec) => exec.container.record.id === container && exec.isStarted && exec.exitCode === null)
-      .map((exec) => exec.id);
+    return [...(this.#running.get(container) ?? [])];
   }
 
   async close(): Promise<void> {
     const dependent = [...this.#execs.values()].filter((exec) => exec.outlivesDaemon !== true);
     await Promise.all(dependent.map((exec) => exec.session?.kill()));
+    await Promise.all([...this.#checks].map((name) => this.#killByPidFile(name)));
+  }
+
+  /** Kills the process of the exec with this directory name, if runc has started it. */
+  async #killByPidFile(name: string): Promise<void> {
+    const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
+    const container = name.slice(0, 64);
+    // The PID may have been reused, so kill the process only if it is in the container's cgroup.
+    if (pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+  }
+
+  #markStarted(exec: Exec): void {
+    const { id } = exec.container.record;
+    exec.isStarted = true;
+    this.#running.set(id, (this.#running.get(id) ?? new Set<ExecId>()).add(exec.id));
+  }
+
+  #markExited(exec: Exec, exitCode: number): void {
+    const { id } = exec.container.record;
+    exec.exitCode = exitCode;
+    const running = this.#running.get(id);
+    running?.delete(exec.id);
+    if (running?.size === 0) this.#running.delete(id);
   }
 
   #require(id: ExecId): Exec {
@@ -154,16 +207,15 @@ export class ExecTable {
   }
 
   async #run(exec: Exec, isDetached: boolean): Promise<ExecSession> {
-    const { id, container, create } = exec;
-    exec.isStarted = true;
+    const { container, create } = exec;
+    this.#markStarted(exec);
     exec.outlivesDaemon = isDetached && create.Tty !== true;
-    const suffix = exec.outlivesDaemon ? INDEPENDENT_SUFFIX : '';
-    const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}${suffix}`);
+    const directory = join(this.#directory, directoryName(exec));
     try {
       await mkdir(directory, { mode: 0o700 });
       await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
     } catch (cause) {
-      exec.exitCode = START_FAILED_EXIT_CODE;
+      this.#markExited(exec, START_FAILED_EXIT_CODE);
       await rm(directory, { recursive: true, force: true });
       throw cause;
     }
@@ -196,7 +248,7 @@ export class ExecTable {
     session.started.then(onStart, () => undefined);
     session.exitCode
       .then(async (code) => {
-        exec.exitCode = code;
+        this.#markExited(exec, code);
         exec.pid = 0;
         delete exec.session;
         this.#context.events.emit(record, 'exec_die', { ...attributes, exitCode: String(code) });

@@ -32,7 +32,7 @@ export interface SessionOptions {
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
 /** A process normally starts within tens of milliseconds. After this long, runc is assumed to be hung. */
-const START_TIMEOUT_MS = 30_000;
+export const START_TIMEOUT_MS = 30_000;
 
 /** The exit code of a process that failed to start for any reason, as in Docker Engine 20.10. */
 export const START_FAILED_EXIT_CODE = 126;

@@ -15,10 +15,7 @@ import {
 } from './health.ts';
 import { saveHealth } from './saved-health.ts';
 
-/** The amount of check output to keep, as in Docker. */
-const MAX_OUTPUT_BYTES = 4096;
-
-/** Runs the health check of one running container periodically, one probe at a time. Each probe costs 16 ms of CPU. */
+/** Runs the health check of one running container periodically, one probe at a time. */
 export class HealthProber {
   readonly #context: EngineContext;
   readonly #execs: ExecTable;
@@ -63,7 +60,8 @@ export class HealthProber {
     if (this.#hasStopped || !this.#container.isRunning) return;
     const before = this.#container.health ?? initialHealth;
     const after = applyProbeResult(before, result, this.#plan, isStartPeriod);
-    await this.#save(after);
+    // A healthy container causes no disk writes. After a daemon restart, its log shows older results until it refills.
+    if (after.Status !== before.Status || after.FailingStreak !== before.FailingStreak) await this.#save(after);
     if (this.#hasStopped) return;
     this.#container.health = after;
     if (after.Status !== before.Status)
@@ -90,19 +88,12 @@ export class HealthProber {
       ExitCode,
       Output,
     });
-    const timeout = new AbortController();
-    const cancel = clock.after(this.#plan.timeoutMs, () => timeout.abort());
     try {
-      const create = { Cmd: this.#plan.command, AttachStdout: true, AttachStderr: true };
-      const stream = await this.#execs.start(this.#execs.create(this.#container, create), timeout.signal);
-      timeout.signal.addEventListener('abort', () => void stream.kill());
-      const output = await readTruncated(stream.output);
-      const code = await stream.exitCode;
-      return timeout.signal.aborted ? toResult(-1, timeoutMessage(this.#plan, output)) : toResult(code, output);
+      const { command, timeoutMs } = this.#plan;
+      const { exitCode, output, hasTimedOut } = await this.#execs.runCheck(this.#container, command, timeoutMs);
+      return hasTimedOut ? toResult(-1, timeoutMessage(this.#plan, output)) : toResult(exitCode, output);
     } catch (cause) {
       return toResult(-1, messageOf(cause));
-    } finally {
-      cancel();
     }
   }
 }
@@ -111,17 +102,6 @@ export class HealthProber {
 function timeoutMessage({ timeoutMs }: HealthPlan, output: string): string {
   const text = `Health check exceeded timeout (${formatDuration(msToNanos(timeoutMs))})`;
   return output === '' ? text : `${text}: ${output}`;
-}
-
-/** Reads all output and returns its beginning, followed by an ellipsis if it was truncated. */
-async function readTruncated(output: AsyncIterable<{ readonly bytes: Uint8Array }>): Promise<string> {
-  let buffer = Buffer.alloc(0);
-  let isTruncated = false;
-  for await (const { bytes } of output) {
-    isTruncated ||= buffer.length + bytes.length > MAX_OUTPUT_BYTES;
-    if (buffer.length < MAX_OUTPUT_BYTES) buffer = Buffer.concat([buffer, bytes]).subarray(0, MAX_OUTPUT_BYTES);
-  }
-  return isTruncated ? `${buffer}...` : buffer.toString();
 }
 
 /** Manages the probers of all running containers that have a health check. */

@@ -10,6 +10,7 @@ import {
   serveRequests,
   spawn,
 } from '../../../os/index.ts';
+import { type CheckResult, runCheck } from '../exec/check.ts';
 import type { LaunchRequest, SupervisedProgram } from './launcher.ts';
 
 /** Joins the cgroups that child processes should inherit. Moving each child instead would cost 12 ms in the kernel. */
@@ -19,7 +20,8 @@ function initialize(): void {
   if (oomScore !== '') writeFileSync('/proc/self/oom_score_adj', oomScore);
 }
 
-async function handle(request: LaunchRequest): Promise<ExecResult> {
+async function handle(request: LaunchRequest): Promise<ExecResult | CheckResult> {
+  if (request.kind === 'check') return await runCheck(request.check);
   if (request.kind === 'supervise')
     return { code: 0, stdout: await supervise(request.program, request.timeoutMs), stderr: '' };
   try {

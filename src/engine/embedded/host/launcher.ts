@@ -9,10 +9,14 @@ import {
   startHelperProcess,
 } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
+import type { CheckRequest, CheckResult } from '../exec/check.ts';
+import { START_TIMEOUT_MS } from '../exec/session.ts';
 import { DEFAULT_TIMEOUT_MS, TOOL_ENVIRONMENT } from './command.ts';
 
 /** The launcher kills programs that time out. If it has not responded after this extra time, it is hung itself. */
 const RESPONSE_GRACE_MS = 10_000;
+/** Longer timeouts of health checks are reduced to 24 days, because a Node.js timer overflows at 24.8 days. */
+const MAX_CHECK_TIMEOUT_MS = 24 * 86_400_000;
 
 /** A long-running program that reports its startup status as one line on descriptor 3. */
 export interface SupervisedProgram {
@@ -31,7 +35,8 @@ interface RunOptions extends Pick<ExecOptions, 'timeoutMs' | 'maxOutputBytes'> {
 
 export type LaunchRequest =
   | { readonly kind: 'run'; readonly file: string; readonly args: readonly string[]; readonly options: RunOptions }
-  | { readonly kind: 'supervise'; readonly program: SupervisedProgram; readonly timeoutMs: number };
+  | { readonly kind: 'supervise'; readonly program: SupervisedProgram; readonly timeoutMs: number }
+  | { readonly kind: 'check'; readonly check: CheckRequest };
 
 /** The cgroups and OOM score of the launcher, which every program that it starts inherits. */
 export interface LauncherPlacement {
@@ -51,7 +56,7 @@ const INHERITED_PLACEMENT: LauncherPlacement = { groups: () => Promise.resolve([
  */
 export class Launcher {
   readonly #owner: string;
-  readonly #helper: HelperSupervisor<LaunchRequest, ExecResult>;
+  readonly #helper: HelperSupervisor<LaunchRequest, ExecResult | CheckResult>;
 
   /** `owner` is passed as a process argument, so that `killStale` can find the launchers of a previous daemon. */
   constructor(owner: string, placement = INHERITED_PLACEMENT) {
@@ -91,14 +96,26 @@ export class Launcher {
     return (await this.#call(program.file, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }
 
+  /** Runs a health check command in a container. Rejects with a retryable `RucheError` if the launcher fails. */
+  check(request: CheckRequest): Promise<CheckResult> {
+    const check = { ...request, timeoutMs: Math.min(request.timeoutMs, MAX_CHECK_TIMEOUT_MS) };
+    // A command that times out can be killed only after runc has started it.
+    return this.#call<CheckResult>('runc exec', check.timeoutMs + START_TIMEOUT_MS, { kind: 'check', check });
+  }
+
   /** Kills the launcher and resolves when it has exited. Programs that are still running are left to finish. */
   close(): Promise<void> {
     return this.#helper.close();
   }
 
-  async #call(tool: string, timeoutMs: number, request: LaunchRequest): Promise<ExecResult> {
+  async #call<Result extends ExecResult | CheckResult = ExecResult>(
+    tool: string,
+    timeoutMs: number,
+    request: LaunchRequest,
+  ): Promise<Result> {
     try {
-      return await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS);
+      // The kind of the request determines the type of the result.
+      return (await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS)) as Result;
     } catch (cause) {
       throw embeddedError('engine-tool-failed', { tool, reason: messageOf(cause) });
     }
