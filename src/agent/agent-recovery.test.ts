@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { AgentWorld, complete, increment, task, template, worldWith } from '../../test/support/agent/world.ts';
+import { eachRecord } from '../../test/support/engine/log-records.ts';
 import { RucheError } from '../base/index.ts';
 import { engineError } from '../engine/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
@@ -85,7 +86,7 @@ describe('process restarts', () => {
     await world.advance(3000);
     await world.restart();
     const options = { follow: false, stdout: true, stderr: true };
-    const records = world.agent.logs('t1' as TaskId, options, new AbortController().signal);
+    const records = eachRecord(world.agent.logs('t1' as TaskId, options, new AbortController().signal));
     expect((await records[Symbol.asyncIterator]().next()).value).toMatchObject({ stream: 'stdout' });
   });
 

@@ -10,6 +10,7 @@ import {
   template,
   worldWith,
 } from '../../test/support/agent/world.ts';
+import { eachRecord } from '../../test/support/engine/log-records.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { type DataPlane, noNetwork } from './dependencies.ts';
 
@@ -342,9 +343,19 @@ test('serves the logs of a task after its container has exited', async () => {
   await world.advance(3000);
   const lines: string[] = [];
   const options = { stdout: true, stderr: true, follow: false };
-  for await (const record of world.agent.logs('t1' as TaskId, options, new AbortController().signal))
+  for await (const record of eachRecord(world.agent.logs('t1' as TaskId, options, new AbortController().signal)))
     lines.push(new TextDecoder().decode(record.bytes));
   expect(lines).toEqual(['hello\n']);
+});
+
+test('ends a followed log if the task has finished without a container', async () => {
+  const world = new AgentWorld();
+  world.manager.assign(complete(1, [task('t1')], [template({ Image: 'nosuch:1' })]));
+  await world.start();
+  const options = { stdout: true, stderr: true, follow: true };
+  const batches = Array.fromAsync(world.agent.logs('t1' as TaskId, options, new AbortController().signal));
+  await world.advance(3000);
+  expect(await batches).toEqual([]);
 });
 
 test('starts tasks from each chunk of a complete set and stops none before the last chunk', async () => {

@@ -1,6 +1,7 @@
 import { type Clock, messageOf, type Random } from '../base/index.ts';
-import type { ContainerInspect, ContainerLogOptions, ContainerLogRecord, Engine } from '../engine/index.ts';
+import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, Engine } from '../engine/index.ts';
 import {
+  isTerminal,
   NODE_ID_LABEL,
   type NodeDescription,
   type NodeId,
@@ -78,7 +79,7 @@ export interface Agent {
   /** Returns the longest stop grace period of the node's tasks in milliseconds, or 0 if it has none. */
   longestStopGraceMs(): number;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
-  logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
+  logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
   /** Sends a changed node description before the next poll. Call it when the result of `extendDescription` changes. */
@@ -221,11 +222,14 @@ class NodeAgent implements Agent {
     }
   }
 
-  logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
+  logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch> {
     const { clock, engine } = this.#options;
     const containerOf = () => this.#taskManager.containerOf(taskId);
-    const isKnown = () => this.#taskManager.tasks.has(taskId);
-    return taskLogs({ clock, engine, containerOf, isKnown }, options, signal);
+    const mayStart = () => {
+      const state = this.#taskManager.tasks.get(taskId)?.machine.status.State;
+      return state !== undefined && !isTerminal(state);
+    };
+    return taskLogs({ clock, engine, containerOf, mayStart }, options, signal);
   }
 
   longestStopGraceMs(): number {

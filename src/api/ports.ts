@@ -1,5 +1,5 @@
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../engine/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
   Node,
@@ -132,13 +132,13 @@ export interface SwarmControl {
 /** Access to the logs of tasks on any node. */
 export interface LogsPort {
   /**
-   * Streams the log records of one task, oldest first. With `follow`, the stream waits for the container to be created
+   * Streams the log of one task in batches, oldest first. With `follow`, the stream waits for the container to be created
    * and lasts as long as the container does. Otherwise it ends after the existing records. Records are read only as
    * fast as they are consumed.
    *
    * @throws A user-facing error if the task's node is unreachable.
    */
-  taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
+  taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
 }
 
 /** Information about this host and its container engine. */

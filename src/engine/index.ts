@@ -16,6 +16,7 @@ export type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
+  ContainerLogBatch,
   ContainerLogOptions,
   ContainerLogRecord,
   HostConfig,

@@ -13,6 +13,7 @@ import {
 } from '../../src/engine/embedded/index.ts';
 import { type ContainerCreate, type CreateOptions, engineError } from '../../src/engine/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
+import { eachRecord } from './engine/log-records.ts';
 import { waitForNoLeftovers } from './leftovers.ts';
 
 export const systemClock: Clock = {
@@ -223,7 +224,7 @@ export async function readOutput(
   const output = { stdout: '', stderr: '' };
   const options = { stdout: true, stderr: true, follow: false };
   const signal = stepTimeout();
-  for await (const record of engine.logs(id, options, signal))
+  for await (const record of eachRecord(engine.logs(id, options, signal)))
     output[record.stream] += Buffer.from(record.bytes).toString();
   signal.throwIfAborted();
   return output;

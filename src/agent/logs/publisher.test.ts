@@ -15,7 +15,7 @@ const record = (text: string): ContainerLogRecord => ({
 
 /** Flushes enough microtasks for any promise chain in these tests to finish. */
 async function settle(): Promise<void> {
-  for (let i = 0; i < 50; i++) await undefined;
+  for (let i = 0; i < 100; i++) await undefined;
 }
 
 /** Creates a publisher with a log source that the test controls and that counts the records read. */
@@ -37,7 +37,7 @@ function setUp(read?: ReadTaskLogs) {
     while (!signal.aborted) {
       for (let next = source.waiting.shift(); next !== undefined; next = source.waiting.shift()) {
         source.read++;
-        yield next;
+        yield [next];
       }
       if (source.isFinished) return;
       await new Promise<void>((resolve) => {
@@ -96,6 +96,18 @@ test('sends only the granted batches and reads at most one batch ahead', async (
   expect(source.read).toBe(6);
 });
 
+test('splits a large read into batches, and waits for credit between them', async () => {
+  const large = record('x'.repeat(70_000));
+  const { sent, publisher, open } = setUp(async function* () {
+    yield [large, large, record('a')];
+  });
+  await open(1);
+  expect(sent).toEqual(['xxxxxxxx']);
+  publisher.grant({ kind: 'moreLogs', stream: 1, batches: 2 });
+  await settle();
+  expect(sent).toEqual(['xxxxxxxx', 'xxxxxxxx', 'a', 'end']);
+});
+
 test('sends an overdue batch as soon as credit is granted', async () => {
   const { clock, sent, publisher, emit, open } = setUp();
   await open(0);
@@ -119,7 +131,7 @@ test('ends the stream only after all records are sent', async () => {
 
 test("sends the records read so far and then ends the stream with the engine's error", async () => {
   const { sent, open } = setUp(async function* () {
-    yield record('a');
+    yield [record('a')];
     throw new Error('the disk is gone');
   });
   await open(1);

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import type { ManagerMessage } from '../../rpc/index.ts';
 
@@ -14,7 +14,7 @@ export type ReadTaskLogs = (
   taskId: TaskId,
   options: ContainerLogOptions,
   signal: AbortSignal,
-) => AsyncIterable<ContainerLogRecord>;
+) => AsyncIterable<ContainerLogBatch>;
 
 /** A log message to the manager, without the session ID. */
 export type LogMessage =
@@ -91,13 +91,15 @@ class OutgoingStream {
   }
 
   /** Resolves when all records are sent or the stream is stopped. Rejects if reading fails. */
-  async run(read: (signal: AbortSignal) => AsyncIterable<ContainerLogRecord>): Promise<void> {
+  async run(read: (signal: AbortSignal) => AsyncIterable<ContainerLogBatch>): Promise<void> {
     const { signal } = this.#stopping;
     try {
-      for await (const record of read(signal)) {
-        this.#add(record);
-        while (this.#batchBytes >= BATCH_BYTES && !signal.aborted) await this.#waitForFlush();
-        if (signal.aborted) return;
+      for await (const records of read(signal)) {
+        for (const record of records) {
+          this.#add(record);
+          while (this.#batchBytes >= BATCH_BYTES && !signal.aborted) await this.#waitForFlush();
+          if (signal.aborted) return;
+        }
       }
     } finally {
       // Send the records that were read before a failure.

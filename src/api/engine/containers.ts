@@ -1,5 +1,5 @@
 import { RucheError } from '../../base/index.ts';
-import { type ContainerInspect, type ContainerLogRecord, engineError, type LocalEngine } from '../../engine/index.ts';
+import { type ContainerInspect, type ContainerLogBatch, engineError, type LocalEngine } from '../../engine/index.ts';
 import {
   type ContainerId,
   containerCreateSchema,
@@ -13,7 +13,7 @@ import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { frame, streamContentType } from '../http/raw-stream.ts';
+import { encodeLines, streamContentType } from '../http/raw-stream.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
 import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
 import { parseContainerLogRequest } from '../swarm/logs/log-options.ts';
@@ -293,14 +293,15 @@ export function terminalSize(query: URLSearchParams): { readonly rows: number; r
 
 /** Encodes log records as a multiplexed stream, or as raw bytes for a container with a TTY. */
 async function* containerLogFrames(
-  records: AsyncIterable<ContainerLogRecord>,
+  batches: AsyncIterable<ContainerLogBatch>,
   format: { readonly isRaw: boolean; readonly timestamps: boolean; readonly details?: boolean },
 ): AsyncGenerator<Uint8Array> {
-  for await (const record of records) {
-    const time = format.timestamps ? `${fixedNanoseconds(record.at)} ` : '';
-    // Clients that request details expect a space after them, even if there are none.
-    const prefix = format.details ? `${time}${record.attributes ?? ''} ` : time;
-    const line = prefix === '' ? record.bytes : Buffer.concat([Buffer.from(prefix), record.bytes]);
-    yield format.isRaw ? line : frame(record.stream, line);
+  for await (const batch of batches) {
+    const lines = batch.map(({ stream, at, bytes, attributes = '' }) => {
+      const time = format.timestamps ? `${fixedNanoseconds(at)} ` : '';
+      // Clients that request details expect a space after them, even if there are none.
+      return { stream, prefix: format.details ? `${time}${attributes} ` : time, bytes };
+    });
+    yield encodeLines(lines, format.isRaw);
   }
 }

@@ -7,8 +7,8 @@ import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
+  ContainerLogBatch,
   ContainerLogOptions,
-  ContainerLogRecord,
 } from '../interface/container.ts';
 import type {
   ContainerEndpoint,
@@ -276,7 +276,7 @@ export class DockerEngine implements Engine, ImageArchives {
     });
   }
 
-  async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
+  async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {
     if (signal.aborted) return;
     try {
       // A user is waiting for the logs, so detect a hung engine sooner than the deadlines would.

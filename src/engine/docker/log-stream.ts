@@ -1,6 +1,6 @@
 import type { RucheError } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
-import type { ContainerLogRecord } from '../interface/container.ts';
+import type { ContainerLogBatch, ContainerLogRecord } from '../interface/container.ts';
 
 /**
  * The output of a container without a TTY is multiplexed into frames, one per line or partial line:
@@ -30,22 +30,28 @@ export async function* framedRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
   hasDetails = false,
-): AsyncGenerator<ContainerLogRecord> {
+): AsyncGenerator<ContainerLogBatch> {
   let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
     buffered = buffered.length === 0 ? Buffer.from(chunk) : Buffer.concat([buffered, chunk]);
+    const batch: ContainerLogRecord[] = [];
     let offset = 0;
-    while (buffered.length - offset >= HEADER_BYTES) {
-      const streamType = buffered[offset];
-      const length = buffered.readUInt32BE(offset + 4);
-      if (streamType === undefined || streamType > 3 || length > MAX_FRAME_BYTES)
-        throw malformed(address, 'invalid frame header');
-      const end = offset + HEADER_BYTES + length;
-      if (end > buffered.length) break;
-      const bytes = buffered.subarray(offset + HEADER_BYTES, end);
-      offset = end;
-      if (streamType === 3) throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
-      yield parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes, hasDetails);
+    try {
+      while (buffered.length - offset >= HEADER_BYTES) {
+        const streamType = buffered[offset];
+        const length = buffered.readUInt32BE(offset + 4);
+        if (streamType === undefined || streamType > 3 || length > MAX_FRAME_BYTES)
+          throw malformed(address, 'invalid frame header');
+        const end = offset + HEADER_BYTES + length;
+        if (end > buffered.length) break;
+        const bytes = buffered.subarray(offset + HEADER_BYTES, end);
+        offset = end;
+        if (streamType === 3) throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
+        batch.push(parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes, hasDetails));
+      }
+    } finally {
+      // The records before an error frame are delivered first.
+      if (batch.length > 0) yield batch;
     }
     buffered = buffered.subarray(offset);
   }
@@ -57,18 +63,20 @@ export async function* terminalRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
   hasDetails = false,
-): AsyncGenerator<ContainerLogRecord> {
+): AsyncGenerator<ContainerLogBatch> {
   let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
     buffered = Buffer.concat([buffered, chunk]);
+    const batch: ContainerLogRecord[] = [];
     for (let end = recordEnd(buffered, false, hasDetails); end > 0; end = recordEnd(buffered, false, hasDetails)) {
-      yield parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails);
+      batch.push(parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails));
       buffered = buffered.subarray(end);
     }
+    if (batch.length > 0) yield batch;
   }
   while (buffered.length > 0) {
     const end = recordEnd(buffered, true, hasDetails);
-    yield parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails);
+    yield [parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails)];
     buffered = buffered.subarray(end);
   }
 }

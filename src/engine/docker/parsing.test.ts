@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { eachRecord } from '../../../test/support/engine/log-records.ts';
 import type { ContainerLogRecord } from '../interface/container.ts';
 import { formatEngineAddress, parseEngineAddress } from './address.ts';
 import { describeEngine } from './describe.ts';
@@ -131,7 +132,7 @@ describe('logs', () => {
     await fc.assert(
       fc.asyncProperty(anyLines, anyChunkSizes, async (lines, sizes) => {
         const bytes = Buffer.concat(lines.map(frameOf));
-        const records = await Array.fromAsync(framedRecords('x', chunked(bytes, sizes)));
+        const records = await Array.fromAsync(eachRecord(framedRecords('x', chunked(bytes, sizes))));
         expect(records.map(formatRecord)).toEqual(lines.map(({ stream, text }) => `${stream} ${at} ${text}`));
       }),
     );
@@ -142,13 +143,13 @@ describe('logs', () => {
     const texts = ['one\r\n', chunk, chunk, 'rest\r\n', '\r\n', 'no end'];
     const bytes = Buffer.from(texts.map((text) => `${at} ${text}`).join(''));
     for (const size of [1_000, 16_384, 16_415, 100_000]) {
-      const records = await Array.fromAsync(terminalRecords('x', chunked(bytes, [size])));
+      const records = await Array.fromAsync(eachRecord(terminalRecords('x', chunked(bytes, [size]))));
       expect(records.map(({ bytes: line }) => Buffer.from(line).toString('utf8'))).toEqual(texts);
     }
   });
 
   test('rejects invalid frames and missing timestamps as malformed', async () => {
-    const read = (bytes: Buffer) => Array.fromAsync(framedRecords('x', chunked(bytes, [99])));
+    const read = (bytes: Buffer) => Array.fromAsync(eachRecord(framedRecords('x', chunked(bytes, [99]))));
     await expect(read(Buffer.from('plain text of eight'))).rejects.toMatchObject({ code: 'engine-response-malformed' });
     await expect(read(Buffer.from([1, 0, 0]))).rejects.toMatchObject({ code: 'engine-response-malformed' });
     const untimed = Buffer.from([1, 0, 0, 0, 0, 0, 0, 2, 0x68, 0x69]);

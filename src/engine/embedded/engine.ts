@@ -6,8 +6,8 @@ import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
+  ContainerLogBatch,
   ContainerLogOptions,
-  ContainerLogRecord,
 } from '../interface/container.ts';
 import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../interface/engine.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
@@ -86,10 +86,10 @@ function toEngineImage(image: ResolvedImage): EngineImage {
 }
 
 async function* withAttributes(
-  records: AsyncIterable<ContainerLogRecord>,
+  batches: AsyncIterable<ContainerLogBatch>,
   attributes: string,
-): AsyncGenerator<ContainerLogRecord> {
-  for await (const record of records) yield { ...record, attributes };
+): AsyncGenerator<ContainerLogBatch> {
+  for await (const batch of batches) yield batch.map((record) => ({ ...record, attributes }));
 }
 
 const RESOLVED = Promise.resolve();
@@ -201,12 +201,12 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return this.#context.events.watch(signal);
   }
 
-  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
+  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch> {
     const container = this.#require(id);
     if (container.record.log.driver === 'none') throw embeddedError('container-logs-unreadable');
-    const records = readLog(logSource(container), options, signal);
+    const batches = readLog(logSource(container), options, signal);
     const { attributes } = container.record.log;
-    return attributes === undefined ? records : withAttributes(records, attributes);
+    return attributes === undefined ? batches : withAttributes(batches, attributes);
   }
 
   listContainerSummaries(options: ContainerListOptions): readonly Readonly<Record<string, unknown>>[] {

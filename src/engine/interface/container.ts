@@ -137,6 +137,12 @@ export interface ContainerLogRecord {
   readonly attributes?: string;
 }
 
+/**
+ * The consecutive records from one read, at least one. Logs travel in batches, because awaiting each line in every
+ * layer would cost more than all other work on it.
+ */
+export type ContainerLogBatch = readonly ContainerLogRecord[];
+
 export interface ContainerLogOptions {
   readonly stdout: boolean;
   readonly stderr: boolean;

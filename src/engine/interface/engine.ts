@@ -3,8 +3,8 @@ import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
+  ContainerLogBatch,
   ContainerLogOptions,
-  ContainerLogRecord,
 } from './container.ts';
 
 /** One line of the Engine API's image pull progress stream. */
@@ -65,7 +65,7 @@ export interface Engine {
    * containers after that point misses no change. Throws a retryable `RucheError` if the engine becomes unavailable.
    */
   watch(signal: AbortSignal): AsyncIterable<'listening' | ContainerEvent>;
-  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
+  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
   close(): Promise<void>;
 }
 

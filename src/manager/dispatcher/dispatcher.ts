@@ -141,7 +141,12 @@ export class Dispatcher {
   }
 
   /** Streams a task's logs from its node. Rejects with `node-logs-unavailable` if the agent is unreachable. */
-  taskLogs(nodeId: NodeId, taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
+  taskLogs(
+    nodeId: NodeId,
+    taskId: TaskId,
+    options: LogOptions,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly LogRecord[]> {
     const isDown = (this.#options.view.get('node', nodeId)?.Status.State ?? 'down') === 'down';
     return taskLogs(this.#sessions, { nodeId, taskId, isDown }, options, signal);
   }

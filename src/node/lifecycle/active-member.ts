@@ -1,6 +1,6 @@
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
 import { type Instant, messageOf } from '../../base/index.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { ClusterId, NodeId, NodeRole, Task } from '../../model/index.ts';
 import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcError } from '../../rpc/index.ts';
@@ -287,7 +287,7 @@ export class ActiveMember {
   }
 
   /** Streams the logs of a task on any node. Rejects with a user-facing message if that node is unreachable. */
-  async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
+  async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {
     const { ID: taskId, NodeID: nodeId } = task;
     const { manager } = this;
     if (this.#agent === undefined) throw agentError('agent-stopped');

@@ -9,7 +9,7 @@ import {
 } from '../../api/index.ts';
 import { type Cancel, withTimeout } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type { Cluster, Node, NodeId, SwarmSpec, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
@@ -195,7 +195,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
     return () => this.#commitListeners.delete(listener);
   }
 
-  async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
+  async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     yield* member.taskLogs(task, options, signal);

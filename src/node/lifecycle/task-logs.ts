@@ -10,8 +10,8 @@ export function serveTaskLogs(peers: Peers, manager: () => Pick<Manager, 'dispat
     if (sessionOwner === undefined) throw managerError('node-logs-unavailable', { nodeId });
     const controller = new AbortController();
     stream.closed.then((reason) => controller.abort(reason ?? rpcError('stream-ended', { name: taskLogs.name })));
-    const records = sessionOwner.dispatcher.taskLogs(nodeId, taskId, options, controller.signal);
-    for await (const record of records) await stream.send({ records: [record] });
+    const batches = sessionOwner.dispatcher.taskLogs(nodeId, taskId, options, controller.signal);
+    for await (const records of batches) await stream.send({ records });
     stream.end();
   });
 }
@@ -22,12 +22,12 @@ export async function* remoteTaskLogs(
   sessionOwner: NodeId,
   request: TaskLogsRequest,
   signal: AbortSignal,
-): AsyncGenerator<LogRecord> {
+): AsyncGenerator<readonly LogRecord[]> {
   const stream = await peers.open(sessionOwner, taskLogs, request, { signal });
   const abort = (): void => stream.reset(rpcError('stream-ended', { name: taskLogs.name }));
   signal.addEventListener('abort', abort, { once: true });
   try {
-    for await (const { records } of stream) yield* records;
+    for await (const { records } of stream) yield records;
     stream.end();
   } catch (error) {
     signal.throwIfAborted();

@@ -70,7 +70,8 @@ function createPorts(swarm: OneNodeSwarm, random: Random, faults: string[]): Api
         const selectedLines = loggerOutput.filter(({ stream }) => options[stream]);
         const tailLines =
           options.tail === undefined ? selectedLines : selectedLines.slice(selectedLines.length - options.tail);
-        for (const { stream, text } of tailLines) yield { stream, at: timestamp(Date.now()), bytes: Buffer.from(text) };
+        for (const { stream, text } of tailLines)
+          yield [{ stream, at: timestamp(Date.now()), bytes: Buffer.from(text) }];
         if (options.follow) await new Promise((resolve) => signal.addEventListener('abort', resolve));
       },
     },

@@ -16,6 +16,7 @@ import {
   stepTimeout,
   uniqueName,
 } from '../../support/embedded.ts';
+import { eachRecord } from '../../support/engine/log-records.ts';
 
 let fixture: EngineFixture;
 let engine: EmbeddedEngine;
@@ -262,7 +263,9 @@ describe('container lifecycle', () => {
 
 /** Waits until the container's output contains `text`. */
 async function waitForLogLine(id: Awaited<ReturnType<typeof startLongRunning>>, text: string): Promise<void> {
-  for await (const { bytes } of engine.logs(id, { stdout: true, stderr: true, follow: true }, stepTimeout()))
+  for await (const { bytes } of eachRecord(
+    engine.logs(id, { stdout: true, stderr: true, follow: true }, stepTimeout()),
+  ))
     if (Buffer.from(bytes).toString().includes(text)) return;
   throw new Error(`the container exited without writing ${text}`);
 }

@@ -7,6 +7,7 @@ import type { ContainerLogOptions } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
 import { waitFor } from '../../support/command.ts';
 import { createEngineFixture, type EngineFixture, stepTimeout, uniqueName } from '../../support/embedded.ts';
+import { eachRecord } from '../../support/engine/log-records.ts';
 
 let fixture: EngineFixture;
 let engine: EmbeddedEngine;
@@ -39,7 +40,7 @@ async function readRecords(
 ): Promise<Array<{ stream: string; at: string; text: string }>> {
   const records = [];
   const logOptions = { stdout: true, stderr: true, follow: false, ...options };
-  for await (const { stream, at, bytes } of engine.logs(id, logOptions, signal))
+  for await (const { stream, at, bytes } of eachRecord(engine.logs(id, logOptions, signal)))
     records.push({ stream, at, text: Buffer.from(bytes).toString() });
   // The log stream ends silently when the signal aborts, so a truncated result would otherwise look complete.
   signal.throwIfAborted();

@@ -1,8 +1,8 @@
 import type {
   ContainerCreate,
   ContainerEvent,
+  ContainerLogBatch,
   ContainerLogOptions,
-  ContainerLogRecord,
   CreateOptions,
   Engine,
   PullOptions,
@@ -88,7 +88,7 @@ export class EngineLink implements Engine {
     }
   }
 
-  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
+  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch> {
     return this.#engine.logs(id, options, signal);
   }
 

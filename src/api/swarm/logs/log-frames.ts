@@ -2,26 +2,26 @@ import type { Instant } from '../../../base/index.ts';
 import type { ContainerLogRecord } from '../../../engine/index.ts';
 import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL, type Task, timestamp } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { frame } from '../../http/raw-stream.ts';
+import { encodeLines, type PrefixedLine } from '../../http/raw-stream.ts';
 import type { LogRequest } from './log-options.ts';
 import type { TaskLogItem } from './task-streams.ts';
 
-/** Encodes log items as the response body: multiplexed frames, or raw bytes for a TTY. */
+/** Encodes each batch of log items as one chunk of the response body: multiplexed frames, or raw bytes for a TTY. */
 export async function* logFrames(
-  items: AsyncIterable<TaskLogItem>,
+  batches: AsyncIterable<readonly TaskLogItem[]>,
   { request, isRaw, now }: { readonly request: LogRequest; readonly isRaw: boolean; readonly now: () => Instant },
 ): AsyncGenerator<Uint8Array> {
-  for await (const item of items) {
+  const prefixOf = prefixFormatter(request);
+  const toLine = (item: TaskLogItem): PrefixedLine => {
     if ('missing' in item) {
       // This is Docker's wording. The CLI treats the frame as an error and exits.
-      const text = Buffer.from(`Error grabbing logs: ${incompleteMessage(item.missing)}\n`);
-      yield isRaw ? text : frame('systemError', text);
-      continue;
+      const bytes = Buffer.from(`Error grabbing logs: ${incompleteMessage(item.missing)}\n`);
+      return { stream: 'systemError', prefix: '', bytes };
     }
-    const entry = 'failure' in item ? { task: item.task, record: failureRecord(item.failure, now()) } : item;
-    const line = formatLine(entry, request);
-    yield isRaw ? line : frame(entry.record.stream, line);
-  }
+    const record = 'failure' in item ? failureRecord(item.failure, now()) : item.record;
+    return { stream: record.stream, prefix: prefixOf(item.task, record), bytes: record.bytes };
+  };
+  for await (const items of batches) yield encodeLines(items.map(toLine), isRaw);
 }
 
 const incompleteMessage = (reasons: readonly string[]): string =>
@@ -32,18 +32,24 @@ function failureRecord(failure: string, now: Instant): ContainerLogRecord {
   return { stream: 'stderr', at: timestamp(now), bytes: Buffer.from(`${incompleteMessage([failure])}\n`) };
 }
 
-function formatLine(item: Extract<TaskLogItem, { record: ContainerLogRecord }>, request: LogRequest): Uint8Array {
-  if (!request.timestamps && !request.details) return item.record.bytes;
-  const time = request.timestamps ? `${fixedNanoseconds(item.record.at)} ` : '';
-  const details = request.details ? `${formatDetails(item)} ` : '';
-  return Buffer.concat([Buffer.from(time + details), item.record.bytes]);
+/** Returns a function that formats the timestamp and the details that precede a line, if the client requested them. */
+function prefixFormatter(request: LogRequest): (task: Task, record: ContainerLogRecord) => string {
+  const taskDetails = new WeakMap<Task, string>();
+  return (task, { at, attributes }) => {
+    const time = request.timestamps ? `${fixedNanoseconds(at)} ` : '';
+    if (!request.details) return time;
+    let details = taskDetails.get(task);
+    if (details === undefined) {
+      details = formatDetails(task);
+      taskDetails.set(task, details);
+    }
+    return attributes === undefined ? `${time}${details} ` : `${time}${details},${attributes} `;
+  };
 }
 
-/** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix, and the line's own. */
-function formatDetails({ task, record }: { readonly task: Task; readonly record: ContainerLogRecord }): string {
-  const node = encodeURIComponent(task.NodeID ?? '');
-  const own = record.attributes === undefined ? '' : `,${record.attributes}`;
-  return `${NODE_ID_LABEL}=${node},${SERVICE_ID_LABEL}=${task.ServiceID},${TASK_ID_LABEL}=${task.ID}${own}`;
+/** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix. */
+function formatDetails({ ID, NodeID, ServiceID }: Task): string {
+  return `${NODE_ID_LABEL}=${encodeURIComponent(NodeID ?? '')},${SERVICE_ID_LABEL}=${ServiceID},${TASK_ID_LABEL}=${ID}`;
 }
 
 /** Formats an RFC 3339 time with nine fractional digits, as Docker does in logs. Clients rely on the fixed width. */

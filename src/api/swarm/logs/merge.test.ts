@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import fc from 'fast-check';
+import { expect, test, vi } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { ContainerLogRecord } from '../../../engine/index.ts';
 import type { Task } from '../../../model/index.ts';
@@ -16,18 +17,16 @@ const textOf = (item: TaskLogItem): string =>
     ? `missing: ${item.missing.join(', ')}`
     : Buffer.from('record' in item ? item.record.bytes : []).toString();
 
-async function collect(items: AsyncIterable<TaskLogItem>): Promise<string[]> {
-  const texts: string[] = [];
-  for await (const item of items) texts.push(textOf(item));
-  return texts;
+async function collect(batches: AsyncIterable<readonly TaskLogItem[]>): Promise<string[]> {
+  return (await Array.fromAsync(batches)).flat().map(textOf);
 }
 
 async function* streamOf(...records: readonly ContainerLogRecord[]) {
-  yield* records;
+  yield records;
 }
 
 async function* failing(reason: string, ...records: readonly ContainerLogRecord[]) {
-  yield* records;
+  yield records;
   throw new Error(reason);
 }
 
@@ -38,6 +37,45 @@ test('merges several tasks by timestamp', async () => {
   };
   const merged = mergeByTime(tasks('a', 'b'), ({ ID }) => streamOf(...(logs[ID] ?? [])), new ManualClock());
   expect(await collect(merged)).toEqual(['a1', 'b2', 'a3', 'b4']);
+});
+
+test('orders records by timestamp and then by task, however they are batched', async () => {
+  const anyLog = fc.array(fc.array(fc.integer({ min: 0, max: 1 }), { minLength: 1, maxLength: 3 }), { maxLength: 3 });
+  await fc.assert(
+    fc.asyncProperty(fc.array(anyLog, { maxLength: 6 }), async (steps) => {
+      const logs = steps.map((batches, task) => {
+        let second = 0;
+        const advance = (step: number): number => {
+          second += step;
+          return second;
+        };
+        return batches.map((batch) => batch.map(advance).map((at) => record(String(at), `${at} ${task}`)));
+      });
+      async function* open({ ID }: Task) {
+        yield* logs[Number(ID)] ?? [];
+      }
+      const merged = mergeByTime(tasks(...Object.keys(logs)), open, new ManualClock());
+      expect(await collect(merged)).toEqual(
+        logs
+          .flat(2)
+          .map(({ bytes }) => String(bytes))
+          .sort(),
+      );
+    }),
+  );
+});
+
+test('sets no timer while a followed task is silent', async () => {
+  const clock = new ManualClock();
+  async function* silent() {
+    await new Promise(() => undefined);
+    yield [];
+  }
+  void mergeByTime(tasks('a'), silent, clock).next();
+  clock.advance(1000);
+  const after = vi.spyOn(clock, 'after');
+  clock.advance(60_000);
+  expect(after).not.toHaveBeenCalled();
 });
 
 test('reports failures at the end, once per reason', async () => {
@@ -51,29 +89,29 @@ test('stops waiting for a stalled task and emits its output when it arrives', as
   const silent = Promise.withResolvers<void>();
   async function* late() {
     await silent.promise;
-    yield record('1', 'late');
-    yield record('2', 'later');
+    yield [record('1', 'late')];
+    yield [record('2', 'later')];
   }
   const open = ({ ID }: Task) => (ID === 'late' ? late() : streamOf(record('3', 'a'), record('4', 'b')));
   const items = mergeByTime(tasks('late', 'ok'), open, clock);
   const next = async () => {
     const { value } = await items.next();
-    return value === undefined ? 'end' : textOf(value);
+    return value === undefined ? 'end' : value.map(textOf).join(' ');
   };
   const first = next();
   clock.advance(500);
   clock.advance(500);
-  expect([await first, await next()]).toEqual(['a', 'b']);
-  const third = next();
+  expect(await first).toBe('a b');
+  const second = next();
   silent.resolve();
-  expect([await third, await next(), await next()]).toEqual(['late', 'later', 'end']);
+  expect([await second, await next(), await next()]).toEqual(['late', 'later', 'end']);
 });
 
 test('closes without waiting for a hung task', async () => {
   const clock = new ManualClock();
   async function* hanging() {
     await new Promise(() => undefined);
-    yield record('1', 'never');
+    yield [record('1', 'never')];
   }
   const items = mergeByTime(
     tasks('hangs', 'ok'),

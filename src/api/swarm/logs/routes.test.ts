@@ -15,7 +15,7 @@ async function follow(path: string, id: string, isReadLate = false): Promise<str
   const taskState = () => store.get('task', 'task1')?.Status.State ?? 'gone';
   const logs = {
     taskLogs: async function* (_task: Task) {
-      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(taskState()) } as const;
+      yield [{ stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(taskState()) }] as const;
     },
   };
   const swarm = {
@@ -66,7 +66,7 @@ test('service logs warn about a down node and skip a removed one, without failin
   write(store, [put('node', { ...down, Status: { State: 'down' } }), { kind: 'remove', table: 'node', id: 'node3' }]);
   const logs = {
     taskLogs: async function* ({ NodeID }: Task) {
-      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(`from ${NodeID}`) } as const;
+      yield [{ stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(`from ${NodeID}`) }] as const;
     },
   };
   const ports = { clock: new ManualClock(), logs, swarm: { manager: () => ({ view: () => store }) } };

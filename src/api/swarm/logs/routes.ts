@@ -42,7 +42,7 @@ async function* pastLogs(
   view: View,
   tasks: readonly Task[],
   open: OpenTaskLog,
-): AsyncGenerator<TaskLogItem> {
+): AsyncGenerator<readonly TaskLogItem[]> {
   const reachable: Task[] = [];
   const warnings = new Map<string, TaskLogItem>();
   for (const task of tasks) {
@@ -51,7 +51,7 @@ async function* pastLogs(
       warnings.set(node.ID, { task, failure: `node ${node.Description?.Hostname ?? node.ID} is down` });
     else if (node !== undefined) reachable.push(task);
   }
-  yield* warnings.values();
+  if (warnings.size > 0) yield [...warnings.values()];
   yield* mergeByTime(reachable, open, ports.clock);
 }
 
@@ -76,7 +76,7 @@ function taskLogOpener({ logs }: ApiPorts, { options }: LogRequest, signal: Abor
 
 function logResponse(
   { clock }: ApiPorts,
-  items: AsyncIterable<TaskLogItem>,
+  items: AsyncIterable<readonly TaskLogItem[]>,
   { request, isRaw }: { readonly request: LogRequest; readonly isRaw: boolean },
   exchange: Exchange,
 ): ApiResponse {
@@ -94,7 +94,7 @@ async function* followService(
   serviceId: Task['ServiceID'],
   request: LogRequest,
   signal: AbortSignal,
-): AsyncGenerator<TaskLogItem> {
+): AsyncGenerator<readonly TaskLogItem[]> {
   const streams = new TaskStreams(taskLogOpener(ports, request, signal), signal);
   const followed = new Set<string>();
   const follow = (task: Task) => {
@@ -134,9 +134,9 @@ function isReportedByNode({ NodeID, Status }: Task): boolean {
 async function* afterReportedByNode(
   { swarm }: ApiPorts,
   { ID }: Task,
-  items: AsyncIterable<TaskLogItem>,
+  items: AsyncIterable<readonly TaskLogItem[]>,
   signal: AbortSignal,
-): AsyncGenerator<TaskLogItem> {
+): AsyncGenerator<readonly TaskLogItem[]> {
   const { promise, resolve } = Promise.withResolvers<void>();
   // Also stop waiting if the task has been deleted.
   const check = (): void => {

@@ -8,7 +8,7 @@ const task = (id: string) => ({ ID: id, ServiceID: 'svc', NodeID: 'node' }) as u
 const record = (at: string, text: string): ContainerLogRecord => ({ stream: 'stdout', at, bytes: Buffer.from(text) });
 
 async function* streamOf(...records: readonly ContainerLogRecord[]) {
-  yield* records;
+  yield records;
 }
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -17,12 +17,14 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-const texts = (items: readonly TaskLogItem[]) =>
-  items.map((item) =>
-    Buffer.from('record' in item ? item.record.bytes : `! ${'failure' in item && item.failure}`).toString(),
-  );
+const texts = (batches: readonly (readonly TaskLogItem[])[]) =>
+  batches
+    .flat()
+    .map((item) =>
+      Buffer.from('record' in item ? item.record.bytes : `! ${'failure' in item && item.failure}`).toString(),
+    );
 
-async function* failing(reason: string): AsyncGenerator<ContainerLogRecord> {
+async function* failing(reason: string): AsyncGenerator<ContainerLogRecord[]> {
   yield* [];
   throw new Error(reason);
 }
@@ -41,7 +43,7 @@ test('does not read ahead of the consumer', async () => {
   async function* endless() {
     for (;;) {
       pulled += 1;
-      yield record('2026-01-01T00:00:01Z', String(pulled));
+      yield [record('2026-01-01T00:00:01Z', String(pulled))];
     }
   }
   const abort = new AbortController();
@@ -66,7 +68,7 @@ test('finishes after complete() once all task streams have closed', async () => 
 /** Encodes an item with the options that the CLI uses, and returns each frame's stream number and text. */
 async function encodeFrames(item: TaskLogItem, timestamps = true): Promise<[number | undefined, string][]> {
   async function* items() {
-    yield item;
+    yield [item];
   }
   const request = { options: { stdout: true, stderr: false, follow: false }, timestamps, details: true };
   const frames = await collect(logFrames(items(), { request, isRaw: false, now: () => 0 }));
@@ -84,6 +86,19 @@ test('prefixes framed lines with the timestamp and details', async () => {
   expect(await encodeFrames({ task: task('t1'), record: record('2026-01-01T00:00:01.5Z', 'hello\n') })).toEqual([
     [1, `2026-01-01T00:00:01.500000000Z ${details} hello\n`],
   ]);
+});
+
+test.each([
+  [false, '\x01\0\0\0\0\0\0\x02a\n\x01\0\0\0\0\0\0\x03bc\n'],
+  [true, 'a\nbc\n'],
+])('writes a batch as one chunk (raw: %s)', async (isRaw, expected) => {
+  const at = '2026-01-01T00:00:01Z';
+  const streams = new TaskStreams(() => streamOf(record(at, 'a\n'), record(at, 'bc\n')), new AbortController().signal);
+  streams.add(task('a'));
+  streams.complete();
+  const request = { options: { stdout: true, stderr: false, follow: true }, timestamps: false, details: false };
+  const chunks = await collect(logFrames(streams.items(), { request, isRaw, now: () => 0 }));
+  expect(chunks.map((chunk) => Buffer.from(chunk).toString())).toEqual([expected]);
 });
 
 test('encodes a task failure as a stderr line and a final failure as an error frame', async () => {

@@ -1,5 +1,5 @@
 import { messageOf } from '../../../base/index.ts';
-import type { ContainerLogRecord } from '../../../engine/index.ts';
+import type { ContainerLogBatch, ContainerLogRecord } from '../../../engine/index.ts';
 import type { Task } from '../../../model/index.ts';
 
 /** A log record of one task, or a failure to read logs. */
@@ -10,18 +10,18 @@ export type TaskLogItem =
   /** The final item, which lists the reasons why the output is incomplete. */
   | { readonly missing: readonly string[] };
 
-export type OpenTaskLog = (task: Task) => AsyncIterable<ContainerLogRecord>;
+export type OpenTaskLog = (task: Task) => AsyncIterable<ContainerLogBatch>;
 
 /**
  * Interleaves task logs in arrival order. Tasks can be added while streaming.
  *
- * A task's next record is read only after its previous one was consumed, so a slow reader causes backpressure instead
+ * A task's next batch is read only after its previous one was consumed, so a slow reader causes backpressure instead
  * of buffering.
  */
 export class TaskStreams {
   readonly #open: OpenTaskLog;
   readonly #signal: AbortSignal;
-  readonly #ready: Array<{ readonly item: TaskLogItem; readonly onConsumed: () => void }> = [];
+  readonly #ready: Array<{ readonly items: readonly TaskLogItem[]; readonly onConsumed: () => void }> = [];
   #running = 0;
   #isComplete = false;
   #wake: () => void = () => undefined;
@@ -46,10 +46,10 @@ export class TaskStreams {
     this.#wake();
   }
 
-  async *items(): AsyncGenerator<TaskLogItem> {
+  async *items(): AsyncGenerator<readonly TaskLogItem[]> {
     while (!this.#signal.aborted) {
       for (let next = this.#ready.shift(); next !== undefined; next = this.#ready.shift()) {
-        yield next.item;
+        yield next.items;
         next.onConsumed();
       }
       if (this.#isComplete && this.#running === 0) return;
@@ -63,19 +63,19 @@ export class TaskStreams {
 
   async #pump(task: Task): Promise<void> {
     try {
-      for await (const record of this.#open(task)) {
-        await this.#offer({ task, record });
+      for await (const batch of this.#open(task)) {
+        await this.#offer(batch.map((record) => ({ task, record })));
         if (this.#signal.aborted) return;
       }
     } catch (error) {
-      if (!this.#signal.aborted) await this.#offer({ task, failure: messageOf(error) });
+      if (!this.#signal.aborted) await this.#offer([{ task, failure: messageOf(error) }]);
     }
   }
 
-  #offer(item: TaskLogItem): Promise<void> {
+  #offer(items: readonly TaskLogItem[]): Promise<void> {
     if (this.#signal.aborted) return Promise.resolve();
     return new Promise((onConsumed) => {
-      this.#ready.push({ item, onConsumed });
+      this.#ready.push({ items, onConsumed });
       this.#wake();
     });
   }

@@ -2,6 +2,7 @@ import { appendFileSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { eachRecord } from '../../../../test/support/engine/log-records.ts';
 import { findLogEnd } from './files.ts';
 import { readLog } from './reader.ts';
 
@@ -36,10 +37,8 @@ test('counts an unterminated line toward the tail, separately for each stream', 
   const source = { directory, hasEnded: () => true, onEnd: () => () => undefined };
   const tail = async (count: number, streams: { stdout: boolean; stderr: boolean }): Promise<string[]> => {
     const output: string[] = [];
-    for await (const { bytes } of readLog(
-      source,
-      { ...streams, follow: false, tail: count },
-      new AbortController().signal,
+    for await (const { bytes } of eachRecord(
+      readLog(source, { ...streams, follow: false, tail: count }, new AbortController().signal),
     ))
       output.push(Buffer.from(bytes).toString());
     return output.sort();
@@ -59,7 +58,7 @@ test.each([
   const source = { directory, hasEnded: () => false, onEnd: () => () => undefined };
   const options = { stdout: true, stderr: true, follow: false, ...tailOption };
   const output: string[] = [];
-  for await (const { bytes } of readLog(source, options, new AbortController().signal)) {
+  for await (const { bytes } of eachRecord(readLog(source, options, new AbortController().signal))) {
     output.push(Buffer.from(bytes).toString());
     appendFileSync(path, line('three'));
     if (output.length > 9) break;

@@ -3,15 +3,23 @@ import { expect, test } from 'vitest';
 import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, parseLogLine } from './line.ts';
 
-const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const bytes = (text: string): Buffer => Buffer.from(text);
 const text = (data: Uint8Array | undefined): string => new TextDecoder().decode(data);
 const AT = '2026-01-02T03:04:05.678901234+00:00';
 
 test('parses the stream, the nanosecond timestamp and the content with its spaces', () => {
   const line = parseLogLine(bytes(`${AT} stderr F  a  b `));
-  expect(line).toMatchObject({ stream: 'stderr', isPartial: false, atNs: 1_767_323_045_678_901_234n });
+  expect(line).toMatchObject({ stream: 'stderr', isPartial: false, at: '2026-01-02T03:04:05.678901234Z' });
   expect(text(line?.bytes)).toBe(' a  b ');
   expect(text(parseLogLine(bytes(`${AT} stdout P `))?.bytes)).toBe('');
+});
+
+test.each([
+  ['2026-01-02T03:04:10.000000000+00:00', '2026-01-02T03:04:10Z'],
+  ['2026-01-02T03:04:10.010200000+00:00', '2026-01-02T03:04:10.0102Z'],
+  ['2026-01-02T03:04:10.010200000+02:00', '2026-01-02T01:04:10.0102Z'],
+])('normalizes the time %s to %s', (time, at) => {
+  expect(parseLogLine(bytes(`${time} stdout F x`))?.at).toBe(at);
 });
 
 test.each([
@@ -33,7 +41,7 @@ test('joins partial lines per stream into one record with the first timestamp', 
     ),
   );
   const records = lines.flatMap((line) => joiner.push(line) ?? []).concat(joiner.flush());
-  expect(records.map(({ record }) => [record.stream, record.at, text(record.bytes)])).toEqual([
+  expect(records.map((record) => [record.stream, record.at, text(record.bytes)])).toEqual([
     ['stderr', '2026-01-02T03:04:05.678901234Z', 'err\n'],
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'one two three\n'],
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'rest'],

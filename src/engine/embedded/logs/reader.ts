@@ -1,8 +1,14 @@
-import { type FSWatcher, watch } from 'node:fs';
+import { type FSWatcher, type WatchEventType, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { parseTimestamp, parseUnixNanos } from '../../../model/index.ts';
+import {
+  compareTimestamps,
+  parseTimestamp,
+  parseUnixNanos,
+  type Timestamp,
+  timestampFromNanos,
+} from '../../../model/index.ts';
 import { systemErrorCode } from '../../errors.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../../interface/container.ts';
+import type { ContainerLogBatch, ContainerLogOptions, ContainerLogRecord } from '../../interface/container.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import {
@@ -18,6 +24,10 @@ import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
 
 const CHUNK_BYTES = 65_536;
+/** A follower usually finds only a few new lines, so its first read uses a buffer from the pool of Node.js. */
+const FIRST_CHUNK_BYTES = 2048;
+/** The end of the year 9999. Timestamps with longer years would not compare correctly. */
+const MAX_TIME_NS = 253_402_300_799_999_999_999n;
 /** Initial size of the backward search for the tail. The window quadruples until enough lines are found. */
 const TAIL_WINDOW_BYTES = 262_144;
 
@@ -29,21 +39,32 @@ export interface LogSource {
   onEnd(wake: () => void): () => void;
 }
 
-function parseTimeOption(name: string, text: string | undefined): bigint | undefined {
+function parseTimeOption(name: string, text: string | undefined): Timestamp | undefined {
   if (text === undefined || text === '' || text === '0') return undefined;
   const ns = parseTimeNs(text);
   if (ns === undefined) throw embeddedError('container-log-option-invalid', { name, value: text });
-  return ns;
+  return timestampFromNanos(ns < 0n ? 0n : ns > MAX_TIME_NS ? MAX_TIME_NS : ns);
 }
 
 /** Reads a file from `offset` to its current end or to `limit`, whichever comes first. */
-async function* readFrom(file: FileHandle, offset: { at: number }, limit: number): AsyncGenerator<Uint8Array> {
-  for (;;) {
-    const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
-    const { bytesRead } = await file.read(buffer, 0, Math.min(CHUNK_BYTES, limit - offset.at), offset.at);
-    if (bytesRead === 0) return;
+async function* readFrom(file: FileHandle, offset: { at: number }, limit: number): AsyncGenerator<Buffer> {
+  for (let size = FIRST_CHUNK_BYTES; ; size = CHUNK_BYTES) {
+    const buffer = Buffer.allocUnsafe(size);
+    const { bytesRead } = await file.read(buffer, 0, Math.min(size, limit - offset.at), offset.at);
     offset.at += bytesRead;
-    yield buffer.subarray(0, bytesRead);
+    if (bytesRead > 0) yield buffer.subarray(0, bytesRead);
+    if (bytesRead < size) return;
+  }
+}
+
+/** Yields the lines that are appended to the open file, until the directory must be listed again. */
+async function* followFile(cursor: FileCursor, notifier: ChangeNotifier): AsyncGenerator<readonly LogLine[]> {
+  while ((await notifier.wait()) === 'written') {
+    const before = cursor.offset.at;
+    for await (const bytes of readFrom(cursor.file, cursor.offset, Number.POSITIVE_INFINITY))
+      yield cursor.splitter.push(bytes);
+    // The write may have gone to a new file, if the notification of its creation was lost.
+    if (cursor.offset.at === before) return;
   }
 }
 
@@ -72,7 +93,8 @@ async function* readLines(
       const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
       if (next === undefined) {
         if (isLast) return;
-        await notifier?.wait();
+        if (cursor !== undefined && notifier !== undefined) yield* followFile(cursor, notifier);
+        else await notifier?.wait();
         continue;
       }
       // The file that contains `end` was deleted, and all remaining files are newer.
@@ -116,7 +138,7 @@ function nextFile(files: readonly LogFile[], cursor: FileCursor): LogFile | unde
   );
 }
 
-function watchIfExists(directory: string, onChange: () => void): FSWatcher | undefined {
+function watchIfExists(directory: string, onChange: (event: WatchEventType) => void): FSWatcher | undefined {
   try {
     return watch(directory, onChange);
   } catch (cause) {
@@ -125,20 +147,18 @@ function watchIfExists(directory: string, onChange: () => void): FSWatcher | und
   }
 }
 
+/** `written` means that files were only written to. `other` includes rotations and the end of the container. */
+type Change = 'written' | 'other';
+
 /** Wakes a follower when the log directory changes or the container exits. */
 class ChangeNotifier {
-  readonly #signal: AbortSignal;
   readonly #cleanups: Array<() => void> = [];
-  #hasChanged = false;
+  #change: Change | undefined;
   #wake: (() => void) | undefined;
 
   constructor(source: LogSource, signal: AbortSignal) {
-    this.#signal = signal;
-    const notify = (): void => {
-      this.#hasChanged = true;
-      this.#wake?.();
-    };
-    const watcher = watchIfExists(source.directory, notify);
+    const notify = (): void => this.#notify('other');
+    const watcher = watchIfExists(source.directory, (event) => this.#notify(event === 'change' ? 'written' : 'other'));
     // The directory is deleted with the container. The follower then sees that the source has ended.
     watcher?.on('error', notify);
     signal.addEventListener('abort', notify);
@@ -149,16 +169,24 @@ class ChangeNotifier {
     );
   }
 
-  reset(): void {
-    this.#hasChanged = false;
+  #notify(change: Change): void {
+    if (this.#change !== 'other') this.#change = change;
+    this.#wake?.();
   }
 
-  async wait(): Promise<void> {
-    if (!this.#hasChanged && !this.#signal.aborted)
+  reset(): void {
+    this.#change = undefined;
+  }
+
+  /** Returns what has changed since the last `reset` or `wait`, as soon as there is a change. */
+  async wait(): Promise<Change> {
+    while (this.#change === undefined)
       await new Promise<void>((wake) => {
         this.#wake = wake;
       });
-    this.#wake = undefined;
+    const change = this.#change;
+    this.reset();
+    return change;
   }
 
   close(): void {
@@ -166,7 +194,7 @@ class ChangeNotifier {
   }
 }
 
-type LineFilter = (line: { readonly stream: LogLine['stream']; readonly atNs: bigint }) => boolean;
+type LineFilter = (line: Pick<LogLine, 'stream' | 'at'>) => boolean;
 
 /** Returns the position of the last `count` matching records, or `undefined` to start at the beginning of the log. */
 async function findTail(directory: string, count: number, matches: LineFilter): Promise<LogPosition | undefined> {
@@ -235,11 +263,12 @@ export async function* readLog(
   source: LogSource,
   options: ContainerLogOptions,
   signal: AbortSignal,
-): AsyncGenerator<ContainerLogRecord> {
+): AsyncGenerator<ContainerLogBatch> {
   const since = parseTimeOption('since', options.since);
   const until = parseTimeOption('until', options.until);
-  const matches: LineFilter = ({ stream, atNs }) =>
-    options[stream] && (since === undefined || atNs >= since) && (until === undefined || atNs <= until);
+  const isAfterUntil = (at: Timestamp): boolean => until !== undefined && compareTimestamps(at, until) > 0;
+  const matches: LineFilter = ({ stream, at }) =>
+    options[stream] && (since === undefined || compareTimestamps(at, since) >= 0) && !isAfterUntil(at);
   if (options.tail === 0 && !options.follow) return;
   const start =
     options.tail === undefined || options.tail < 0
@@ -251,16 +280,23 @@ export async function* readLog(
   const end = options.follow ? undefined : await findLogEnd(source.directory);
   if (end === undefined && !options.follow) return;
   const joiner = new LineJoiner();
-  reading: for await (const batch of readLines(source, start, end, signal)) {
-    for (const line of batch) {
-      if (until !== undefined && line.atNs > until && options.follow) break reading;
+  for await (const lines of readLines(source, start, end, signal)) {
+    const stop = options.follow ? lines.findIndex(({ at }) => isAfterUntil(at)) : -1;
+    const batch: ContainerLogRecord[] = [];
+    for (const line of stop < 0 ? lines : lines.slice(0, stop)) {
       const record = joiner.push(line);
-      if (record === undefined || !matches({ stream: line.stream, atNs: record.atNs })) continue;
-      yield record.record;
-      if (remaining !== undefined && !line.isPartial && --remaining === 0) return;
+      if (record === undefined || !matches(record)) continue;
+      batch.push(record);
+      if (remaining !== undefined && !line.isPartial && --remaining === 0) {
+        yield batch;
+        return;
+      }
     }
+    if (batch.length > 0) yield batch;
+    if (stop >= 0) break;
   }
-  for (const { record, atNs } of joiner.flush()) if (matches({ stream: record.stream, atNs })) yield record;
+  const unterminated = joiner.flush().filter(matches);
+  if (unterminated.length > 0) yield unterminated;
 }
 
 /**

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { eachRecord } from '../../../../test/support/engine/log-records.ts';
 import { findLogEnd } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
 import { LogRotator } from './rotator.ts';
@@ -29,7 +30,9 @@ function createFollowedLog(maxFiles: number, options: { readonly compress?: true
     return () => ended.signal.removeEventListener('abort', wake);
   };
   const source = { directory, hasEnded: () => ended.signal.aborted, onEnd };
-  const records = readLog(source, { stdout: true, stderr: true, follow: true }, new AbortController().signal);
+  const records = eachRecord(
+    readLog(source, { stdout: true, stderr: true, follow: true }, new AbortController().signal),
+  );
   return {
     rotator,
     source,
@@ -108,7 +111,7 @@ test('compresses rotated files, and readers still get every retained line once',
   const compressed = () => readdirSync(directory).filter((name) => name.endsWith('.gz')).length;
   const read = (tail: number) =>
     Array.fromAsync(
-      readLog(source, { stdout: true, stderr: true, follow: false, tail }, new AbortController().signal),
+      eachRecord(readLog(source, { stdout: true, stderr: true, follow: false, tail }, new AbortController().signal)),
       ({ bytes }) => parseNumber(bytes),
     );
   await rotator.start();

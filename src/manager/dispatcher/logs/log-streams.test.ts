@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { eachRecord } from '../../../../test/support/engine/log-records.ts';
 import { onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import type { NodeId, TaskId } from '../../../model/index.ts';
@@ -17,7 +18,7 @@ const record = (text: string): LogRecord => ({
 async function startReading(signal = new AbortController().signal, logOptions = options) {
   const { dispatcher, join, connect, clock } = setUp(onNode1);
   const agent = await join();
-  const records = dispatcher.taskLogs(node1, task, logOptions, signal)[Symbol.asyncIterator]();
+  const records = eachRecord(dispatcher.taskLogs(node1, task, logOptions, signal))[Symbol.asyncIterator]();
   const next = async () => {
     const { value, done } = await records.next();
     return done === true ? 'end' : Buffer.from((value as LogRecord).bytes).toString();

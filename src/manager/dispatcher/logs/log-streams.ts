@@ -26,8 +26,8 @@ export class LogStreams {
     this.#options = options;
   }
 
-  /** Yields a task's log records, oldest first. Throws a user-facing error if the agent cannot deliver them all. */
-  async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
+  /** Yields a task's log in batches, oldest first. Throws a user-facing error if the agent cannot deliver them all. */
+  async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<readonly LogRecord[]> {
     const { nodeId, send } = this.#options;
     if (this.#isClosed) throw managerError('node-logs-unavailable', { nodeId });
     if (this.#streams.size >= MAX_STREAMS) throw managerError('node-logs-too-many', { nodeId, limit: MAX_STREAMS });
@@ -40,7 +40,7 @@ export class LogStreams {
     try {
       send({ kind: 'openLogs', stream, taskId, options, batches: INITIAL_CREDIT });
       for (let batch = await buffer.next(); batch !== undefined; batch = await buffer.next()) {
-        yield* batch;
+        yield batch;
         if (!buffer.hasEnded) send({ kind: 'moreLogs', stream, batches: buffer.grant() });
       }
     } finally {

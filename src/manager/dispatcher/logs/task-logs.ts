@@ -19,13 +19,15 @@ export async function* taskLogs(
   { nodeId, taskId, isDown }: { readonly nodeId: NodeId; readonly taskId: TaskId; readonly isDown: boolean },
   options: LogOptions,
   signal: AbortSignal,
-): AsyncGenerator<LogRecord> {
+): AsyncGenerator<readonly LogRecord[]> {
   const cursor = new LogCursor();
   let session = options.follow && !isDown ? await sessions.next(nodeId, signal) : sessions.current(nodeId);
   for (;;) {
     try {
-      for await (const record of session.logs.read(taskId, cursor.resumeOptions(options), signal))
-        if (cursor.isNew(record)) yield record;
+      for await (const batch of session.logs.read(taskId, cursor.resumeOptions(options), signal)) {
+        const records = batch.filter((record) => cursor.isNew(record));
+        if (records.length > 0) yield records;
+      }
       return;
     } catch (error) {
       const isDisconnected = error instanceof RucheError && error.code === 'node-logs-unavailable';

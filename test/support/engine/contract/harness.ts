@@ -8,6 +8,7 @@ import type {
 } from '../../../../src/engine/interface/container.ts';
 import type { Engine } from '../../../../src/engine/interface/engine.ts';
 import type { ContainerId, Healthcheck } from '../../../../src/model/index.ts';
+import { eachRecord } from '../log-records.ts';
 
 /**
  * The behavior of a test container. Real engines run `programs[name]`, and simulated engines emulate the behavior by
@@ -195,7 +196,8 @@ export class EngineHarness {
   async waitForReady(id: ContainerId): Promise<void> {
     if (this.suite.unsupportedFeatures?.includes('logs')) return;
     const follow = { stdout: true, stderr: true, follow: true };
-    for await (const record of this.engine.logs(id, follow, this.signal())) if (logText(record) === 'ready\n') return;
+    for await (const record of eachRecord(this.engine.logs(id, follow, this.signal())))
+      if (logText(record) === 'ready\n') return;
     throw new Error(`container ${id} exited before it was ready`);
   }
 
@@ -205,7 +207,7 @@ export class EngineHarness {
   }
 
   async logs(id: ContainerId, options: ContainerLogOptions): Promise<ContainerLogRecord[]> {
-    return Array.fromAsync(this.engine.logs(id, options, this.signal()));
+    return Array.fromAsync(eachRecord(this.engine.logs(id, options, this.signal())));
   }
 
   lifecycleEvents(id: ContainerId): readonly ContainerEvent[] {

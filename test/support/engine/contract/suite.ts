@@ -3,6 +3,7 @@ import { messageOf } from '../../../../src/base/index.ts';
 import type { ContainerLogOptions } from '../../../../src/engine/interface/container.ts';
 import { type ContainerId, compareTimestamps } from '../../../../src/model/index.ts';
 import { skipUnless } from '../../skip.ts';
+import { eachRecord } from '../log-records.ts';
 import { CALL_TIMEOUT_MS, EngineHarness, type EngineSuite, logText, shell } from './harness.ts';
 import { healthCheckTests } from './health.ts';
 
@@ -257,7 +258,7 @@ function logTests(harness: EngineHarness): void {
   test('follows new lines until the container exits', async () => {
     const id = await harness.run('serves');
     const texts: string[] = [];
-    for await (const record of harness.engine.logs(id, { ...all, follow: true }, harness.signal())) {
+    for await (const record of eachRecord(harness.engine.logs(id, { ...all, follow: true }, harness.signal()))) {
       texts.push(logText(record));
       expect((await harness.inspect(id)).State.Running).toBe(true);
       await harness.engine.stopContainer(id, 10_000, harness.signal());
@@ -268,7 +269,7 @@ function logTests(harness: EngineHarness): void {
   test('ends the log stream when its signal is aborted', async () => {
     const id = await harness.run('serves');
     const stop = new AbortController();
-    const iterator = harness.engine.logs(id, { ...all, follow: true }, stop.signal)[Symbol.asyncIterator]();
+    const iterator = eachRecord(harness.engine.logs(id, { ...all, follow: true }, stop.signal))[Symbol.asyncIterator]();
     expect((await iterator.next()).done).toBe(false);
     const next = iterator.next();
     stop.abort();

@@ -5,8 +5,8 @@ import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
+  ContainerLogBatch,
   ContainerLogOptions,
-  ContainerLogRecord,
 } from '../../../../src/engine/interface/container.ts';
 import type {
   CreateOptions,
@@ -260,13 +260,10 @@ export class SimulatedEngine implements Engine, ImageArchives {
     }
   }
 
-  async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
+  async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {
     const records = this.#requireContainer(id).log.filter((record) => options[record.stream]);
     const from = options.tail === undefined ? 0 : Math.max(0, records.length - options.tail);
-    for (const record of records.slice(from)) {
-      if (signal.aborted) return;
-      yield record;
-    }
+    if (!signal.aborted && from < records.length) yield records.slice(from);
   }
 
   async close(): Promise<void> {
