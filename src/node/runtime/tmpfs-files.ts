@@ -1,5 +1,5 @@
-import { existsSync, lstatSync } from 'node:fs';
-import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
+import { chmodSync, chownSync, existsSync, lstatSync, readdirSync, rmSync, unlinkSync, writeFileSync } from 'node:fs';
+import { mkdir, readdir, rmdir, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TaskFile, TaskFiles } from '../../agent/index.ts';
 import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
@@ -24,6 +24,8 @@ const run = (program: string, ...args: string[]) => execOutput(program, args, { 
  *
  * The directory is a dedicated tmpfs, because filling `/run` would break the host. A daemon that may not mount one uses
  * the existing tmpfs. The directory exists only while a task has files.
+ *
+ * The operations on each file are synchronous. In memory they never block, and they cost a tenth of a promise-based call.
  */
 export class TmpfsFiles implements TaskFiles {
   readonly #directory: string;
@@ -52,10 +54,10 @@ export class TmpfsFiles implements TaskFiles {
       this.#tasks.add(taskId);
       try {
         await this.#ensureTmpfs();
-        await rm(folder, { recursive: true, force: true });
+        rmSync(folder, { recursive: true, force: true });
         await mkdir(folder, { mode: 0o700 });
-        for (const [entry, file] of files.entries()) await writeOwned(this.pathOf(taskId, entry), file);
-        await writeFile(this.pathOf(taskId, COMPLETE_MARKER), '');
+        for (const [entry, file] of files.entries()) writeOwned(this.pathOf(taskId, entry), file);
+        writeFileSync(this.pathOf(taskId, COMPLETE_MARKER), '');
       } catch (cause) {
         await this.#remove([taskId]);
         throw cause instanceof RucheError
@@ -72,11 +74,11 @@ export class TmpfsFiles implements TaskFiles {
   empty(taskId: TaskId): Promise<void> {
     return this.#mutex.run(async () => {
       if (!this.#tasks.has(taskId)) return;
-      await rm(this.pathOf(taskId, COMPLETE_MARKER), { force: true });
-      for (const entry of await readdir(join(this.#directory, taskId))) {
+      rmSync(this.pathOf(taskId, COMPLETE_MARKER), { force: true });
+      for (const entry of readdirSync(join(this.#directory, taskId))) {
         // Replace the file instead of truncating it, because a stopping container may still read the old one.
-        await rm(this.pathOf(taskId, entry));
-        await writeFile(this.pathOf(taskId, entry), '');
+        unlinkSync(this.pathOf(taskId, entry));
+        writeFileSync(this.pathOf(taskId, entry), '');
       }
     });
   }
@@ -122,7 +124,7 @@ export class TmpfsFiles implements TaskFiles {
   async #remove(tasks: readonly TaskId[]): Promise<void> {
     const directory = this.#directory;
     for (const taskId of tasks) {
-      await rm(join(directory, taskId), { recursive: true, force: true });
+      rmSync(join(directory, taskId), { recursive: true, force: true });
       this.#tasks.delete(taskId);
     }
     if (this.#tasks.size > 0 || !isPrivateDirectory(directory)) return;
@@ -145,9 +147,9 @@ async function isInMemory(directory: string): Promise<boolean> {
   return MEMORY_FILE_SYSTEMS.has((await statfs(directory)).type);
 }
 
-async function writeOwned(path: string, { bytes, uid, gid, mode }: TaskFile): Promise<void> {
-  await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
+function writeOwned(path: string, { bytes, uid, gid, mode }: TaskFile): void {
+  writeFileSync(path, bytes, { flag: 'wx', mode: 0o600 });
   // A non-root daemon cannot change a file's owner, and does not need to if the container's root is to own it.
-  if (uid !== 0 || gid !== 0 || process.getuid?.() === 0) await chown(path, uid, gid);
-  await chmod(path, mode);
+  if (uid !== 0 || gid !== 0 || process.getuid?.() === 0) chownSync(path, uid, gid);
+  chmodSync(path, mode);
 }
