@@ -41,6 +41,7 @@ export {
   identify,
   ifExists,
   isAlive,
+  isAliveSync,
   killNow,
   type ProcessIdentity,
   processArguments,

@@ -44,14 +44,17 @@ interface ProcessStat {
  * Returns `undefined` for a zombie. A process whose main thread has exited while other threads run also shows as a
  * zombie, but counts as alive.
  */
-async function readStat(pid: number): Promise<ProcessStat | undefined> {
-  const stat = await readIfExists(`/proc/${pid}/stat`);
+function parseStat(stat: string | undefined): ProcessStat | undefined {
   if (stat === undefined) return undefined;
   const nameEnd = stat.lastIndexOf(')');
   const fields = stat.slice(nameEnd + 2).split(' ');
   const [state, threads, startTicks] = [fields[0], fields[17], fields[19]];
   if (startTicks === undefined || state === 'X' || (state === 'Z' && Number(threads) <= 1)) return undefined;
   return { name: stat.slice(stat.indexOf('(') + 1, nameEnd), startTicks };
+}
+
+async function readStat(pid: number): Promise<ProcessStat | undefined> {
+  return parseStat(await readIfExists(`/proc/${pid}/stat`));
 }
 
 /** Returns the identity of the process with this PID, or `undefined` if there is none or it is a zombie. */
@@ -67,6 +70,14 @@ export async function processName(pid: number): Promise<string | undefined> {
 
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
   return (await identify(identity.pid))?.startTicks === identity.startTicks;
+}
+
+/**
+ * Like `isAlive`, at a twentieth of the cost. The read waits while the process executes a new program, so use this only
+ * for trusted processes.
+ */
+export function isAliveSync({ pid, startTicks }: ProcessIdentity): boolean {
+  return parseStat(ifExists(() => readFileSync(`/proc/${pid}/stat`, 'utf8')))?.startTicks === startTicks;
 }
 
 /** Returns the command line of a process, program first, or `undefined` if the process has exited. */

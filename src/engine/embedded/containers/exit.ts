@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { timestamp } from '../../../model/index.ts';
-import { isAlive, readIfExists } from '../../../os/index.ts';
+import { isAliveSync, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import type { ExitRecord } from '../runtime/exit-directory.ts';
 import type { Container } from './container.ts';
@@ -88,7 +88,7 @@ export async function sweep(context: EngineContext): Promise<void> {
       const saving = container.lock.run(() => retrySave(context, container));
       await logFailure(context, container.record.id, saving);
     }
-    if (state.kind !== 'running' || (state.monitor !== undefined && (await isAlive(state.monitor)))) continue;
+    if (state.kind !== 'running' || (state.monitor !== undefined && isAliveSync(state.monitor))) continue;
     const operation = container.lock.run(() => handleLostMonitor(context, container));
     await logFailure(context, container.record.id, operation);
   }
@@ -106,7 +106,7 @@ async function handleLostMonitor(context: EngineContext, container: Container): 
   const { state, id } = container.record;
   if (state.kind !== 'running') return;
   // Check the monitor before the exit file, because a monitor writes that file before it exits.
-  if (state.monitor !== undefined && (await isAlive(state.monitor))) return;
+  if (state.monitor !== undefined && isAliveSync(state.monitor)) return;
   const exit = await context.exits.readWithFallback(id);
   if (exit !== undefined) return await finishRun(context, container, exit);
   context.log.warn({ container: id, monitor: state.monitor?.pid }, 'container monitor lost');

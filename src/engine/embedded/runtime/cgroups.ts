@@ -102,6 +102,8 @@ export class Cgroups {
    */
   async removeContainer(id: string): Promise<void> {
     const directories = this.#options.mounts.map((mount) => join(mount, this.#options.parent, id));
+    // The cgroups of an exited container are normally empty, so one call per hierarchy is enough.
+    if (!(await Promise.all(directories.map(removeIfEmpty))).includes(false)) return;
     let pids: readonly number[] = [];
     for (let attempts = 0; attempts < MAX_KILL_ATTEMPTS; attempts++) {
       pids = (await Promise.all(directories.map(listProcesses))).flat();
@@ -154,6 +156,14 @@ async function listProcesses(directory: string): Promise<number[]> {
     .split('\n')
     .filter((line) => line !== '' && line !== '0')
     .map(Number);
+}
+
+/** Returns true if the cgroup no longer exists. */
+function removeIfEmpty(directory: string): Promise<boolean> {
+  return rmdir(directory).then(
+    () => true,
+    (cause: unknown) => systemErrorCode(cause) === 'ENOENT',
+  );
 }
 
 /** Removes a cgroup and its children. Ignores cgroups that are missing or still in use. */
