@@ -164,10 +164,10 @@ export class SimulatedWorker {
     return decision.isLast ? 'acknowledge' : 'more';
   }
 
-  async *#logs({ stdout }: LogOptions): AsyncGenerator<LogRecord> {
+  async *#logs({ stdout }: LogOptions): AsyncGenerator<readonly LogRecord[]> {
     if (!stdout) return;
     const text = `This task has no output, because ${simulatedHostname(this.#number)} is a simulated worker.\n`;
-    yield { stream: 'stdout', at: new Date(this.#context.wall.now()).toISOString(), bytes: Buffer.from(text) };
+    yield [{ stream: 'stdout', at: new Date(this.#context.wall.now()).toISOString(), bytes: Buffer.from(text) }];
   }
 
   #onClusterInfo({ managers, role, trust }: SessionClusterInfo): void {
