@@ -1,4 +1,4 @@
-// Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT] [--host SOCKET]
+// Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT]
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -6,6 +6,12 @@ import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import type { Bench } from './runner/bench.ts';
 import type { Result } from './runner/statistics.ts';
+
+// The comparison has its own options and output.
+if (process.argv[2] === 'compare') {
+  const { main } = await import('./compare/main.ts');
+  process.exit(await main(process.argv.slice(3)));
+}
 
 const benchNames = readdirSync(join(import.meta.dirname, 'cases')).flatMap(
   (file) => /^([a-z-]+)\.ts$/.exec(file)?.[1] ?? [],
@@ -21,7 +27,6 @@ const { bench }: { bench: Bench } = await import(`./cases/${name}.ts`);
 const results = bench.run({
   args,
   quick: values.quick,
-  host: values.host,
   only: values.only,
   progress: (text) => {
     if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
@@ -63,7 +68,6 @@ function readArguments() {
         json: { type: 'boolean', default: false },
         quick: { type: 'boolean', default: false },
         only: { type: 'string' },
-        host: { type: 'string' },
       },
     });
   } catch (error) {
@@ -74,7 +78,7 @@ function readArguments() {
 
 function exitWithUsage(): never {
   process.stderr.write(
-    `Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${benchNames.join(', ')}\n`,
+    `Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT]\nNAME is one of: ${[...benchNames, 'compare'].toSorted().join(', ')}\n`,
   );
   process.exit(2);
 }

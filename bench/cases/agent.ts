@@ -29,8 +29,7 @@ const SERVICE = 'service1' as ServiceId;
 export const bench: Bench = {
   name: 'agent',
   description: `one node with ${TASKS} tasks on the simulated engine; thread CPU time in ms`,
-  async *run({ quick, host, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-bench-agent-'));
     const node = new BusyNode(directory, signal);
     const count = quick ? QUICK_TASKS : TASKS;

@@ -18,8 +18,7 @@ export const bench: Bench = {
   name: 'churn',
   description:
     'reconcile and commit one change in memory with 10k nodes and 1M tasks (1k and 100k with --quick); time and objects read',
-  async *run({ quick, host, only, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }) {
     progress('filling the store');
     const log = populateStore({
       nodes: quick ? 1_000 : 10_000,

@@ -13,8 +13,7 @@ export const bench: Bench = {
   name: 'cluster',
   description:
     'create, roll and drain the tasks of a large cluster, without a network (plain) and with overlay networks',
-  async *run({ args, quick, host, only = '', signal }) {
-    if (host !== undefined) return;
+  async *run({ args, quick, only = '', signal }) {
     const size = parseSize(args, quick);
     // A run takes minutes, so its progress is also printed without a terminal.
     const log = (text: string) => void process.stderr.write(`[${process.uptime().toFixed(0)} s] ${text}\n`);

@@ -12,8 +12,7 @@ const TASKS = 10_000;
 export const bench: Bench = {
   name: 'control',
   description: `control loop decisions for ${NODES} nodes and ${TASKS} tasks; ms on one thread`,
-  async *run({ quick, host, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
     for (const [name, measure] of Object.entries(cases)) {
       if (signal.aborted) return;
       if (only !== undefined && !name.includes(only)) continue;

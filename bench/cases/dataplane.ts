@@ -81,7 +81,6 @@ export const bench: Bench = {
   description:
     'network request rate, throughput and latency against a manual setup; repair time; cost of a change; time until a new task is reachable',
   async *run(options) {
-    if (options.host !== undefined) return;
     yield* measurePaths(options);
     yield* measureRepairs(options);
     yield* measureChanges(options);

@@ -21,8 +21,7 @@ export const bench: Bench = {
   name: 'dns',
   description:
     'DNS queries over UDP on loopback for 1,000 services with 10 tasks each; baseline: a plain UDP echo server',
-  async *run({ quick, host, only, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }) {
     const queryCount = quick ? 4_000 : 10_000;
     const [dns, echo] = [await Server.start('dns'), await Server.start('echo')];
     try {

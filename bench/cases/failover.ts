@@ -19,9 +19,9 @@ export const bench: Bench = {
   name: 'failover',
   description:
     "time from a host failure until a write is acknowledged again, or until the host's tasks run on other hosts",
-  async *run({ quick, host, only = '', progress, signal }) {
+  async *run({ quick, only = '', progress, signal }) {
     const selected = cases.filter(({ name }) => name.includes(only));
-    if (host !== undefined || (selected.length === 0 && !STALLED.includes(only))) return;
+    if (selected.length === 0 && !STALLED.includes(only)) return;
     const cluster = await FailoverCluster.start(signal, progress);
     try {
       for (const { name, failure, measure } of selected) {

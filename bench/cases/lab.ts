@@ -13,8 +13,7 @@ export const bench: Bench = {
   name: 'lab',
   description:
     'start and remove a lab of 3 managers and 5 workers; baseline: eight processes that load the program and exit',
-  async *run({ quick, host, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, progress, signal }) {
     const downTimes: number[] = [];
     const measure = async (): Promise<number> => {
       const up: { lab?: Lab } = {};

@@ -21,32 +21,11 @@ export const bench: Bench = {
   name: 'lifecycle',
   description: 'service creation, removal, rolling update, task replacement and API requests, as seen by an API client',
   async *run(options: BenchOptions): AsyncIterable<Result> {
-    if (options.host !== undefined) {
-      yield* runOnExternalDaemon(options.host, options);
-      return;
-    }
     if (isSelected([...embeddedCases, ...apiCases, loopDelay], 'embedded ', options)) yield* runOnEmbedded(options);
     if (options.signal.aborted || !hasDockerd) return;
     if (isSelected([...dockerCases, loopDelay], 'docker ', options)) yield* runOnDocker(options);
   },
 };
-
-/** Benchmarks any daemon that serves the Engine API, such as Docker Swarm, and restores its state afterward. */
-async function* runOnExternalDaemon(socket: string, options: BenchOptions): AsyncGenerator<Result> {
-  const client = new Client(socket, options.signal);
-  try {
-    const leave = await ensureSwarm(client);
-    try {
-      const wasImported = await ensureImage(client);
-      yield* runCases([...dockerCases, ...apiCases], client, '', options);
-      if (wasImported) await client.status('DELETE', '/images/busybox:latest');
-    } finally {
-      await leave();
-    }
-  } finally {
-    client.close();
-  }
-}
 
 async function* runOnEmbedded(options: BenchOptions): AsyncGenerator<Result> {
   options.progress('embedded: start');

@@ -10,8 +10,7 @@ import { settle } from '../scheduler/schedule.ts';
 export const bench: Bench = {
   name: 'memory',
   description: 'heap bytes per running task, with 1k nodes and 100k tasks, and with 10k nodes and 1M tasks',
-  async *run({ quick, host, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, progress, signal }) {
     const sizes = quick
       ? [[1_000, 100_000]]
       : [

@@ -17,8 +17,7 @@ export const bench: Bench = {
   name: 'raft-core',
   description:
     '3 members on one thread with 256 B commands, in-memory disks and network; entries applied by all members per CPU second',
-  async *run({ quick, host, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
     for (const batchSize of [1, 16, 256]) {
       const name = `${batchSize} proposals per batch`;
       if (only !== undefined && !name.includes(only)) continue;

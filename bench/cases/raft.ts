@@ -20,9 +20,9 @@ export const bench: Bench = {
   name: 'raft',
   description: `256 B puts to the leader of 3 processes on loopback, each persisted on a quorum; baseline: ${hasEtcd ? 'etcd' : 'unavailable because etcd is not installed (apt-get install etcd-server)'}`,
   async *run(options: BenchOptions): AsyncIterable<Result> {
-    const { host, only = '', progress, signal } = options;
+    const { only = '', progress, signal } = options;
     const clientCounts = [1, 16, 256].filter((clients) => caseName(clients).includes(only));
-    if (host !== undefined || clientCounts.length === 0) return;
+    if (clientCounts.length === 0) return;
     progress('starting three managers');
     const ruche = await Members.start(launchRuche, signal);
     try {

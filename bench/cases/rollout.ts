@@ -20,8 +20,7 @@ const UPDATE_AT_MS = 30_000;
 export const bench: Bench = {
   name: 'rollout',
   description: `stop-first update of ${REPLICAS} replicas on the simulated engine, in virtual ms; baseline: all stops and starts plus the monitor period`,
-  async *run({ quick, host, only, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, signal }) {
     for (const parallelism of [1, 4]) {
       const name = parallelism === 1 ? 'replicas, parallelism 1' : `replicas, parallelism ${parallelism}`;
       if (signal.aborted || (only !== undefined && !name.includes(only))) continue;

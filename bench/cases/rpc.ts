@@ -12,8 +12,7 @@ export const bench: Bench = {
   name: 'rpc',
   description:
     '256 B calls between two managers in one process, over mutual TLS on loopback; baseline: a plain TLS echo',
-  async *run({ quick, host, only, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }) {
     const rounds = quick ? 4 : 12;
     for (const [callers, calls] of [
       [1, quick ? 2_000 : 10_000],

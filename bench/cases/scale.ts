@@ -20,8 +20,7 @@ const PROBE_MS = 20;
 export const bench: Bench = {
   name: 'scale',
   description: `scale a service on one simulated node from 0 to ${REPLICAS} replicas (${QUICK_REPLICAS} with --quick) and back, in ms`,
-  async *run({ quick, host, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, progress, signal }) {
     const replicas = quick ? QUICK_REPLICAS : REPLICAS;
     const directory = await mkdtemp(join(tmpdir(), 'ruche-bench-scale-'));
     const socket = join(directory, 'api.sock');

@@ -30,8 +30,7 @@ export const bench: Bench = {
   name: 'scheduler',
   description:
     'schedule pending tasks and commit them through the log codec in memory, in ms; baseline: the commits alone',
-  async *run({ quick, host, only, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }) {
     for (const [name, population] of cases()) {
       if (signal.aborted) return;
       if (only !== undefined && !name.includes(only)) continue;

@@ -14,8 +14,7 @@ const WARM_UP_SEEDS = 4;
 export const bench: Bench = {
   name: 'sim',
   description: `seeds of the default plan, each with ${defaultPlan.faultPhaseMs / 60_000} virtual minutes of fault injection`,
-  async *run({ quick, host, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
     const seeds = quick ? QUICK_SEEDS : SEEDS;
     const isSelected = (name: string) => only === undefined || name.includes(only);
     const result = (name: string, unit: Result['unit'], samples: readonly number[]) =>

@@ -68,8 +68,7 @@ export const bench: Bench = {
   description:
     'requests to a service through every host and through its VIP while the cluster changes; no request may fail',
   async *run(options) {
-    const { quick, host } = options;
-    if (host !== undefined) return;
+    const { quick } = options;
     const swarm = await LabSwarm.up(`load-${process.pid}`, quick ? QUICK_HOSTS : HOSTS);
     try {
       yield* measure(swarm, options);

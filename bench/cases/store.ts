@@ -20,8 +20,7 @@ const SERVICES = 100;
 export const bench: Bench = {
   name: 'store',
   description: `store operations with ${NODES} nodes and 100000 tasks (20000 with --quick), and proposals to a manager, in ms`,
-  async *run({ quick, host, only, progress, signal }) {
-    if (host !== undefined) return;
+  async *run({ quick, only, progress, signal }) {
     const isSelected = (name: string) => (only === undefined || name.includes(only)) && !signal.aborted;
     const results = inMemory(quick ? 20_000 : 100_000, progress);
     for (const result of results) if (isSelected(result.case)) yield result;

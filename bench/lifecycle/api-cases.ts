@@ -4,10 +4,7 @@ import { ApiBaseline } from './api-baseline.ts';
 import type { Client } from './client.ts';
 import { serviceSpec, Workload } from './workload.ts';
 
-/**
- * Creates the same containers without the daemon, for comparison. There is no baseline when benchmarking an external
- * daemon.
- */
+/** Creates the same containers without the daemon, for comparison. */
 export interface Baseline {
   /** Creates and starts `count` containers. */
   create(count: number): Promise<void>;

@@ -28,9 +28,9 @@ async function buildRootArchive(): Promise<Uint8Array> {
   }
 }
 
-/** Imports the workload's image unless the daemon already has it. Returns true if it was imported. */
-export async function ensureImage(client: Client): Promise<boolean> {
-  if ((await client.status('GET', `/images/${image}/json`)) === 200) return false;
+/** Imports the workload's image unless the daemon already has it. */
+export async function ensureImage(client: Client): Promise<void> {
+  if ((await client.status('GET', `/images/${image}/json`)) === 200) return;
   const [repository, tag] = image.split(':');
   const query = `fromSrc=-&repo=${repository}&tag=${tag}`;
   const { status, text } = await client.send(
@@ -42,5 +42,4 @@ export async function ensureImage(client: Client): Promise<boolean> {
   // An import reports errors in the response stream, after status 200.
   if (status !== 200 || text.includes('"error"'))
     throw new Error(`failed to import ${image}: ${status} ${text.trim()}`);
-  return true;
 }

@@ -5,8 +5,6 @@ export interface BenchOptions {
   readonly args: readonly string[];
   /** Runs fewer cases and samples, so that the benchmark takes at most about a minute on two idle cores. */
   readonly quick: boolean;
-  /** The socket of an external daemon. If set, only the cases that use the API run, against that daemon. */
-  readonly host: string | undefined;
   /** Runs only the cases whose name contains this string. */
   readonly only: string | undefined;
   /** Shows the current step on the terminal. */

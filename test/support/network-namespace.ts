@@ -17,10 +17,12 @@ export class NetworkNamespace {
 
   /**
    * Creates `count` namespaces attached to one bridge, like hosts on a LAN. The bridge has its own namespace, which is
-   * the last element of the result.
+   * the last element of the result. Its name is the prefix of the other names.
    */
-  static async createBridged(count: number): Promise<readonly NetworkNamespace[]> {
-    const bridgeNamespace = `ruche-e2e-${randomBytes(6).toString('hex')}`;
+  static async createBridged(
+    count: number,
+    bridgeNamespace = `ruche-e2e-${randomBytes(6).toString('hex')}`,
+  ): Promise<readonly NetworkNamespace[]> {
     const hosts = Array.from(
       { length: count },
       (_, index) => new NetworkNamespace(`${bridgeNamespace}-${index + 1}`, `198.51.100.${index + 1}`),

@@ -1,15 +1,54 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { globSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { succeed } from '../../support/command.ts';
-import { Daemon } from '../../support/daemon.ts';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import { findLeftovers } from '../../support/leftovers.ts';
 
-test('the benchmark measures the daemon at a socket and prints one JSON object per line', async () => {
-  const daemon = await Daemon.start({ engine: 'embedded' });
-  onTestFinished(() => daemon.dispose());
-  await daemon.initSwarm();
-  const flags = ['--json', '--quick', '--only', 'GET /services', '--host', daemon.socket];
-  const lines = (await succeed(process.execPath, ['bench/run.ts', 'lifecycle', ...flags])).split('\n');
+const TIMEOUT_MS = 180_000;
+const compare = ['bench/run.ts', 'compare', '--quick', '--systems', 'ruche'];
+
+function createDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'rb-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+test('a benchmark prints one JSON object per line', async () => {
+  const args = ['bench/run.ts', 'raft-core', '--json', '--quick', '--only', '256'];
+  const lines = (await succeed(process.execPath, args, { timeoutMs: TIMEOUT_MS })).split('\n');
   const stats = Object.fromEntries(['n', 'min', 'median', 'p99', 'max'].map((name) => [name, expect.any(Number)]));
-  expect(lines.map((line) => JSON.parse(line))).toMatchObject([
-    { bench: 'lifecycle', case: 'GET /services', unit: 'ms', ...stats },
-  ]);
+  expect(JSON.parse(lines[0] ?? '')).toMatchObject({ bench: 'raft-core', ...stats });
+});
+
+test('the comparison measures a workload and saves results that render to the same table', async () => {
+  const output = createDirectory();
+  const args = [...compare, '--workloads', 'update', '--output', output];
+  const table = await succeed(process.execPath, args, { timeoutMs: TIMEOUT_MS });
+  expect(table).toMatch(/^\| Idle node: update 4, 2 at a time .*\| [\d.]+ m?s \|$/m);
+  expect(readFileSync(join(output, 'compare.svg'), 'utf8')).toContain('Idle node: update 4');
+  const render = ['bench/run.ts', 'compare', '--render', join(output, 'compare.json'), '--output', output];
+  expect(await run(process.execPath, render)).toMatchObject({ status: 0, stdout: `${table}\n` });
+});
+
+test('the comparison leaves nothing behind when it is interrupted while a container runs', async () => {
+  const directory = createDirectory();
+  const args = [...compare, '--workloads', 'start', '--rounds', '100', '--output', createDirectory()];
+  const child = spawn(process.execPath, args, { env: { ...process.env, TMPDIR: directory }, stdio: 'ignore' });
+  const exited = once(child, 'exit');
+  onTestFinished(async () => {
+    child.kill('SIGINT');
+    await exited;
+  });
+  const findTestbedWithTask = async () =>
+    globSync(join(directory, '*/ruche-compare-*'))
+      .map((path) => basename(path))
+      .find((name) => findLeftovers([name]).processes.some((process) => process.endsWith(' httpd -f')));
+  const testbed = await waitFor('a task is running', findTestbedWithTask, TIMEOUT_MS);
+  child.kill('SIGINT');
+  expect(await exited).toEqual([130, null]);
+  expect(findLeftovers([testbed, directory])).toEqual({ mounts: [], cgroups: [], namespaces: [], processes: [] });
+  expect(readdirSync(directory)).toEqual([]);
 });

@@ -1,0 +1,50 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { importImages } from '../../test/support/busybox.ts';
+import { DOCKERD } from '../../test/support/dockerd.ts';
+import { Client } from '../lifecycle/client.ts';
+import type { Host } from './hosts.ts';
+import { IMAGE } from './system.ts';
+
+/** Starts a daemon that serves the Engine API and has the workload's image. Returns the path of its socket. */
+export type StartDaemon = (host: Host, signal: AbortSignal) => Promise<string>;
+
+/** Starts a Docker Engine with its default settings. */
+export const startDockerd: StartDaemon = async (host, signal) => {
+  const socket = join(host.directory, 'docker.sock');
+  const configuration = join(host.directory, 'docker.json');
+  const settings = { 'data-root': join(host.directory, 'docker'), hosts: [`unix://${socket}`] };
+  writeFileSync(configuration, JSON.stringify(settings));
+  host.start('dockerd', [DOCKERD, '--config-file', configuration]);
+  await waitForApi(host, socket, signal);
+  await importImages({ socket }, { [IMAGE]: [] });
+  return socket;
+};
+
+/** @param program The command that runs Ruche, without arguments. */
+export function rucheDaemon(program: readonly string[], engine: 'embedded' | 'docker'): StartDaemon {
+  return async (host, signal) => {
+    const socket = join(host.directory, 'ruche.sock');
+    const configuration = join(host.directory, 'ruche.json');
+    const docker = engine === 'docker' && { dockerSocket: await startDockerd(host, signal) };
+    const settings = { group: 'root', engine, socket, stateDirectory: join(host.directory, 'ruche'), ...docker };
+    writeFileSync(configuration, JSON.stringify(settings));
+    host.start('ruche', [...program, 'daemon', '--config', configuration]);
+    await waitForApi(host, socket, signal);
+    if (engine === 'embedded') await importImages({ socket }, { [IMAGE]: [] });
+    return socket;
+  };
+}
+
+async function waitForApi(host: Host, socket: string, signal: AbortSignal): Promise<void> {
+  const client = new Client(socket, signal);
+  try {
+    await client.waitFor(`${socket} responds`, async () => {
+      host.assertRunning();
+      // The request fails until the daemon has created its socket.
+      return (await client.status('GET', '/_ping').catch(() => 0)) === 200;
+    });
+  } finally {
+    client.close();
+  }
+}

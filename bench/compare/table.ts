@@ -1,0 +1,87 @@
+import {
+  type Cell,
+  formatCell,
+  formatDates,
+  formatValue,
+  type Results,
+  summarizeResults,
+  systemIds,
+  systemNames,
+} from './results.ts';
+import type { Row } from './rows.ts';
+
+/**
+ * Renders the results as a Markdown table, followed by the conditions of the run and numbered notes.
+ *
+ * @param showRanges Adds the lowest and highest sample to each cell that has several.
+ */
+export function renderTable(results: Results, { showRanges }: { readonly showRanges: boolean }): string {
+  const { systems, rows } = summarizeResults(results);
+  const notes: string[] = [];
+  const reference = (note: string | undefined) => {
+    if (note === undefined) return '';
+    if (!notes.includes(note)) notes.push(note);
+    return ` <sup>${notes.indexOf(note) + 1}</sup>`;
+  };
+  const renderCell = (cell: Cell, unit: Row['unit']) => {
+    const text = formatCell(cell, unit);
+    if (cell.status !== 'ok') return text + reference(`${systemNames[cell.system]}: ${formatReason(cell.reason)}`);
+    const range = [Math.min(...cell.samples), Math.max(...cell.samples)].map((value) => formatValue(value, unit));
+    const suffix = showRanges && cell.samples.length > 1 ? ` (${range.join(' to ')})` : '';
+    return (cell.isBest ? `**${text}**` : text) + suffix;
+  };
+  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
+  const table = [
+    line(['Workload', ...systems.map((id) => systemNames[id])]),
+    `|---|${'--:|'.repeat(systems.length)}`,
+    ...rows.map(({ title, note, cells, unit }) =>
+      line([title + reference(note), ...cells.map((cell) => renderCell(cell, unit))]),
+    ),
+  ];
+  const footnotes = notes.map((note, index) => `${index + 1}. ${note}`);
+  return [table, describeRun(results), footnotes]
+    .filter((lines) => lines.length > 0)
+    .map((lines) => lines.join('\n'))
+    .join('\n\n');
+}
+
+function describeRun(results: Results): string[] {
+  const { machine, trials, missing } = results;
+  const { systems, rows } = summarizeResults(results);
+  const counts = rows.flatMap(({ cells }) =>
+    cells.flatMap((cell) => (cell.status === 'ok' ? cell.samples.length : [])),
+  );
+  const [fewest, most] = [Math.min(...counts), Math.max(...counts)];
+  const rounds =
+    most > 1 ? `the median of ${fewest === most ? most : `${fewest} to ${most}`} rounds` : 'from a single round';
+  const versions = systems.map((id) => {
+    const all = new Set(trials.filter(({ system }) => system === id).map(({ version }) => version));
+    return `${systemNames[id]} ${[...all].join(' and ')}`;
+  });
+  return [
+    `Lower is better, and the best result in each row is bold. Each value is ${rounds}.`,
+    `Measured on ${formatDates(results)} with ${machine.cpus} CPUs (${machine.cpuModel}), ${machine.memoryGib} GiB of memory and Linux ${machine.kernel}.`,
+    `Versions: ${versions.join('; ')}.`,
+    ...systemIds.flatMap((id) => {
+      const reason = missing[id];
+      return reason === undefined ? [] : `${systemNames[id]} was left out: ${formatReason(reason)}`;
+    }),
+  ];
+}
+
+/** Keeps the first line of an error, because the rest is usually a log excerpt. */
+function formatReason(reason: string): string {
+  return `${reason.split('\n')[0]?.replace(/\.$/, '').replaceAll('<', '&lt;')}.`;
+}
+
+/**
+ * Replaces the text between the comments `<!-- compare:start -->` and `<!-- compare:end -->`.
+ *
+ * @throws {Error} If the page does not have both markers in that order.
+ */
+export function replaceSection(page: string, content: string): string {
+  const [startMarker, endMarker] = ['<!-- compare:start -->', '<!-- compare:end -->'];
+  const [start, end] = [page.indexOf(startMarker), page.indexOf(endMarker)];
+  if (start < 0 || end < start) throw new Error(`the page must contain ${startMarker} and then ${endMarker}`);
+  return `${page.slice(0, start)}${startMarker}\n\n${content}\n\n${page.slice(end)}`;
+}
