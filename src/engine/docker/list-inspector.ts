@@ -15,6 +15,8 @@ export class ListInspector {
   readonly #inspect: Engine['inspectContainer'];
   readonly #timeoutMs: number;
   #unresponsive: ReadonlySet<ContainerId> = new Set();
+  /** The exited containers of the last list. Most containers on a node belong to its task history and never change. */
+  #exited: ReadonlyMap<ContainerId, ContainerInspect> = new Map();
 
   constructor(inspect: Engine['inspectContainer'], timeoutMs: number) {
     this.#inspect = inspect;
@@ -27,14 +29,35 @@ export class ListInspector {
     const containers: ContainerInspect[] = [];
     const unresponsive = new Set(listed.map(({ Id }) => Id)).intersection(this.#unresponsive);
     this.#unresponsive = unresponsive;
+    const exited = new Map<ContainerId, ContainerInspect>();
     const runWorker = async () => {
       for (const entry of queue) {
-        const container = await this.#inspectOne(entry, unresponsive, signal);
-        if (container !== undefined) containers.push(container);
+        const container = this.#unchanged(entry) ?? (await this.#inspectOne(entry, unresponsive, signal));
+        if (container === undefined) continue;
+        containers.push(container);
+        // A result that was built from a list entry has no finish time, so that container is inspected again.
+        if (
+          entry.State === 'exited' &&
+          container.State.Status === 'exited' &&
+          container.State.FinishedAt !== zeroTimestamp
+        )
+          exited.set(entry.Id, container);
       }
     };
     await Promise.all(Array.from({ length: PARALLELISM }, runWorker));
+    this.#exited = exited;
     return containers;
+  }
+
+  /**
+   * Returns the earlier details of a container that is still listed with the same name and exit code. If a user has run
+   * it again in between, the details have the times of the earlier run, which is the one that belongs to its task.
+   */
+  #unchanged(entry: ListedContainer): ContainerInspect | undefined {
+    const known = this.#exited.get(entry.Id);
+    if (known === undefined || entry.State !== 'exited') return undefined;
+    const { Name, State } = inspectFromListEntry(entry);
+    return Name === known.Name && State.ExitCode === known.State.ExitCode ? known : undefined;
   }
 
   async #inspectOne(entry: ListedContainer, unresponsive: Set<ContainerId>, signal: AbortSignal) {
