@@ -8,7 +8,7 @@
  */
 export { Attachments } from './attachments.ts';
 export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';
-export { type QueryManager, recordsForNetwork, subscribedNetworks } from './dispatcher/index.ts';
+export { type QueryManager, subscribedNetworks } from './dispatcher/index.ts';
 export { managerError } from './errors.ts';
 export type { ManagerStats } from './manager.ts';
 export { Manager, startManager } from './manager.ts';

@@ -52,6 +52,7 @@ export type {
 } from './protocol/messages.ts';
 export { isSameAssignment } from './protocol/messages.ts';
 export type { CallMethod, StreamMethod } from './protocol/method.ts';
+export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';

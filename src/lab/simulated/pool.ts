@@ -8,6 +8,7 @@ import { newSigningRequest } from '../../ca/index.ts';
 import type { NodeDescription, ServiceId } from '../../model/index.ts';
 import { joinAt, type NodeEnvironment, rucheVersion } from '../../node/index.ts';
 import { readIfExists } from '../../os/index.ts';
+import { sharedRecordDecoder } from '../../rpc/index.ts';
 import { type Pool, poolPaths, SIMULATED_LABEL, simulatedAddress, simulatedHostname } from '../plan/simulated.ts';
 import { type SavedWorker, SimulatedWorker, type WorkerContext } from './worker.ts';
 
@@ -65,6 +66,7 @@ export async function runPool(directory: string, environment: PoolEnvironment): 
     describe: (number) => describeWorker(number, configuration, environment.version),
     save: (worker) => appendFileSync(paths.identities, `${JSON.stringify(worker)}\n`, { mode: 0o600 }),
     ingressServices: new Set(),
+    recordDecoder: sharedRecordDecoder(),
   };
   const workers: SimulatedWorker[] = [];
   const server = createServer((_request, response) => response.end(JSON.stringify(statusOf(workers, context))));

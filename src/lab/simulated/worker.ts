@@ -26,6 +26,7 @@ import {
   type LogOptions,
   type LogRecord,
   type Peers,
+  type RecordDecoder,
   type RemoteManager,
   rpcError,
 } from '../../rpc/index.ts';
@@ -47,6 +48,7 @@ export interface WorkerContext extends NodeEnvironment {
   readonly describe: (number: number) => NodeDescription;
   readonly save: (worker: SavedWorker) => void;
   readonly ingressServices: Set<ServiceId>;
+  readonly recordDecoder: RecordDecoder;
 }
 
 /** A worker that runs the agent's session protocol over mutual TLS, with a simulated engine and kernel. */
@@ -96,7 +98,7 @@ export class SimulatedWorker {
         return this.#peers.call(target, certificateRenew, { request });
       },
     });
-    const transport = agentTransport({ peers: this.#peers, clock, random, manager: () => this.#managers.next() });
+    const transport = agentTransport({ ...context, peers: this.#peers, manager: () => this.#managers.next() });
     this.#sessions = new SessionLoop({
       nodeId,
       // A simulated worker never reboots.

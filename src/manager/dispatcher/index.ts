@@ -14,7 +14,7 @@
 
 export { Dispatcher } from './dispatcher.ts';
 export type { QueryManager } from './endpoints/drain-round.ts';
-export { recordsForNetwork, subscribedNetworks } from './endpoints/records.ts';
+export { subscribedNetworks } from './endpoints/records.ts';
 export { UnownedNodes } from './liveness/unowned-nodes.ts';
 export type { Peer } from './options.ts';
 export { NO_CONTACT } from './sessions/acceptor.ts';

@@ -11,6 +11,7 @@ import {
 } from './message-codec.ts';
 import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
 import { streamMethod } from './method.ts';
+import type { RecordDecoder } from './record-codec.ts';
 import { nonEmpty, object } from './schema.ts';
 
 /** An item on a stream that represents an agent connection: a message or, at the end, the close reason. */
@@ -77,6 +78,12 @@ export const agentSession = streamMethod({
   // The queue for a slow agent fits a full set of assignments, which is up to eight maximum-size messages.
   limits: { windowBytes: 256 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 8 * MAX_MESSAGE_BYTES },
 });
+
+/** Returns `agentSession` with another decoder for endpoint records. */
+export function agentSessionWith(recordDecoder: RecordDecoder): typeof agentSession {
+  const decode = (bytes: Uint8Array) => decodeManagerMessage(bytes, recordDecoder);
+  return { ...agentSession, down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decode) };
+}
 
 /** Carries task logs, separately from the session that requested them. */
 export const agentOutput = streamMethod({

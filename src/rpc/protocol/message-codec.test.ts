@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { Packr, pack } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
-import type { NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
 import {
   decodeAgentMessage,
   decodeManagerMessage,
@@ -13,6 +13,7 @@ import {
   MAX_MESSAGE_BYTES,
 } from './message-codec.ts';
 import type { AgentMessage, ManagerMessage } from './messages.ts';
+import { encodeRecords } from './record-codec.ts';
 
 const fence = { epoch: 1, term: 2, index: 3 };
 
@@ -270,7 +271,7 @@ describe('invalid messages are rejected', () => {
     const network = { Kind: 'network', Network: net, Name: 'lan', VxlanID: 0, DataPathPort: 4789, Subnets: [] };
     const empty = { kind: 'complete', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] };
     const decodeWith = (Driver: unknown) => () => {
-      const records = [{ ...network, Internal: false, Ingress: false, Driver }];
+      const records = encodeRecords([{ ...network, Internal: false, Ingress: false, Driver } as EndpointRecord]);
       return decodeManagerMessage(encode(1, { kind: 'assignments', assignments: { ...empty, records } }));
     };
     const IPAM = { Config: [{ Subnet: '192.0.2.0/24' }] };

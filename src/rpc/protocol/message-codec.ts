@@ -1,7 +1,10 @@
 import type { TSchema } from 'typebox';
+import type { EndpointRecord } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
 import { decodePayload, encodePayload, validated } from './codec.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
+import { decodeRecord, decodeRecords, encodeRecords, type RecordDecoder } from './record-codec.ts';
+import { isRecord } from './schema.ts';
 
 /** One message fits about 8,000 assigned tasks. It delays heartbeats by up to 0.7 s on a 100 Mbit/s link. */
 export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
@@ -27,33 +30,50 @@ export function encodeAgentMessage(message: AgentMessage): Uint8Array {
  * @throws `message-version`, `message-kind`, `message-malformed` or `message-too-large`.
  */
 export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
-  return decode(bytes, agentMessageSchemas) as AgentMessage;
+  return validate(decode(bytes), bytes.byteLength, agentMessageSchemas) as AgentMessage;
 }
 
 /** Like `encodeAgentMessage`, for a manager's message. */
 export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
-  return encode(message);
+  if (message.kind !== 'assignments' || message.assignments.records === undefined) return encode(message);
+  const assignments = { ...message.assignments, records: encodeRecords(message.assignments.records) };
+  return encode({ ...message, assignments });
 }
 
 /** Like `decodeAgentMessage`, for a manager's message. */
-export function decodeManagerMessage(bytes: Uint8Array): ManagerMessage {
-  return decode(bytes, managerMessageSchemas) as ManagerMessage;
+export function decodeManagerMessage(bytes: Uint8Array, recordDecoder: RecordDecoder = decodeRecord): ManagerMessage {
+  const message = decode(bytes);
+  const { kind, assignments } = message;
+  if (kind !== 'assignments' || !isRecord(assignments) || assignments.records === undefined)
+    return validate(message, bytes.byteLength, managerMessageSchemas) as ManagerMessage;
+  // The record decoder validates the records, so they are added after the rest of the message has been validated.
+  const content = { ...assignments, records: [] as EndpointRecord[] };
+  const result = validate({ ...message, assignments: content }, bytes.byteLength, managerMessageSchemas);
+  content.records = decodeRecords(assignments.records, recordDecoder);
+  return result as ManagerMessage;
 }
 
-function encode(message: AgentMessage | ManagerMessage): Uint8Array {
+function encode<Message extends { readonly kind: string }>(message: Message): Uint8Array {
   const bytes = encodePayload(message);
   checkSize(message.kind, bytes.byteLength);
   return bytes;
 }
 
-function decode(bytes: Uint8Array, schemas: Readonly<Record<string, TSchema>>): unknown {
+function decode(bytes: Uint8Array): Readonly<Record<string, unknown>> {
   checkSize('received', bytes.byteLength);
-  const message = decodePayload(bytes);
+  return decodePayload(bytes);
+}
+
+function validate(
+  message: Readonly<Record<string, unknown>>,
+  sizeBytes: number,
+  schemas: Readonly<Record<string, TSchema>>,
+): unknown {
   const kind = message.kind;
   const schema = typeof kind === 'string' && Object.hasOwn(schemas, kind) ? schemas[kind] : undefined;
   if (schema === undefined)
     throw rpcError('message-kind', { kind: typeof kind === 'string' ? kind.slice(0, 40) : typeof kind });
-  checkSize(String(kind), bytes.byteLength);
+  checkSize(String(kind), sizeBytes);
   return validated(schema, message, String(kind));
 }
 

@@ -94,7 +94,7 @@ const assignments = object(
     payloads: list(payload),
     /** The IDs of secrets and configs that no task needs anymore. */
     removedPayloads: list(nonEmpty),
-    /** New or changed records of the networks that the node is attached to. */
+    /** New or changed records of the networks that the node is attached to. `record-codec.ts` encodes them. */
     records: list(endpointRecord),
     /** The keys of removed records. Removing a network also removes all of its records. */
     removedRecords: list(nonEmpty),

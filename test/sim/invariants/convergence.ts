@@ -1,5 +1,5 @@
 import { WAITING_MESSAGE } from '../../../src/control/index.ts';
-import { recordsForNetwork, subscribedNetworks } from '../../../src/manager/index.ts';
+import { subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
   desiredReplicas,
@@ -18,6 +18,7 @@ import {
   type Task,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { recordsForNetwork } from '../../support/manager/expected-records.ts';
 import { isLongRunning, runsToCompletion } from '../world/images.ts';
 import type { World } from '../world/world.ts';
 import { countFreeAddresses } from './no-stuck-waiter.ts';

@@ -2,7 +2,7 @@ import type { NetworkId, Node, NodeId, TaskId } from '../../../model/index.ts';
 import type { Changed } from '../../../store/index.ts';
 import { EndpointUpdates } from '../endpoints/updates.ts';
 import type { DispatcherOptions } from '../options.ts';
-import type { Session } from '../sessions/session.ts';
+import { isSameForAgent, type Session } from '../sessions/session.ts';
 import type { SessionTable } from '../sessions/session-table.ts';
 import { AssignmentSender } from './sender.ts';
 
@@ -21,12 +21,8 @@ export class AssignmentPublisher {
   constructor(options: AssignmentPublisherOptions) {
     const { view, sessions } = options;
     this.#sessions = sessions;
-    this.#sender = new AssignmentSender(options);
-    this.#networks = new EndpointUpdates(
-      view,
-      () => sessions.values(),
-      (...record) => this.#sender.markRecord(...record),
-    );
+    this.#sender = new AssignmentSender({ ...options, recordsFor: (session) => this.#networks.recordsFor(session) });
+    this.#networks = new EndpointUpdates(view, () => sessions.values(), this.#sender);
   }
 
   /** Rebuilds the derived state from the store. It is also called after a snapshot is restored. */
@@ -65,6 +61,7 @@ export class AssignmentPublisher {
     this.#networks.onChange(changed);
     if (changed.table === 'task') {
       const { id, before, after } = changed;
+      if (before !== undefined && after !== undefined && isSameForAgent(before, after)) return;
       this.#markTask(before?.NodeID, id as TaskId);
       if (after?.NodeID !== before?.NodeID) this.#markTask(after?.NodeID, id as TaskId);
     } else if (changed.table === 'template' && changed.before !== undefined && changed.after !== undefined) {

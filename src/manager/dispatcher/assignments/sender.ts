@@ -1,5 +1,5 @@
-import { type Clock, messageOf } from '../../../base/index.ts';
-import type { TaskId } from '../../../model/index.ts';
+import { type Cancel, type Clock, messageOf } from '../../../base/index.ts';
+import type { EndpointRecord, TaskId } from '../../../model/index.ts';
 import type { ManagerLog, NextTurn } from '../../../replication/index.ts';
 import type { Fence } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -9,23 +9,42 @@ import { FullSyncLimiter } from './full-sync-limiter.ts';
 /** The number of sessions flushed per event loop turn. Each takes about 100 µs, including the write. */
 const SESSIONS_PER_TURN = 32;
 
+/**
+ * After a broadcast of endpoint records that needed several turns, the next one waits this many times as long as that
+ * broadcast took. Without the pause, a rolling update would keep a manager busy sending tiny messages to all its nodes.
+ */
+const BROADCAST_PAUSE_FACTOR = 4;
+/** The longest pause, in milliseconds. It is well below the time that an endpoint drain waits for a node. */
+const MAX_BROADCAST_PAUSE_MS = 2_000;
+
 export interface AssignmentSenderOptions {
   readonly view: View;
   readonly clock: Clock;
   readonly nextTurn: NextTurn;
   readonly fence: () => Fence;
   readonly log: ManagerLog;
+  /** Returns all endpoint records that a session's node needs. */
+  readonly recordsFor: (session: Session) => readonly EndpointRecord[];
   /** Called when a session's assignments cannot be sent. The session must not continue as if they had been. */
   readonly onFailed: (session: Session, reason: string) => void;
 }
 
-/** Sends assignment changes to sessions. All entries applied in one event loop turn form one incremental update. */
+/**
+ * Sends assignment changes to sessions. All entries applied in one event loop turn form one incremental update.
+ *
+ * A change to a node's own tasks is sent immediately. A change to an endpoint can affect every node, so those changes are
+ * sent in broadcasts, which are spaced out in a large cluster.
+ */
 export class AssignmentSender {
   readonly #options: AssignmentSenderOptions;
   readonly #dirty = new Set<Session>();
+  /** The sessions that the next broadcast updates. */
+  readonly #stale = new Set<Session>();
   readonly #blocked = new WeakSet<Session>();
   readonly #fullSyncLimiter: FullSyncLimiter;
   #isFlushing = false;
+  #isBroadcasting = false;
+  #cancelPause: Cancel | undefined;
 
   constructor(options: AssignmentSenderOptions) {
     this.#options = options;
@@ -37,8 +56,14 @@ export class AssignmentSender {
     this.#dirty.add(session);
   }
 
-  markRecord(session: Session, key: string, isRemoved = false): void {
-    session.markRecordDirty(key, this.#options.view.index, isRemoved);
+  /** Marks a record for the next broadcast. `record` is `undefined` if the node should delete it. */
+  markRecord(session: Session, key: string, record: EndpointRecord | undefined): void {
+    session.markRecordDirty(key, record, this.#options.view.index);
+    this.#stale.add(session);
+  }
+
+  /** Sends a session's records with the next flush, without waiting for a broadcast. */
+  expedite(session: Session): void {
     this.#dirty.add(session);
   }
 
@@ -48,6 +73,7 @@ export class AssignmentSender {
 
   /** Schedules a flush. Call it after marking all changes of a commit. */
   flushSoon(): void {
+    this.#broadcastSoon();
     if (this.#dirty.size === 0 || this.#isFlushing) return;
     this.#isFlushing = true;
     // Defer to a microtask, so that all entries applied in this turn form one update.
@@ -56,7 +82,8 @@ export class AssignmentSender {
 
   /** Sends the session its complete assignments. */
   sendComplete(session: Session): void {
-    this.#guard(session, () => session.sendComplete(this.#options.view, this.#options.fence()));
+    const { view, fence, recordsFor } = this.#options;
+    this.#guard(session, () => session.sendComplete(view, fence(), recordsFor(session)));
     this.#scheduleIfPending(session);
   }
 
@@ -68,11 +95,41 @@ export class AssignmentSender {
   forget(session: Session): void {
     this.#fullSyncLimiter.forget(session);
     this.#dirty.delete(session);
+    this.#stale.delete(session);
   }
 
   clear(): void {
     this.#fullSyncLimiter.clear();
     this.#dirty.clear();
+    this.#stale.clear();
+    this.#cancelPause?.();
+    this.#cancelPause = undefined;
+  }
+
+  #broadcastSoon(): void {
+    if (this.#stale.size === 0 || this.#isBroadcasting || this.#cancelPause !== undefined) return;
+    this.#isBroadcasting = true;
+    Promise.resolve().then(() => this.#broadcast());
+  }
+
+  async #broadcast(): Promise<void> {
+    const { view, clock, nextTurn, fence } = this.#options;
+    const startedAt = clock.now();
+    let sent = 0;
+    for (const session of [...this.#stale]) {
+      if (!this.#stale.delete(session) || !session.hasPendingChanges || this.#isBlocked(session)) continue;
+      this.#guard(session, () => session.sendChanges(view, fence()));
+      this.#scheduleIfPending(session);
+      if (++sent % SESSIONS_PER_TURN === 0) await nextTurn();
+    }
+    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_FACTOR * (clock.now() - startedAt));
+    if (sent > SESSIONS_PER_TURN && pauseMs > 0)
+      this.#cancelPause = clock.after(pauseMs, () => {
+        this.#cancelPause = undefined;
+        this.#broadcastSoon();
+      });
+    this.#isBroadcasting = false;
+    this.#broadcastSoon();
   }
 
   async #flush(): Promise<void> {

@@ -58,6 +58,6 @@ export class SentPayloads {
  * A running task may be started again after a reboot. A `rejected` state may have been set by the leader, and the agent
  * does not see that, so it keeps working on the task until the desired state tells it to stop.
  */
-function mayStart({ DesiredState, Status: { State } }: AssignedTask): boolean {
+export function mayStart({ DesiredState, Status: { State } }: AssignedTask): boolean {
   return compareStates(DesiredState, 'complete') <= 0 && (State === 'rejected' || !isTerminal(State));
 }

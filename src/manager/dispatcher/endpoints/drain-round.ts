@@ -32,6 +32,8 @@ export class DrainRound {
   readonly #controller = new AbortController();
   /** The managers that must still respond, each with the ID of its latest query. */
   readonly #pendingManagers = new Map<NodeId, number>();
+  /** Pending managers that have gained nodes since their latest query was sent. */
+  readonly #outdatedManagers = new Set<NodeId>();
   /** Nodes that must still reconnect to a manager. */
   readonly #pendingNodes = new Set<NodeId>();
   readonly #cancelTimer: Cancel;
@@ -64,6 +66,16 @@ export class DrainRound {
 
   stopWaitingForManager(manager: NodeId): void {
     this.#pendingManagers.delete(manager);
+    this.#outdatedManagers.delete(manager);
+  }
+
+  /**
+   * Queries a manager that has gained a node. If a query is in progress, one more is sent after it, because thousands of
+   * nodes may move at the same time.
+   */
+  queryAgain(manager: NodeId): void {
+    if (this.#pendingManagers.has(manager)) this.#outdatedManagers.add(manager);
+    else this.query(manager);
   }
 
   /** Queries a manager. This supersedes any earlier query to the same manager. */
@@ -71,6 +83,7 @@ export class DrainRound {
     const { query, change, clock, unresponsive } = this.#options;
     const { signal } = this.#controller;
     if (signal.aborted) return;
+    this.#outdatedManagers.delete(manager);
     this.#queryCount += 1;
     const queryId = this.#queryCount;
     if (!unresponsive.has(manager)) this.#pendingManagers.set(manager, queryId);
@@ -79,6 +92,7 @@ export class DrainRound {
         unresponsive.delete(manager);
         if (this.#pendingManagers.get(manager) === queryId) this.#pendingManagers.delete(manager);
         this.#requiredIndex = Math.max(this.#requiredIndex, index);
+        if (this.#outdatedManagers.has(manager)) this.query(manager);
         this.finishIfComplete();
       },
       () => {

@@ -186,6 +186,21 @@ test('waits for a node that is moving to another manager', async () => {
   expect(notified).toEqual(['node1: a']);
 });
 
+test('queries a manager once more, however many nodes move to it during a query', async () => {
+  const { change, acknowledge, owners, updateNode, notified, queries } = setup();
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge();
+  await acknowledge('node1', 'node2');
+  for (const id of ['node1', 'node2']) {
+    owners.set(id, m2);
+    updateNode(id, { SessionOwner: m2 });
+  }
+  expect(queries).toEqual(['m1 queries m2']);
+  await acknowledge('node3');
+  expect(queries).toEqual(['m1 queries m2', 'm1 queries m2']);
+  expect(notified).toEqual(['node1: a']);
+});
+
 test('does not wait for a down node or for a manager that already timed out', async () => {
   const { change, acknowledge, owners, advance, updateNode, reachable, notified } = setup();
   owners.delete('node3');

@@ -164,7 +164,7 @@ export class EndpointDrainer {
       if (node === undefined || !hasMoved || !round.affects(node)) continue;
       if (isUnowned) round.waitForNode(id);
       // The new owner may have responded before the node moved to it, so query it again.
-      if (isOwned) round.query(owner);
+      if (isOwned) round.queryAgain(owner);
     }
   }
 

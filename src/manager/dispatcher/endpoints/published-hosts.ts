@@ -1,6 +1,7 @@
 import type { EndpointRecord, NetworkId, NodeId, NodeInNetwork, TaskInNetwork } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findIngressId, taskRecords, workloadRecords } from './records.ts';
+import type { RecordIndex } from './record-index.ts';
+import { findIngressId, taskRecords } from './records.ts';
 
 /**
  * Tracks the nodes that run tasks with published ports. Any node may receive a connection and forward it to one of
@@ -17,11 +18,10 @@ export class PublishedHosts {
   }
 
   /** Rebuilds the set from the ingress network's tasks. Also call it when that network is created or removed. */
-  start(): void {
+  start(index: RecordIndex): void {
     this.#ingress = findIngressId(this.#view);
     this.#hosts.clear();
-    const network = this.#ingress && this.#view.get('network', this.#ingress);
-    for (const record of network === undefined ? [] : workloadRecords(this.#view, network))
+    for (const record of this.#ingress === undefined ? [] : index.of(this.#ingress).values())
       if (record.Kind === 'task') this.#hosts.add(record.NodeID);
   }
 

@@ -1,5 +1,4 @@
 import { RucheError } from '../../../base/index.ts';
-import { standaloneAttachments } from '../../../control/index.ts';
 import {
   balancingAlgorithmOf,
   compareStates,
@@ -24,10 +23,8 @@ import {
   publishesUnhealthyTasks,
   requestedVxlanIds,
   type Service,
-  type ServiceId,
   type ServiceSpec,
   type Task,
-  type TaskId,
   taskNetworks,
   taskTemplateContext,
   upstreamNameServers,
@@ -197,67 +194,19 @@ export function hasPublishedPorts(view: View): boolean {
   return false;
 }
 
-/**
- * Yields all records that a node receives for a network. It scans the network's services, their tasks, and all nodes.
- *
- * On the ingress network, a node that runs tasks needs the records of all nodes, because clients can connect through
- * any of them. Any other node needs only its own record and those of the nodes that run tasks.
- */
-export function* recordsForNetwork(view: View, network: Network, nodeId: NodeId): Iterable<EndpointRecord> {
-  const networkEntry = networkRecord(view, network);
-  if (networkEntry === undefined) return;
-  yield networkEntry;
-  const hosts = new Set<NodeId>();
-  for (const record of workloadRecords(view, network)) {
-    if (record.Kind === 'task') hosts.add(record.NodeID);
-    yield record;
+/** Yields the records of all networks. It scans the whole store. */
+export function* allRecords(view: View): Iterable<EndpointRecord> {
+  const ingress = findIngressId(view);
+  for (const network of view.list('network')) {
+    const record = networkRecord(view, network);
+    if (record !== undefined) yield record;
   }
-  const needsAllNodes = network.Spec.Ingress !== true || hosts.has(nodeId);
-  for (const node of view.list('node'))
-    if (needsAllNodes || node.ID === nodeId || hosts.has(node.ID))
-      yield* nodeRecords(view, node).filter(({ Network }) => Network === network.ID);
-}
-
-/** Yields the records of the services on a network, their tasks, and its standalone containers. */
-export function* workloadRecords(view: View, network: Network): Iterable<EndpointRecord> {
-  const isOnNetwork = ({ Network }: EndpointRecord) => Network === network.ID;
-  const ingress = network.Spec.Ingress === true ? network.ID : undefined;
-  const services = new Set<ServiceId>();
-  for (const { ServiceID } of view.find('template', 'network', ingress === undefined ? network.ID : INGRESS))
-    services.add(ServiceID);
-  for (const id of services) {
-    const service = view.get('service', id);
-    if (service !== undefined) yield* serviceRecords(service, ingress).filter(isOnNetwork);
-    for (const task of view.tasksOfService(id)) yield* taskRecords(view, task).filter(isOnNetwork);
-  }
-  for (const task of standaloneAttachments(view, network.ID)) yield* taskRecords(view, task);
+  for (const service of view.list('service')) yield* serviceRecords(service, ingress);
+  for (const task of view.list('task')) yield* taskRecords(view, task);
+  for (const node of view.list('node')) yield* nodeRecords(view, node);
 }
 
 export function findIngressId(view: View): NetworkId | undefined {
   for (const { ID, Spec } of view.list('network')) if (Spec.Ingress === true) return ID;
   return undefined;
-}
-
-/** Returns the current record for a key, or `undefined` if it no longer exists. */
-export function recordByKey(view: View, key: string): EndpointRecord | undefined {
-  const [Network = '', Kind, ID = ''] = key.split(' ');
-  const isOnNetwork = (record: EndpointRecord) => record.Network === Network;
-  switch (Kind) {
-    case undefined: {
-      const network = view.get('network', Network);
-      return network && networkRecord(view, network);
-    }
-    case 'node': {
-      const node = view.get('node', ID);
-      return node && nodeRecords(view, node).find(isOnNetwork);
-    }
-    case 'task': {
-      const task = view.get('task', ID as TaskId);
-      return task && taskRecords(view, task).find(isOnNetwork);
-    }
-    default: {
-      const service = view.get('service', ID);
-      return service && serviceRecords(service, findIngressId(view)).find(isOnNetwork);
-    }
-  }
 }

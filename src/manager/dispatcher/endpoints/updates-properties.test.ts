@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { recordsForNetwork } from '../../../../test/support/manager/expected-records.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
 import {
@@ -11,7 +12,6 @@ import {
   type TaskState,
 } from '../../../model/index.ts';
 import type { Change, Store } from '../../../store/index.ts';
-import { recordsForNetwork } from './records.ts';
 
 const ingress = 'ingress' as NetworkId;
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
@@ -85,6 +85,27 @@ test('sends a node all records when it joins a network, then changes, and a remo
   await settle();
   expect(recordUpdates(second)).toContain('-demo');
   expect(recordUpdates(first)).toEqual(['-demo node node2', '-demo task task1']);
+});
+
+test('does not scan the nodes or tasks when a node joins a network or opens a session', async () => {
+  const { attach, join, store } = world();
+  await join('node2');
+  const scans = [vi.spyOn(store, 'list'), vi.spyOn(store, 'tasksOfService')] as const;
+  attach('node2', 2);
+  await join('node1');
+  expect(scans[0].mock.calls.filter(([table]) => table === 'node' || table === 'task')).toEqual([]);
+  expect(scans[1]).not.toHaveBeenCalled();
+});
+
+test('removes the records that a node missed if it leaves and rejoins a network between two updates', async () => {
+  const { attach, change, join } = world();
+  attach('node2', 2);
+  const agent = await join('node2');
+  attach('node2');
+  change('task1', { Status: status('shutdown') });
+  attach('node2', 2);
+  await settle();
+  expect(recordUpdates(agent)).toEqual(['-demo task task1', 'demo 4097', 'node1', 'node2', 'service1']);
 });
 
 test('sends all records to a new session and none to nodes outside the network', async () => {

@@ -1,8 +1,6 @@
 import {
   type EndpointRecord,
   endpointRecordKey,
-  equalCanonical,
-  type Network,
   type NetworkId,
   type Node,
   publishesUnhealthyTasks,
@@ -10,40 +8,39 @@ import {
   type TaskInNetwork,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
+import type { AssignmentSender } from '../assignments/sender.ts';
 import type { Session } from '../sessions/session.ts';
 import { PublishedHosts } from './published-hosts.ts';
+import { RecordIndex } from './record-index.ts';
 import {
+  allRecords,
   findIngressId,
   hasPublishedPorts,
   networkRecord,
   nodeRecords,
-  recordsForNetwork,
   serviceRecords,
   subscribedNetworks,
   taskRecords,
 } from './records.ts';
 
-/**
- * Marks a record as dirty for a session. The node is sent the current record, or a removal if `isRemoved` is true
- * because the node no longer needs it.
- */
-type MarkRecord = (session: Session, key: string, isRemoved?: boolean) => void;
+type RecordSender = Pick<AssignmentSender, 'markRecord' | 'expedite'>;
 
 /** Routes endpoint record changes to the sessions of the nodes that are attached to the affected network. */
 export class EndpointUpdates {
   readonly #view: View;
-  readonly #markRecord: MarkRecord;
+  readonly #sender: RecordSender;
   readonly #sessions: () => Iterable<Session>;
   readonly #subscribers = new Map<NetworkId, Set<Session>>();
+  readonly #index = new RecordIndex();
   readonly #hosts: PublishedHosts;
   #hasPublishedPorts = false;
   #smallestMtu = 0;
 
-  constructor(view: View, sessions: () => Iterable<Session>, markRecord: MarkRecord) {
+  constructor(view: View, sessions: () => Iterable<Session>, sender: RecordSender) {
     this.#view = view;
     this.#hosts = new PublishedHosts(view);
     this.#sessions = sessions;
-    this.#markRecord = markRecord;
+    this.#sender = sender;
   }
 
   /** Marks the records that a store change affects. This is cheap for objects that are on no network. */
@@ -54,18 +51,11 @@ export class EndpointUpdates {
     // A network that was just created or removed has no tasks.
     const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
     if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
-      this.#hosts.start();
+      this.#hosts.start(this.#index);
     const [before, after] = this.#changedRecords(changed);
-    if (before.length === 0 && after.length === 0) return;
-    for (const record of [...before, ...after]) {
-      const subscribers = this.#subscribers.get(record.Network);
-      if (subscribers === undefined) continue;
-      const isSameNetwork = ({ Network }: EndpointRecord) => Network === record.Network;
-      if (equalCanonical(before.find(isSameNetwork), after.find(isSameNetwork))) continue;
-      for (const session of subscribers)
-        if (record.Kind !== 'node' || this.#hosts.needsRecord(record, session.nodeId))
-          this.#markRecord(session, endpointRecordKey(record));
-    }
+    // An object has at most one record on each network.
+    for (const record of before) if (!after.some(({ Network }) => Network === record.Network)) this.#delete(record);
+    for (const record of after) this.#put(record);
     if (before.length !== after.length)
       for (const host of this.#hosts.update([...before, ...after])) this.#onHostChanged(host);
   }
@@ -75,9 +65,9 @@ export class EndpointUpdates {
    * it joins, and a removal for a network that it leaves.
    */
   syncSubscriptions(session: Session, node: Node | undefined): void {
-    const networks = new Map(subscribedNetworks(this.#view, node).map((network) => [network.ID, network]));
+    const networks = new Set(subscribedNetworks(this.#view, node).map(({ ID }) => ID));
     for (const id of session.networks) if (!networks.has(id)) this.#leave(session, id);
-    for (const [id, network] of networks) if (!session.networks.has(id)) this.#join(session, network);
+    for (const id of networks) if (!session.networks.has(id)) this.#join(session, id);
   }
 
   /** Keeps all nodes subscribed to the ingress network for as long as any port is published. */
@@ -93,8 +83,7 @@ export class EndpointUpdates {
     if (before === undefined) return;
     if (publishesUnhealthyTasks(before.Spec) === (after !== undefined && publishesUnhealthyTasks(after.Spec))) return;
     for (const task of this.#view.tasksOfService(before.ID))
-      for (const record of task.Status.State === 'starting' ? taskRecords(this.#view, task) : [])
-        for (const session of this.subscribers(record.Network)) this.#markRecord(session, endpointRecordKey(record));
+      for (const record of task.Status.State === 'starting' ? taskRecords(this.#view, task) : []) this.#put(record);
   }
 
   /** Resends the ingress network's record to all nodes when the smallest data path MTU in the cluster changes. */
@@ -103,7 +92,9 @@ export class EndpointUpdates {
     if (smallest === this.#smallestMtu) return;
     this.#smallestMtu = smallest;
     const ingress = findIngressId(this.#view);
-    if (ingress !== undefined) for (const session of this.subscribers(ingress)) this.#markRecord(session, ingress);
+    const network = ingress && this.#view.get('network', ingress);
+    const record = network && networkRecord(this.#view, network);
+    if (record !== undefined) this.#put(record);
   }
 
   /**
@@ -111,18 +102,54 @@ export class EndpointUpdates {
    * need each other's records, or no longer do.
    */
   #onHostChanged({ Network, NodeID }: TaskInNetwork): void {
-    const isRemoved = !this.#hosts.has(NodeID);
-    for (const session of this.#subscribers.get(Network) ?? [])
-      if (session.nodeId === NodeID) this.#markNonHosts(session, Network, isRemoved);
-      else if (!this.#hosts.has(session.nodeId))
-        this.#markRecord(session, endpointRecordKey({ Kind: 'node', Network, ID: NodeID }), isRemoved);
+    const isHost = this.#hosts.has(NodeID);
+    const key = endpointRecordKey({ Kind: 'node', Network, ID: NodeID });
+    const record = isHost ? this.#index.of(Network).get(key) : undefined;
+    for (const session of this.subscribers(Network))
+      if (session.nodeId === NodeID) this.#markNonHosts(session, Network, isHost);
+      else if (!this.#hosts.has(session.nodeId)) this.#sender.markRecord(session, key, record);
   }
 
-  #markNonHosts(session: Session, network: NetworkId, isRemoved: boolean): void {
-    for (const node of this.#view.list('node'))
-      if (node.ID !== session.nodeId && !this.#hosts.has(node.ID))
-        for (const record of nodeRecords(this.#view, node))
-          if (record.Network === network) this.#markRecord(session, endpointRecordKey(record), isRemoved);
+  #markNonHosts(session: Session, network: NetworkId, isNeeded: boolean): void {
+    for (const [key, record] of this.#index.of(network))
+      if (record.Kind === 'node' && record.ID !== session.nodeId && !this.#hosts.has(record.ID))
+        this.#sender.markRecord(session, key, isNeeded ? record : undefined);
+  }
+
+  #put(record: EndpointRecord): void {
+    const key = this.#index.put(record);
+    if (key !== undefined) this.#markSubscribers(key, record, false);
+  }
+
+  #delete(record: EndpointRecord): void {
+    const key = this.#index.delete(record);
+    if (key !== undefined) this.#markSubscribers(key, record, true);
+  }
+
+  #markSubscribers(key: string, record: EndpointRecord, isRemoved: boolean): void {
+    for (const session of this.subscribers(record.Network))
+      if (this.#needs(session, record)) this.#sender.markRecord(session, key, isRemoved ? undefined : record);
+  }
+
+  #needs({ nodeId }: Session, record: EndpointRecord): boolean {
+    return record.Kind !== 'node' || this.#hosts.needsRecord(record, nodeId);
+  }
+
+  /** Returns all records that a session's node needs. */
+  recordsFor(session: Session): EndpointRecord[] {
+    const records: EndpointRecord[] = [];
+    for (const id of session.networks) this.#forEachRecord(session, id, (record) => records.push(record));
+    return records;
+  }
+
+  /** Visits the records that a session needs for a network. The network's own record comes first. */
+  #forEachRecord(session: Session, id: NetworkId, visit: (record: EndpointRecord, key: string) => void): void {
+    const records = this.#index.of(id);
+    const network = records.get(id);
+    if (network !== undefined) visit(network, id);
+    records.forEach((record, key) => {
+      if (record !== network && this.#needs(session, record)) visit(record, key);
+    });
   }
 
   /** Returns the sessions that receive the records of a network. */
@@ -135,28 +162,36 @@ export class EndpointUpdates {
   }
 
   start(): void {
-    this.#hosts.start();
+    this.#index.clear();
+    for (const record of allRecords(this.#view)) this.#index.put(record);
+    this.#hosts.start(this.#index);
     this.#hasPublishedPorts = hasPublishedPorts(this.#view);
     this.#smallestMtu = this.#view.smallestDataPathMtu();
   }
 
   clear(): void {
     this.#subscribers.clear();
+    this.#index.clear();
   }
 
-  #join(session: Session, network: Network): void {
-    const { ID: id } = network;
+  #join(session: Session, id: NetworkId): void {
     session.networks.add(id);
     const subscribers = this.#subscribers.get(id) ?? new Set();
     this.#subscribers.set(id, subscribers.add(session));
-    for (const record of recordsForNetwork(this.#view, network, session.nodeId))
-      this.#markRecord(session, endpointRecordKey(record));
+    // The session is about to be sent its complete assignments.
+    if (!session.hasAssignments) return;
+    // If the node has not learned that it left the network, it still has records that may have been removed since.
+    const earlierKeys = session.takeUnsentLeave(id);
+    for (const key of earlierKeys) this.#sender.markRecord(session, key, undefined);
+    this.#forEachRecord(session, id, (record, key) => this.#sender.markRecord(session, key, record));
+    // A task is waiting for this network.
+    this.#sender.expedite(session);
   }
 
   #leave(session: Session, id: NetworkId): void {
-    session.networks.delete(id);
+    session.leaveNetwork(id, [...this.#index.of(id).keys()]);
     this.#subscribers.get(id)?.delete(session);
-    this.#markRecord(session, id);
+    this.#sender.markRecord(session, id, undefined);
   }
 
   #changedRecords(changed: Changed): readonly [readonly EndpointRecord[], readonly EndpointRecord[]] {

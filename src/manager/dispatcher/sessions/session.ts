@@ -18,8 +18,7 @@ import {
 import { templateKey, type View } from '../../../store/index.ts';
 import { type AssignmentContent, EMPTY_CONTENT } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
-import { SentPayloads } from '../assignments/sent-payloads.ts';
-import { recordByKey, recordsForNetwork } from '../endpoints/records.ts';
+import { mayStart, SentPayloads } from '../assignments/sent-payloads.ts';
 import { LogStreams } from '../logs/log-streams.ts';
 
 export interface SessionOptions {
@@ -59,8 +58,10 @@ export class Session {
   /** The networks whose endpoint records the node receives. */
   readonly networks = new Set<NetworkId>();
   #dirtyTasks = new Set<TaskId>();
-  /** The keys of changed endpoint records. The value is true if the node no longer needs the record. */
-  readonly #dirtyRecords = new Map<string, boolean>();
+  /** The changed endpoint records by key. The value is `undefined` if the node should delete the record. */
+  readonly #dirtyRecords = new Map<string, EndpointRecord | undefined>();
+  /** The networks that the node has left since the last update, each with the keys of its records at that time. */
+  readonly #unsentLeaves = new Map<NetworkId, readonly string[]>();
   #hasDirtyTemplates = false;
   /** The number of full assignment sets sent so far. */
   #fullSetCount = 0;
@@ -101,6 +102,11 @@ export class Session {
     this.#connection.close(reason);
   }
 
+  /** Whether the session has been sent its first complete set. */
+  get hasAssignments(): boolean {
+    return this.#fence !== undefined;
+  }
+
   /** Whether `sendChanges` has anything to send. */
   get hasPendingChanges(): boolean {
     if (this.isClosed || this.#fence === undefined) return false;
@@ -129,12 +135,25 @@ export class Session {
   /**
    * Marks an endpoint record as changed.
    *
+   * @param record The new record, or `undefined` if the node should delete it.
    * @param index The Raft index of the entry that changed the record.
-   * @param isRemoved Whether the node should delete the record.
    */
-  markRecordDirty(key: string, index: number, isRemoved: boolean): void {
-    this.#dirtyRecords.set(key, isRemoved);
+  markRecordDirty(key: string, record: EndpointRecord | undefined, index: number): void {
+    this.#dirtyRecords.set(key, record);
     this.#networkIndex = index;
+  }
+
+  /** Stops sending a network's records. `keys` are the records that the node may have. */
+  leaveNetwork(id: NetworkId, keys: readonly string[]): void {
+    this.networks.delete(id);
+    this.#unsentLeaves.set(id, keys);
+  }
+
+  /** Returns the keys that were passed to `leaveNetwork`, unless the node has been sent an update since. */
+  takeUnsentLeave(id: NetworkId): readonly string[] {
+    const keys = this.#unsentLeaves.get(id) ?? [];
+    this.#unsentLeaves.delete(id);
+    return keys;
   }
 
   /** Whether the node has applied to its kernel all network changes up to the given Raft index. */
@@ -150,11 +169,12 @@ export class Session {
   }
 
   /** Sends the node's full assignment set. `sendChanges` sends the chunks that do not fit in the first message. */
-  sendComplete(view: View, fence: Fence): void {
+  sendComplete(view: View, fence: Fence, records: readonly EndpointRecord[]): void {
     this.#sent.clear();
     this.#templates.clear();
     this.#dirtyTasks.clear();
     this.#dirtyRecords.clear();
+    this.#unsentLeaves.clear();
     this.#hasDirtyTemplates = false;
     const tasks: AssignedTask[] = [];
     for (const task of view.tasksOfNode(this.nodeId)) {
@@ -170,10 +190,6 @@ export class Session {
     this.#fence = fence;
     this.#networkIndex = fence.index;
     this.#fullSetCount += 1;
-    const records = [...this.networks].flatMap((id) => {
-      const network = view.get('network', id);
-      return network === undefined ? [] : [...recordsForNetwork(view, network, this.nodeId)];
-    });
     this.#queue.sendComplete(
       { ...EMPTY_CONTENT, records, tasks, templates, ...this.#payloads.takeChanges() },
       fence,
@@ -221,22 +237,22 @@ export class Session {
       templates,
       removedTemplates,
       ...this.#payloads.takeChanges(),
-      ...this.#takeRecords(view),
+      ...this.#takeRecords(),
     };
     if (Object.values(content).every(({ length }) => length === 0)) return;
     this.#fence = fence;
     this.#queue.sendIncrement(content, fence, appliesTo);
   }
 
-  #takeRecords(view: View): Pick<AssignmentContent, 'records' | 'removedRecords'> {
+  #takeRecords(): Pick<AssignmentContent, 'records' | 'removedRecords'> {
     const records: EndpointRecord[] = [];
     const removedRecords: string[] = [];
-    for (const [key, isRemoved] of this.#dirtyRecords) {
-      const record = isRemoved ? undefined : recordByKey(view, key);
-      if (record !== undefined && this.networks.has(record.Network)) records.push(record);
+    this.#dirtyRecords.forEach((record, key) => {
+      if (record !== undefined && !this.#unsentLeaves.has(record.Network)) records.push(record);
       else removedRecords.push(key);
-    }
+    });
     this.#dirtyRecords.clear();
+    this.#unsentLeaves.clear();
     return { records, removedRecords };
   }
 
@@ -274,6 +290,15 @@ export class Session {
       templates.push(template);
     }
   }
+}
+
+/** Returns whether a task's change requires nothing from its node. That is true of most status changes. */
+export function isSameForAgent(before: Task, after: Task): boolean {
+  const { NodeID } = after;
+  if (NodeID === undefined) return before.NodeID === undefined;
+  const [earlier, later] = [toAssigned(before, NodeID), toAssigned(after, NodeID)];
+  if (earlier === undefined || later === undefined) return false;
+  return isSameAssignment(earlier, later) && mayStart(earlier) === mayStart(later);
 }
 
 /** Returns a task as it is sent to the agent, or `undefined` if the task is not assigned to this node. */

@@ -1,8 +1,9 @@
 import type { Clock, Random } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
-import { agentJoin, agentOutput, agentSession } from '../../protocol/agent-methods.ts';
+import { agentJoin, agentOutput, agentSession, agentSessionWith } from '../../protocol/agent-methods.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
+import type { RecordDecoder } from '../../protocol/record-codec.ts';
 import type { Authorizer, Network } from '../peers/network.ts';
 import { Peers, type PeersOptions } from '../peers/peers.ts';
 import { waitFor } from '../peers/wait-for.ts';
@@ -19,16 +20,19 @@ export interface AgentTransportOptions {
   readonly random: Random;
   /** Selects the manager for each connection from those that the last session listed. */
   readonly manager: () => NodeId | undefined;
+  /** Set if several agents run in one process. See `sharedRecordDecoder`. */
+  readonly recordDecoder?: RecordDecoder;
 }
 
 /** Creates the transport that a node's agent uses to open sessions with managers. */
-export function agentTransport({ peers, clock, random, manager }: AgentTransportOptions): Transport {
+export function agentTransport({ peers, clock, random, manager, recordDecoder }: AgentTransportOptions): Transport {
+  const method = recordDecoder === undefined ? agentSession : agentSessionWith(recordDecoder);
   return {
     connect: async (signal) => {
       const target = manager();
       if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
       const link = Buffer.from(random.bytes(8)).toString('hex');
-      const stream = await peers.open(target, agentSession, { link }, { signal });
+      const stream = await peers.open(target, method, { link }, { signal });
       const output = {
         accepts: ({ kind }: AgentMessage) => kind === 'logs' || kind === 'logsEnded',
         open: () => peers.open(target, agentOutput, { link }),

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { MemoryLog, settle } from '../../../../test/support/replication/fixtures.ts';
+import { cluster } from '../../../../test/support/store/fixtures.ts';
+import type { NodeId } from '../../../model/index.ts';
+import type { ManagerConnection } from '../../../rpc/index.ts';
+import { Session } from '../sessions/session.ts';
+import { AssignmentSender } from './sender.ts';
+
+/** Sets up sessions with a sender whose event loop turns each take 10 ms. */
+function setUp(count: number) {
+  const clock = new ManualClock();
+  const view = cluster({ nodes: 1 });
+  const sent = { messages: 0 };
+  const connection = { send: () => void sent.messages++ } as unknown as ManagerConnection;
+  const sender = new AssignmentSender({
+    ...{ view, clock, log: new MemoryLog() },
+    nextTurn: async () => clock.advance(10),
+    fence: () => ({ epoch: 1, term: 1, index: view.index }),
+    recordsFor: () => [],
+    onFailed: (_session, reason) => expect.fail(reason),
+  });
+  const sessions = Array.from({ length: count }, (_, index) => {
+    const nodeId = `node${index}` as NodeId;
+    return new Session({ id: nodeId, nodeId, bootId: 'boot', connection, description: {}, address: undefined });
+  });
+  for (const session of sessions) sender.sendComplete(session);
+  sent.messages = 0;
+  const removeEndpoints = async (changes: number) => {
+    for (let change = 0; change < changes; change++) {
+      for (const session of sessions) sender.markRecord(session, `demo task ${change}`, undefined);
+      sender.flushSoon();
+      await settle();
+    }
+  };
+  return { clock, sender, sessions, sent, removeEndpoints };
+}
+
+test('sends every endpoint change immediately in a small cluster', async () => {
+  const { sent, removeEndpoints } = setUp(10);
+  await removeEndpoints(5);
+  expect(sent.messages).toBe(5 * 10);
+});
+
+test('combines the endpoint changes that follow a long broadcast into one message per node', async () => {
+  const { clock, sent, removeEndpoints } = setUp(100);
+  await removeEndpoints(5);
+  expect(sent.messages).toBe(100);
+  clock.advance(2_000);
+  await settle();
+  expect(sent.messages).toBe(2 * 100);
+});
+
+test('does not make an expedited session wait for the next broadcast', async () => {
+  const { sender, sessions, sent, removeEndpoints } = setUp(100);
+  await removeEndpoints(2);
+  for (const session of sessions.slice(0, 1)) sender.expedite(session);
+  sender.flushSoon();
+  await settle();
+  expect(sent.messages).toBe(100 + 1);
+});
