@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/index.ts';
 import { startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';
-import { portChannel } from '../ipc/channels.ts';
+import { batchedPortChannel, portChannel } from '../ipc/channels.ts';
 import type { ClientChannel } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { Credentials, FromThread, PeerState, RaftThreadData, ToThread } from './messages.ts';
@@ -46,7 +46,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     const [log, links, control] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
     const ports = { log: log.port2, links: links.port2, control: control.port2 };
     this.channel = portChannel(log.port1);
-    acceptRelayedConnections(portChannel(links.port1), peers);
+    acceptRelayedConnections(batchedPortChannel(links.port1), peers);
     this.#control = portChannel(control.port1);
     this.#control.listen((message) => this.#handleMessage(message));
     this.#worker = startHelperThread('raft', {

@@ -2,17 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
-import type { Channel } from '../../../base/index.ts';
 import { type Link, type LinkListener, type PeerLink, rpcError } from '../../../rpc/index.ts';
+import { batchedPortChannel } from '../../ipc/channels.ts';
 import { ACK_INTERVAL_BYTES, ConnectionRelay, type FromRelay, type ToRelay } from './connection-relay.ts';
-import { acceptRelayedConnections, FairInbox, MAX_MESSAGES_PER_TICK } from './relayed-link.ts';
+import { acceptRelayedConnections, FairInbox, MESSAGES_PER_TICK } from './relayed-link.ts';
 
 let port: MessagePort | undefined;
 afterEach(() => port?.close());
-
-function channelOf<Out, In>(end: MessagePort): Channel<Out, In> {
-  return { post: (message) => end.postMessage(message), listen: (receive) => end.on('message', receive) };
-}
 
 /** A connection on the relay's side that records the calls it receives. */
 class StubLink implements Link {
@@ -41,10 +37,10 @@ function setUp() {
   const channel = new MessageChannel();
   port = channel.port1;
   const clock = new ManualClock();
-  const relay = new ConnectionRelay(channelOf<FromRelay, ToRelay>(channel.port1), clock);
+  const relay = new ConnectionRelay(batchedPortChannel<FromRelay, ToRelay>(channel.port1), clock);
   const accepted: (PeerLink & { readonly onAuthenticated: () => void })[] = [];
   const rejected: string[] = [];
-  acceptRelayedConnections(channelOf<ToRelay, FromRelay>(channel.port2), {
+  acceptRelayedConnections(batchedPortChannel<ToRelay, FromRelay>(channel.port2), {
     handleConnection: (peerLink, onAuthenticated) => accepted.push({ ...peerLink, onAuthenticated }),
     recordRejection: (address, { code }) => rejected.push(`${address} ${code}`),
   });
@@ -125,14 +121,27 @@ const nextTick = () => new Promise((resolve) => setImmediate(resolve));
 test('delivers a burst of messages in order over several event loop iterations', async () => {
   const delivered: number[] = [];
   const inbox = new FairInbox<number>((message) => delivered.push(message));
-  const all = Array.from({ length: 3 * MAX_MESSAGES_PER_TICK }, (_, index) => index);
+  const all = Array.from({ length: 3 * MESSAGES_PER_TICK }, (_, index) => index);
   for (const message of all) inbox.put(message);
-  expect(delivered).toEqual(all.slice(0, MAX_MESSAGES_PER_TICK));
+  expect(delivered).toEqual(all.slice(0, MESSAGES_PER_TICK));
   await nextTick();
-  expect(delivered).toEqual(all.slice(0, 2 * MAX_MESSAGES_PER_TICK));
+  expect(delivered).toEqual(all.slice(0, 2 * MESSAGES_PER_TICK));
   inbox.put(all.length);
   await nextTick();
   expect(delivered).toEqual(all);
   await nextTick();
   expect(delivered).toEqual([...all, all.length]);
+});
+
+test('keeps the delay bounded when more messages arrive in each iteration than the usual limit', async () => {
+  let iteration = 0;
+  let longestDelay = 0;
+  const inbox = new FairInbox<number>((arrivedIn) => {
+    longestDelay = Math.max(longestDelay, iteration - arrivedIn);
+  });
+  for (; iteration < 100; iteration++) {
+    for (let count = 0; count < 10 * MESSAGES_PER_TICK; count++) inbox.put(iteration);
+    await nextTick();
+  }
+  expect(longestDelay).toBeLessThanOrEqual(4);
 });

@@ -5,13 +5,19 @@ import { ACK_INTERVAL_BYTES, type FromRelay, type ToRelay } from './connection-r
 type RelayChannel = Channel<ToRelay, FromRelay>;
 
 /**
- * The maximum number of relayed messages handled in one event loop iteration, so that timers and I/O are not starved.
+ * The usual limit on relayed messages handled in one event loop iteration, so that timers and I/O are not starved.
  * 64 agent messages take about 5 ms, including the work that they trigger.
  */
-export const MAX_MESSAGES_PER_TICK = 64;
+export const MESSAGES_PER_TICK = 64;
 
 /**
- * Delivers messages in order, at most `MAX_MESSAGES_PER_TICK` per event loop iteration. A MessagePort would deliver its
+ * The share of a large backlog that is handled in one iteration. With a fixed limit, the backlog would keep growing while
+ * other work makes the iterations slow, and nodes would be marked as down although their heartbeats had arrived.
+ */
+const BACKLOG_SHARE_PER_TICK = 1 / 4;
+
+/**
+ * Delivers messages in order, spread over several event loop iterations. A MessagePort would deliver its
  * whole backlog in one iteration, and that can be a message from each of thousands of agents.
  */
 export class FairInbox<Message> {
@@ -24,7 +30,7 @@ export class FairInbox<Message> {
   }
 
   put(message: Message): void {
-    if (this.#deliveredThisTick < MAX_MESSAGES_PER_TICK && this.#waiting.length === 0) this.#deliver(message);
+    if (this.#deliveredThisTick < MESSAGES_PER_TICK && this.#waiting.length === 0) this.#deliver(message);
     else this.#waiting.push(message);
   }
 
@@ -35,7 +41,8 @@ export class FairInbox<Message> {
 
   #onTick(): void {
     this.#deliveredThisTick = 0;
-    for (const message of this.#waiting.splice(0, MAX_MESSAGES_PER_TICK)) this.#deliver(message);
+    const count = Math.max(MESSAGES_PER_TICK, Math.ceil(this.#waiting.length * BACKLOG_SHARE_PER_TICK));
+    for (const message of this.#waiting.splice(0, count)) this.#deliver(message);
   }
 }
 
