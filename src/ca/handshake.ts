@@ -48,7 +48,16 @@ export function peerCertificate(
 ): PeerCertificate | undefined {
   const certificate = socket.getPeerX509Certificate();
   const info = certificate && parseNodeCertificate(certificate);
-  return info && { ...info, isSigned: roots.some((root) => isSignedBy(certificate, new X509Certificate(root))) };
+  return info && { ...info, isSigned: parseRoots(roots).some((root) => isSignedBy(certificate, root)) };
+}
+
+let lastRoots: { readonly pem: string; readonly parsed: readonly X509Certificate[] } | undefined;
+
+/** Remembers the last roots, because thousands of nodes connect at the same time after a manager fails. */
+function parseRoots(roots: readonly string[]): readonly X509Certificate[] {
+  const pem = roots.join('');
+  if (lastRoots?.pem !== pem) lastRoots = { pem, parsed: roots.map((root) => new X509Certificate(root)) };
+  return lastRoots.parsed;
 }
 
 function isSignedBy(certificate: X509Certificate, root: X509Certificate): boolean {

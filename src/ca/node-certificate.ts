@@ -1,10 +1,10 @@
 import { webcrypto } from 'node:crypto';
-import type { PublicKey } from '@peculiar/x509';
+import type { Name, PublicKey } from '@peculiar/x509';
 import type { Instant } from '../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS, type KeyedCertificate } from './authority.ts';
 import { newSigningRequest, readSigningRequest } from './signing-request.ts';
-import { loadX509, newSerialNumber, signingKey, toPem } from './x509.ts';
+import { loadX509, newSerialNumber, type SigningKey, signingKey, toPem } from './x509.ts';
 
 /** The DNS name in every manager's certificate, which agents verify. */
 export const MANAGER_NAME = 'swarm-manager';
@@ -56,19 +56,34 @@ export async function issueNodeCertificate(
   return { certificate: await signNodeCertificate(issuer, request, identity, validity), privateKey };
 }
 
+interface ParsedIssuer extends KeyedCertificate {
+  readonly subjectName: Name;
+  readonly keyId: string | undefined;
+  readonly signing: SigningKey;
+}
+
+let lastIssuer: ParsedIssuer | undefined;
+
+/** Remembers the last issuer, because thousands of nodes may join or renew their certificates in a row. */
+async function parseIssuer({ certificate, privateKey }: Issuer): Promise<ParsedIssuer> {
+  const x509 = await loadX509();
+  if (lastIssuer?.certificate === certificate && lastIssuer.privateKey === privateKey) return lastIssuer;
+  const root = new x509.X509Certificate(certificate);
+  const keyId = root.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
+  lastIssuer = { certificate, privateKey, subjectName: root.subjectName, keyId, signing: signingKey(privateKey) };
+  return lastIssuer;
+}
+
 async function sign(issuer: Issuer, publicKey: PublicKey, identity: NodeIdentity, validity: Validity): Promise<string> {
   const x509 = await loadX509();
-  const root = new x509.X509Certificate(issuer.certificate);
-  const signing = signingKey(issuer.privateKey);
+  const { subjectName, keyId, signing } = await parseIssuer(issuer);
   const unit = identity.role === 'manager' ? MANAGER_NAME : WORKER_NAME;
   const names = [unit, identity.nodeId, ...(identity.role === 'manager' ? [AUTHORITY_NAME] : [])];
-  // A cluster's old and new roots have the same subject, so only the key identifier distinguishes them.
-  const rootKey = root.getExtension(x509.SubjectKeyIdentifierExtension);
   const certificate = await x509.X509CertificateGenerator.create(
     {
       serialNumber: newSerialNumber(),
       subject: [{ O: [identity.clusterId] }, { OU: [unit] }, { CN: [identity.nodeId] }],
-      issuer: root.subjectName,
+      issuer: subjectName,
       notBefore: new Date(validity.validFrom ?? validity.now - CLOCK_TOLERANCE_MS),
       notAfter: new Date(validity.now + validity.expiryMs + CLOCK_TOLERANCE_MS),
       signingAlgorithm: signing.algorithm,
@@ -79,7 +94,8 @@ async function sign(issuer: Issuer, publicKey: PublicKey, identity: NodeIdentity
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature | x509.KeyUsageFlags.keyEncipherment, true),
         new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
         new x509.SubjectAlternativeNameExtension(names.map((value) => ({ type: 'dns', value }))),
-        ...(rootKey === null ? [] : [new x509.AuthorityKeyIdentifierExtension(rootKey.keyId)]),
+        // A cluster's old and new roots have the same subject, so only the key identifier distinguishes them.
+        ...(keyId === undefined ? [] : [new x509.AuthorityKeyIdentifierExtension(keyId)]),
       ],
     },
     webcrypto,
