@@ -207,6 +207,6 @@ export function* allRecords(view: View): Iterable<EndpointRecord> {
 }
 
 export function findIngressId(view: View): NetworkId | undefined {
-  for (const { ID, Spec } of view.list('network')) if (Spec.Ingress === true) return ID;
+  for (const { ID } of view.find('network', 'role', INGRESS)) return ID;
   return undefined;
 }

@@ -31,6 +31,10 @@ export class HeartbeatDeadlines {
     this.#options = options;
   }
 
+  get size(): number {
+    return this.#deadlines.size;
+  }
+
   has(nodeId: NodeId): boolean {
     return this.#deadlines.has(nodeId);
   }

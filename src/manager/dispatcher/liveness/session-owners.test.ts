@@ -4,6 +4,7 @@ import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../../model/index.ts';
 import type { Store } from '../../../store/index.ts';
+import { MASS_RECONNECT_NODES, MAX_MASS_RECONNECT_MS } from './unowned-nodes.ts';
 
 const other = 'other' as NodeId;
 
@@ -31,6 +32,28 @@ test('records the session owner, and the previous owner does not mark a moved no
   await settle();
   expect(node(store).Status).toMatchObject({ State: 'down', Message: 'heartbeat failure' });
   expect(node(store).Internal.SessionOwner).toBeUndefined();
+});
+
+test.each([
+  ['15 s after the last one', 30_000, 45_000],
+  ['at the limit', MAX_MASS_RECONNECT_MS - 10_000, MAX_MASS_RECONNECT_MS],
+])('extends the grace period while many nodes reconnect, and ends it %s', async (_, lastReconnectMs, downMs) => {
+  const { store, clock } = setUp({ nodes: MASS_RECONNECT_NODES });
+  const downCount = () => [...store.list('node')].filter(({ Status }) => Status.State === 'down').length;
+  let reconnected = 0;
+  await settle();
+  while (clock.now() < lastReconnectMs) {
+    clock.advance(10_000);
+    const returning = node(store, `node${++reconnected}`);
+    write(store, [put('node', { ...returning, Internal: { ...returning.Internal, SessionOwner: other } })]);
+    await settle();
+  }
+  clock.advance(downMs - lastReconnectMs - 1);
+  await settle();
+  expect(downCount()).toBe(0);
+  clock.advance(1);
+  await settle();
+  expect(downCount()).toBe(MASS_RECONNECT_NODES - reconnected);
 });
 
 test("gives the nodes of a lost manager a grace period, except for the manager's own node", async () => {

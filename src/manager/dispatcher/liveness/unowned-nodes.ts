@@ -1,4 +1,4 @@
-import type { Cancel } from '../../../base/index.ts';
+import type { Cancel, Instant } from '../../../base/index.ts';
 import { heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
 import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
@@ -20,6 +20,13 @@ const GRACE_PERIODS = 6;
  * heartbeat period alone would mark live nodes as down.
  */
 const MIN_GRACE_MS = 15_000;
+
+/**
+ * When at least this many nodes need a new manager, their TLS handshakes and assignments can take longer than the grace
+ * period. It is then extended until no node has reconnected for `MIN_GRACE_MS`, but at most to the limit below.
+ */
+export const MASS_RECONNECT_NODES = 100;
+export const MAX_MASS_RECONNECT_MS = 120_000;
 
 /** The interval for checking which managers are reachable. */
 const POLL_INTERVAL_MS = 1_000;
@@ -53,17 +60,21 @@ export class UnownedNodes {
   readonly #expired = new Map<NodeId, number>();
   #managers: ReadonlySet<string> = new Set();
   #cancelPoll: Cancel | undefined;
+  #massReconnectUntil: Instant = Number.NEGATIVE_INFINITY;
+  #lastReconnectAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(options: UnownedNodesOptions) {
     this.#options = options;
     this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
-    const shared = {
-      ...options,
-      periodMs: () => this.#periodMs(),
-      onExpired: (nodeId: NodeId, missingNodes: number) => this.#onExpired(nodeId, missingNodes),
-    };
-    this.#reconnectDeadlines = new HeartbeatDeadlines(shared);
-    this.#managerNodeDeadlines = new HeartbeatDeadlines(shared);
+    const shared = { ...options, periodMs: () => this.#periodMs() };
+    this.#reconnectDeadlines = new HeartbeatDeadlines({
+      ...shared,
+      onExpired: (nodeId, missingNodes) => this.#onGraceExpired(nodeId, missingNodes),
+    });
+    this.#managerNodeDeadlines = new HeartbeatDeadlines({
+      ...shared,
+      onExpired: (nodeId, missingNodes) => this.#onExpired(nodeId, missingNodes),
+    });
   }
 
   /** Starts tracking when this manager becomes the leader. Scanning 10,000 nodes takes 10 ms. */
@@ -93,6 +104,8 @@ export class UnownedNodes {
     const { SessionOwner } = before?.Internal ?? {};
     if (before !== undefined && SessionOwner !== undefined && SessionOwner !== after?.Internal.SessionOwner)
       this.#nodesByOwner.get(SessionOwner)?.delete(before.ID);
+    if (after !== undefined && this.#isOwned(after) && this.#reconnectDeadlines.has(after.ID))
+      this.#lastReconnectAt = this.#options.uptimeNow();
     if (after !== undefined) this.#track(after);
     else if (before !== undefined) this.#forget(before.ID);
   }
@@ -128,6 +141,8 @@ export class UnownedNodes {
     if (isManagerNode)
       this.#managerNodeDeadlines.set(nodeId, Math.max(0, TIMEOUT_PERIODS * periodMs - this.#options.silentMs(nodeId)));
     else this.#reconnectDeadlines.set(nodeId, Math.max(MIN_GRACE_MS, GRACE_PERIODS * periodMs));
+    if (this.#reconnectDeadlines.size === MASS_RECONNECT_NODES)
+      this.#massReconnectUntil = this.#options.uptimeNow() + MAX_MASS_RECONNECT_MS;
   }
 
   #periodMs(): number {
@@ -142,6 +157,13 @@ export class UnownedNodes {
     this.#reconnectDeadlines.delete(nodeId);
     this.#managerNodeDeadlines.delete(nodeId);
     this.#expired.delete(nodeId);
+  }
+
+  #onGraceExpired(nodeId: NodeId, missingNodes: number): void {
+    const until = Math.min(this.#massReconnectUntil, this.#lastReconnectAt + MIN_GRACE_MS);
+    const remainingMs = until - this.#options.uptimeNow();
+    if (remainingMs > 0) this.#reconnectDeadlines.set(nodeId, remainingMs);
+    else this.#onExpired(nodeId, missingNodes);
   }
 
   #onExpired(nodeId: NodeId, missingNodes: number): void {
