@@ -20,7 +20,7 @@ export const bench: Bench = {
     for (const workload of [plainWorkload(size), overlayWorkload(size)]) {
       if (!workload.name.includes(only)) continue;
       log(`${workload.name}: ${JSON.stringify(size)}`);
-      const cluster = await LargeCluster.start(size, log, signal);
+      const cluster = await LargeCluster.start(log, signal);
       try {
         yield* runScenario(cluster, workload, size);
       } catch (error) {

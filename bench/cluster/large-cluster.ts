@@ -16,10 +16,12 @@ import {
   removeLab,
 } from '../../src/lab/index.ts';
 import { planPools, poolPaths } from '../../src/lab/plan/simulated.ts';
+import { ensureSimulatedWorkers } from '../../src/lab/simulated/launch.ts';
+import { writeLab } from '../../src/lab/state.ts';
 import { findByArguments } from '../../src/os/index.ts';
 import { cpuMs } from '../managers/processes.ts';
-import type { Size } from './size.ts';
 
+const PROGRAM = [process.execPath, resolve('dist/ruche.mjs')];
 const MANAGERS = 3;
 const POLL_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 10_000;
@@ -47,22 +49,20 @@ interface LogLine {
 export class LargeCluster {
   readonly log: (text: string) => void;
   readonly signal: AbortSignal;
-  /** How long the lab took to start, in milliseconds. */
-  readonly startMs: number;
   /** The managers that are running. */
   managers: readonly Host[];
-  readonly #lab: Lab;
   readonly #managerUsage = new Map<string, ProcessUsage>();
+  #lab: Lab;
 
-  private constructor(lab: Lab, startMs: number, log: (text: string) => void, signal: AbortSignal) {
+  private constructor(lab: Lab, log: (text: string) => void, signal: AbortSignal) {
     this.#lab = lab;
-    this.startMs = startMs;
     this.log = log;
     this.signal = signal;
     this.managers = lab.hosts;
   }
 
-  static async start({ nodes }: Size, log: (text: string) => void, signal: AbortSignal): Promise<LargeCluster> {
+  /** Starts the managers. The workers join later, so that the swarm can be configured first. */
+  static async start(log: (text: string) => void, signal: AbortSignal): Promise<LargeCluster> {
     const spec = {
       name: `bench-${process.pid}`,
       hosts: planHosts(MANAGERS, 0),
@@ -70,18 +70,20 @@ export class LargeCluster {
       memoryBytes: 0,
       isSwarm: true,
     };
-    const startedAt = performance.now();
-    const logProgress = throttled(log);
-    const lab = await ensureLab(
-      { ...spec, simulatedWorkers: nodes },
-      {
-        program: [process.execPath, resolve('dist/ruche.mjs')],
-        common: {},
-        signal,
-        onProgress: (step, count, total) => logProgress(`${step}: ${count} of ${total}`),
-      },
-    );
-    return new LargeCluster(lab, performance.now() - startedAt, log, signal);
+    const lab = await ensureLab(spec, { program: PROGRAM, common: {}, signal, onProgress: () => undefined });
+    return new LargeCluster(lab, log, signal);
+  }
+
+  /** Joins simulated workers and resolves when all of them have a session. */
+  async addWorkers(simulatedWorkers: number): Promise<void> {
+    this.#lab = { ...this.#lab, simulatedWorkers };
+    await writeLab(this.#lab);
+    const logProgress = throttled(this.log);
+    await ensureSimulatedWorkers(this.#lab, {
+      program: PROGRAM,
+      signal: this.signal,
+      onProgress: (_step, count, total) => logProgress(`${count} of ${total} workers connected`),
+    });
   }
 
   /** Runs a docker command whose arguments are separated by spaces, and returns the lines of its output. */

@@ -33,10 +33,12 @@ class Scenario {
 
   async *run(): AsyncGenerator<Result> {
     const cluster = this.#cluster;
-    yield this.#result(`start ${this.#size.nodes} nodes`, 'ms', [cluster.startMs]);
     await cluster.docker(`swarm update --dispatcher-heartbeat ${this.#size.heartbeat}s`);
     await this.#workload.prepare(cluster);
-    await this.#waitForReadyWorkers();
+    yield* this.#phase('join', async () => {
+      await cluster.addWorkers(this.#size.nodes);
+      await this.#waitForReadyWorkers();
+    });
     yield* this.#phase('create', () => this.#create());
     const latencies: number[] = [];
     while (latencies.length < LIST_SAMPLES) latencies.push(await timed(() => cluster.docker('service ls')));

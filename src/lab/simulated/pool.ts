@@ -3,7 +3,9 @@ import { appendFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { machine } from 'node:os';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { AgentLog } from '../../agent/index.ts';
+import { Semaphore } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { NodeDescription, ServiceId } from '../../model/index.ts';
 import { joinAt, type NodeEnvironment, rucheVersion } from '../../node/index.ts';
@@ -14,6 +16,12 @@ import { type SavedWorker, SimulatedWorker, type WorkerContext } from './worker.
 
 /** The number of workers that join at the same time. Real workers each have their own CPU, but these share one. */
 const JOIN_CONCURRENCY = 16;
+
+/**
+ * The number of workers that start to connect in one event loop iteration. Hundreds of TLS handshakes in a row would
+ * delay the heartbeats of all other workers in the process.
+ */
+const CONNECTS_PER_ITERATION = 2;
 
 /** The capacity of a simulated worker if the lab sets none. */
 const DEFAULT_CPUS = 8;
@@ -61,10 +69,12 @@ export async function runPool(directory: string, environment: PoolEnvironment): 
   const paths = poolPaths({ directory });
   const configuration: PoolConfiguration = JSON.parse(await readFile(paths.configuration, 'utf8'));
   const saved = parseSavedWorkers((await readIfExists(paths.identities)) ?? '');
+  const connecting = new Semaphore(CONNECTS_PER_ITERATION);
   const context: WorkerContext = {
     ...environment,
     describe: (number) => describeWorker(number, configuration, environment.version),
     save: (worker) => appendFileSync(paths.identities, `${JSON.stringify(worker)}\n`, { mode: 0o600 }),
+    waitToConnect: () => connecting.run(() => nextIteration()),
     ingressServices: new Set(),
     recordDecoder: sharedRecordDecoder(),
   };
@@ -74,12 +84,14 @@ export async function runPool(directory: string, environment: PoolEnvironment): 
   // The workers share one key, because managers do not check for duplicates and generating keys would slow the start.
   const signing = await newSigningRequest();
   const numbers = Array.from({ length: configuration.count }, (_, index) => configuration.first + index).values();
+  let rootCertificate: string | undefined;
   const startWorkers = async (): Promise<void> => {
     for (const number of numbers) {
-      const worker = new SimulatedWorker(
-        context,
-        saved.get(number) ?? (await join(number, { ...configuration, ...signing }, context)),
-      );
+      const known =
+        saved.get(number) ?? (await join(number, { ...configuration, ...signing, rootCertificate }, context));
+      // A saved root may have been rotated since.
+      if (!saved.has(number)) rootCertificate = known.identity.rootCertificates?.[0];
+      const worker = new SimulatedWorker(context, known);
       workers.push(worker);
       await worker.start();
     }
@@ -95,7 +107,11 @@ function parseSavedWorkers(text: string): ReadonlyMap<number, SavedWorker> {
 
 async function join(
   number: number,
-  options: PoolConfiguration & { readonly request: string; readonly privateKey: string },
+  options: PoolConfiguration & {
+    readonly request: string;
+    readonly privateKey: string;
+    readonly rootCertificate: string | undefined;
+  },
   context: WorkerContext,
 ): Promise<SavedWorker> {
   const { token, request, privateKey } = options;
@@ -108,8 +124,8 @@ async function join(
     description: context.describe(number),
     address: simulatedAddress(number),
   } as const;
-  const manager = options.managers[number % options.managers.length] ?? '';
-  const joined = await joinAt(context, manager, message, new AbortController().signal);
+  const address = options.managers[number % options.managers.length] ?? '';
+  const joined = await joinAt(context, { ...options, address }, message, new AbortController().signal);
   const { nodeId, certificate, rootCertificates, managers } = joined;
   const worker = { number, identity: { nodeId, certificate, privateKey, rootCertificates }, managers };
   context.save(worker);

@@ -46,6 +46,8 @@ export interface SavedWorker {
 export interface WorkerContext extends NodeEnvironment {
   readonly log: AgentLog;
   readonly describe: (number: number) => NodeDescription;
+  /** Resolves when it is a worker's turn to connect to a manager. */
+  readonly waitToConnect: () => Promise<void>;
   readonly save: (worker: SavedWorker) => void;
   readonly ingressServices: Set<ServiceId>;
   readonly recordDecoder: RecordDecoder;
@@ -109,7 +111,11 @@ export class SimulatedWorker {
       log,
       outbox,
       transport: { connect: async (signal) => this.#track(await transport.connect(signal)) },
-      describe: async () => ({ ...context.describe(number), TLSInfo: identity.tlsInfo }),
+      describe: async () => {
+        // The session loop describes the node before it starts the timeout for connecting.
+        if (this.state === 'connecting') await context.waitToConnect();
+        return { ...context.describe(number), TLSInfo: identity.tlsInfo };
+      },
       fence: () => this.#assignments.fence,
       assign: (assignments) => this.#assign(assignments),
       waitForApplied: () => Promise.resolve(),

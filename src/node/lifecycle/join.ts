@@ -36,7 +36,7 @@ export interface JoinOptions {
 /** Like `joinCluster`, over a TLS connection to the manager at `address`, which is a host and port. */
 export function joinAt(
   context: PeerContext & Pick<MemberContext, 'wall'>,
-  address: string,
+  { address, rootCertificate }: { readonly address: string; readonly rootCertificate?: string | undefined },
   message: JoinMessage,
   signal: AbortSignal,
 ): Promise<Joined> {
@@ -44,6 +44,7 @@ export function joinAt(
   const transport = joinTransport({
     ...commonPeerOptions(context),
     address,
+    rootCertificate,
     network: (roots) => tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => roots }), clock),
     authorize: rootAuthorizer(undefined, wall),
   });

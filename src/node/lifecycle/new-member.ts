@@ -130,7 +130,7 @@ export async function joinSwarm(
     ...(advertise === undefined ? {} : { address: advertise.host }),
     ...(problem === undefined ? {} : { listenProblem: problem }),
   } as const;
-  const joined = await joinAt(context, remote, message, signal).catch((error: unknown) => {
+  const joined = await joinAt(context, { address: remote }, message, signal).catch((error: unknown) => {
     // Log the failure here, because no manager sees a token for another swarm or a man-in-the-middle attack.
     if (error instanceof RucheError)
       context.log.warn({ address: remote, code: error.code, reason: error.message }, 'failed to join the swarm');

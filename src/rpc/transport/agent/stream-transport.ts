@@ -45,6 +45,8 @@ export function agentTransport({ peers, clock, random, manager, recordDecoder }:
 export interface JoinTransportOptions extends Omit<PeersOptions, 'network' | 'addressOf' | 'nodeId'> {
   /** Host and port of the manager. */
   readonly address: string;
+  /** The cluster's root certificate, if the caller already has it. This saves a connection. */
+  readonly rootCertificate?: string | undefined;
   /** Creates a network with no client certificate that trusts these PEM roots. `authorize` must use only them. */
   readonly network: (rootCertificates: readonly string[]) => Network;
 }
@@ -59,7 +61,7 @@ export interface JoinTransportOptions extends Omit<PeersOptions, 'network' | 'ad
 export function joinTransport(options: JoinTransportOptions): Transport {
   return {
     connect: async (signal) => {
-      const root = await fetchRootCertificate(options, signal);
+      const root = options.rootCertificate ?? (await fetchRootCertificate(options, signal));
       const check = (message: ManagerMessage): string | undefined =>
         message.kind === 'trust' && message.rootCertificate !== root
           ? 'the manager sent two different root certificates'
