@@ -169,6 +169,7 @@ export class Session {
         return;
       case 'heartbeatAck':
         this.#periodMs = message.heartbeatPeriodMs;
+        this.#connection.expectMessageEvery?.(message.heartbeatPeriodMs);
         this.#timers.cancel('response');
         this.#timers.set('heartbeat', message.heartbeatPeriodMs, () => this.#sendHeartbeat());
         return;

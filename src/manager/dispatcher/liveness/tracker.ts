@@ -90,7 +90,7 @@ export class LivenessTracker {
   /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
   nextHeartbeatMs(session: Session): number {
     const periodMs = this.#periodMs();
-    session.heartbeatPeriodMs = periodMs;
+    session.setHeartbeatPeriod(periodMs);
     return periodMs - this.#options.random.below(Math.floor(periodMs * HEARTBEAT_JITTER) + 1);
   }
 

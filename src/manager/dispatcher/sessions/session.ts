@@ -83,6 +83,12 @@ export class Session {
     if (!this.isClosed) this.#connection.send(message);
   }
 
+  /** Records the heartbeat period that the agent is about to be sent. */
+  setHeartbeatPeriod(periodMs: number): void {
+    this.heartbeatPeriodMs = periodMs;
+    this.#connection.expectMessageEvery?.(periodMs);
+  }
+
   close(reason: string, removed: boolean, fence?: Fence): void {
     if (this.isClosed) return;
     this.isClosed = true;

@@ -68,6 +68,10 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     return this.#options.stream.receivedBytes;
   }
 
+  expectMessageEvery(intervalMs: number): void {
+    this.#options.stream.expectMessageEvery(intervalMs);
+  }
+
   onMessage(listener: (message: Receive) => void): void {
     assert(this.#messageListener === undefined, 'the message listener is already set');
     this.#messageListener = listener;

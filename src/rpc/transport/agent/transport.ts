@@ -13,6 +13,8 @@ export interface Connection<Send, Receive> {
   backlog?(): Promise<void> | undefined;
   /** Returns the bytes received so far, including an incomplete message. Absent if messages arrive in one step. */
   receivedBytes?(): number;
+  /** Announces the heartbeat period, so that the transport does not send its own pings between heartbeats. */
+  expectMessageEvery?(intervalMs: number): void;
   /** Sets the listener and delivers earlier messages. Call it once, in the turn that created the connection. */
   onMessage(listener: (message: Receive) => void): void;
   onClose(listener: (reason: string) => void): void;

@@ -272,6 +272,31 @@ describe('connections', () => {
     expect([server.connectionCount, client.connectionCount]).toEqual([0, 0]);
   });
 
+  test('sends no pings between the heartbeats of a stream, and resumes them afterward', async () => {
+    let deliveries = 0;
+    const schedule = (deliver: () => void): void => {
+      deliveries++;
+      queueMicrotask(deliver);
+    };
+    const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' }, schedule);
+    node('a').handleStream(byteStream, (stream) => stream.expectMessageEvery(5_000));
+    const stream = await node('b').open(a, byteStream, x);
+    stream.expectMessageEvery(5_000);
+    const deliveriesWithin = async (seconds: number): Promise<number> => {
+      await waitForDelivery();
+      deliveries = 0;
+      for (let second = 0; second < seconds; second++) {
+        clock.advance(1_000);
+        await waitForDelivery();
+      }
+      return deliveries;
+    };
+    expect(await deliveriesWithin(5)).toBe(0);
+    expect(await deliveriesWithin(1)).toBeGreaterThan(0);
+    stream.reset(rpcError('stream-ended', { name: 'the test' }));
+    expect(await deliveriesWithin(2)).toBeGreaterThan(0);
+  });
+
   test('rejects incompatible versions with upgrade advice', async () => {
     const cluster = managers();
     const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 5, oldest: 4 } };

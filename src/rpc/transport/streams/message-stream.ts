@@ -29,6 +29,8 @@ export interface Stream<Send, Receive> {
   backlog(): Promise<void> | undefined;
   /** The bytes received so far, including those of an incomplete message. */
   readonly receivedBytes: number;
+  /** Announces that the peer sends a message at least this often. The connection is not pinged in between. */
+  expectMessageEvery(intervalMs: number): void;
   /** Ends the sending direction. Queued messages are still delivered. */
   end(): void;
   /** Returns the next message, or `undefined` once the peer has ended. Rejects on a reset. Calls must not overlap. */
@@ -133,6 +135,10 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Stre
   backlog(): Promise<void> | undefined {
     if (this.#queue.length > 0) this.#backlog ??= Promise.withResolvers();
     return this.#backlog?.promise;
+  }
+
+  expectMessageEvery(intervalMs: number): void {
+    this.#options.mux.expectDataEvery(this.#options.id, intervalMs);
   }
 
   end(): void {

@@ -38,6 +38,7 @@ const LINGER_MS = 500;
 /** Ticks without data from the peer before it is pinged, and before it is disconnected. */
 const PING_AFTER_TICKS = 2;
 const DISCONNECT_AFTER_TICKS = 5;
+const TICK_MS = 1_000;
 /** The hello has a longer timeout, because thousands of nodes may connect at the same time. */
 const HELLO_TIMEOUT_TICKS = 10;
 
@@ -65,6 +66,8 @@ export class Session implements Multiplexer {
   #nextStream: number;
   #unacknowledgedBytes = 0;
   #silentTicks = 0;
+  /** The stream that carries heartbeats, and the ticks of silence that their period adds to the usual limits. */
+  #heartbeats: { readonly stream: number; readonly extraTicks: number } | undefined;
   /** The number of requests from the peer since the last tick. */
   #requestsThisTick = 0;
   #hello: Hello | undefined;
@@ -117,7 +120,16 @@ export class Session implements Multiplexer {
 
   /** Whether the peer has sent data recently or has not yet had time to respond to a ping. */
   get isResponsive(): boolean {
-    return this.#silentTicks <= PING_AFTER_TICKS;
+    return this.#unexpectedSilentTicks <= PING_AFTER_TICKS;
+  }
+
+  get #unexpectedSilentTicks(): number {
+    const { stream = 0, extraTicks = 0 } = this.#heartbeats ?? {};
+    return this.#handlers.has(stream) ? this.#silentTicks - extraTicks : this.#silentTicks;
+  }
+
+  expectDataEvery(stream: number, intervalMs: number): void {
+    this.#heartbeats = { stream, extraTicks: Math.max(0, Math.ceil(intervalMs / TICK_MS) - 1) };
   }
 
   /** Whether no calls or streams are open. */
@@ -165,9 +177,10 @@ export class Session implements Multiplexer {
   tick(): void {
     this.#requestsThisTick = 0;
     this.#silentTicks++;
-    if (this.#silentTicks >= (this.#hello === undefined ? HELLO_TIMEOUT_TICKS : DISCONNECT_AFTER_TICKS))
+    const ticks = this.#unexpectedSilentTicks;
+    if (ticks >= (this.#hello === undefined ? HELLO_TIMEOUT_TICKS : DISCONNECT_AFTER_TICKS))
       this.destroy(rpcError('connection-lost', { reason: `no data received for ${this.#silentTicks} s` }));
-    else if (this.#silentTicks >= PING_AFTER_TICKS && this.#hello !== undefined) {
+    else if (ticks >= PING_AFTER_TICKS && this.#hello !== undefined) {
       this.writer.header(frameKinds.ping, 0, 0, 0);
       this.scheduleFlush();
     }

@@ -24,6 +24,8 @@ export interface Multiplexer {
   reset(stream: number, reason: unknown): void;
   /** Like `reset`, but also logs the error as a violation by the peer. */
   rejectStream(stream: number, method: string, reason: RucheError): void;
+  /** Announces that a stream carries a message at least this often, so that the connection needs no pings in between. */
+  expectDataEvery(stream: number, intervalMs: number): void;
   /** Releases the stream ID after both sides have finished. */
   release(stream: number): void;
 }
