@@ -7,7 +7,6 @@ import type { ManagerConnection } from '../../../rpc/index.ts';
 import { Session } from '../sessions/session.ts';
 import { AssignmentSender } from './sender.ts';
 
-/** Sets up sessions with a sender whose event loop turns each take 10 ms. */
 function setUp(count: number) {
   const clock = new ManualClock();
   const view = cluster({ nodes: 1 });
@@ -15,7 +14,8 @@ function setUp(count: number) {
   const connection = { send: () => void sent.messages++ } as unknown as ManagerConnection;
   const sender = new AssignmentSender({
     ...{ view, clock, log: new MemoryLog() },
-    nextTurn: async () => clock.advance(10),
+    sessions: { size: count },
+    nextTurn: () => Promise.resolve(),
     fence: () => ({ epoch: 1, term: 1, index: view.index }),
     recordsFor: () => [],
     onFailed: (_session, reason) => expect.fail(reason),
@@ -42,7 +42,7 @@ test('sends every endpoint change immediately in a small cluster', async () => {
   expect(sent.messages).toBe(5 * 10);
 });
 
-test('combines the endpoint changes that follow a long broadcast into one message per node', async () => {
+test('combines the endpoint changes that follow a broadcast into one message per node', async () => {
   const { clock, sent, removeEndpoints } = setUp(100);
   await removeEndpoints(5);
   expect(sent.messages).toBe(100);

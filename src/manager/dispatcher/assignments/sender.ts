@@ -10,15 +10,18 @@ import { FullSyncLimiter } from './full-sync-limiter.ts';
 const SESSIONS_PER_TURN = 32;
 
 /**
- * After a broadcast of endpoint records that needed several turns, the next one waits this many times as long as that
- * broadcast took. Without the pause, a rolling update would keep a manager busy sending tiny messages to all its nodes.
+ * After a broadcast of endpoint records, the next one waits this many milliseconds for each message that was sent.
+ * Without the pause, a rolling update would keep a manager busy with tiny messages and their acknowledgments.
  */
-const BROADCAST_PAUSE_FACTOR = 4;
+const BROADCAST_PAUSE_MS_PER_MESSAGE = 2;
+/** A manager with at most this many sessions does not pause. */
+const MAX_UNPACED_SESSIONS = 32;
 /** The longest pause, in milliseconds. It is well below the time that an endpoint drain waits for a node. */
 const MAX_BROADCAST_PAUSE_MS = 2_000;
 
 export interface AssignmentSenderOptions {
   readonly view: View;
+  readonly sessions: { readonly size: number };
   readonly clock: Clock;
   readonly nextTurn: NextTurn;
   readonly fence: () => Fence;
@@ -113,8 +116,7 @@ export class AssignmentSender {
   }
 
   async #broadcast(): Promise<void> {
-    const { view, clock, nextTurn, fence } = this.#options;
-    const startedAt = clock.now();
+    const { view, clock, nextTurn, fence, sessions } = this.#options;
     let sent = 0;
     for (const session of [...this.#stale]) {
       if (!this.#stale.delete(session) || !session.hasPendingChanges || this.#isBlocked(session)) continue;
@@ -122,8 +124,8 @@ export class AssignmentSender {
       this.#scheduleIfPending(session);
       if (++sent % SESSIONS_PER_TURN === 0) await nextTurn();
     }
-    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_FACTOR * (clock.now() - startedAt));
-    if (sent > SESSIONS_PER_TURN && pauseMs > 0)
+    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_MS_PER_MESSAGE * sent);
+    if (sessions.size > MAX_UNPACED_SESSIONS && pauseMs > 0)
       this.#cancelPause = clock.after(pauseMs, () => {
         this.#cancelPause = undefined;
         this.#broadcastSoon();
