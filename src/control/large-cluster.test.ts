@@ -99,3 +99,23 @@ test('a start-first update that falls back to stop-first does not scan the servi
   expect(scans).not.toHaveBeenCalled();
   scans.mockRestore();
 });
+
+test('draining nodes one by one rewrites many pending tasks once, with the final reason', () => {
+  const world = new World(1, { isBare: true });
+  const nodes = world.addNodes(10);
+  const { ID } = world.createService(web(300, { TaskTemplate: { Resources: { Reservations: { NanoCPUs: 64e9 } } } }));
+  world.settle();
+  let writes = 0;
+  world.store.onCommit(({ changes }) => {
+    writes += changes.filter(({ table }) => table === 'task').length;
+  });
+  for (const node of nodes.slice(0, 4)) {
+    world.setAvailability(node.ID, 'drain');
+    world.run(0.1);
+  }
+  world.run(10);
+  expect(writes).toBe(300);
+  expect([...new Set(world.live(ID).map(({ Status }) => Status.Err))]).toEqual([
+    'no suitable node (insufficient resources on 6 nodes; 4 nodes not available for new tasks)',
+  ]);
+});

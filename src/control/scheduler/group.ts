@@ -1,11 +1,15 @@
 import type { Instant } from '../../base/index.ts';
 import type { Task, TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 import { isLive } from '../tasks/index.ts';
 import { type Request, requestKey } from './request.ts';
 
 /** Number of dequeued tasks from which the list may be compacted. Copying then costs no more than dequeuing did. */
 const COMPACTION_THRESHOLD = 1_024;
+
+/** A large group keeps its reason for this long per task, which limits it to 100 rewritten tasks per second. */
+const REASON_HOLD_MS_PER_TASK = 10;
 
 /** Why no node can take another task of a group, and the node set state for which that was determined. */
 export interface Blocked {
@@ -48,6 +52,7 @@ export class Group {
   /** Index of the first task that has not been given the current reason. */
   #firstUnreported = 0;
   #reason: string | undefined;
+  #reasonSince: Instant = 0;
   /** Queued tasks that have a reason. A skipped task is removed, because it returns if its shutdown is dropped. */
   #reported: Set<TaskId> | undefined;
 
@@ -110,6 +115,21 @@ export class Group {
     this.#tasks = this.#tasks.slice(this.#next);
     this.#firstUnreported = Math.max(0, this.#firstUnreported - this.#next);
     this.#next = 0;
+  }
+
+  /**
+   * Returns the reason to report. If it is an earlier one, `heldUntil` is the time from which it can be replaced.
+   *
+   * A reason contains node counts, and a new one is written to every task. Draining nodes one by one must not rewrite
+   * thousands of pending tasks for each node.
+   */
+  reasonToReport(current: string, now: Instant): { readonly reason: string; readonly heldUntil?: Instant } {
+    if (current === this.#reason) return { reason: current };
+    const heldUntil = this.#reasonSince + this.size * REASON_HOLD_MS_PER_TASK;
+    if (this.#reason !== undefined && this.size > MAX_CHANGES_PER_PASS && now < heldUntil)
+      return { reason: this.#reason, heldUntil };
+    this.#reasonSince = now;
+    return { reason: current };
   }
 
   /** Yields the tasks that have not been given this reason yet. The caller writes it to their status. */

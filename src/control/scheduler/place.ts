@@ -130,14 +130,15 @@ function reportBlocked(
 ): Decision {
   let scanned = 0;
   let changes = placed;
-  for (const task of group.takeUnreported(view, status.Err)) {
+  const { reason, heldUntil } = group.reasonToReport(status.Err, context.now);
+  for (const task of group.takeUnreported(view, reason)) {
     scanned++;
-    const updates = stayPending(task, status, context);
+    const updates = stayPending(task, { ...status, Err: reason }, context);
     transactions.push(...updates);
     changes += updates.length;
     if (changes >= MAX_CHANGES_PER_PASS) return { transactions, more: true, scanned };
   }
-  return { transactions, scanned };
+  return { transactions, scanned, recheckAt: heldUntil };
 }
 
 function assignBatched(
