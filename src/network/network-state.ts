@@ -1,4 +1,4 @@
-import type { EndpointRecord, NetworkId, NodeId, TaskInNetwork } from '../model/index.ts';
+import type { EndpointRecord, NodeId, TaskInNetwork } from '../model/index.ts';
 import { buildDesiredState, type ContainerInterface, localTaskEndpoints } from './plan/build-desired-state.ts';
 import type { DesiredNetworks, LocalTunnel } from './plan/desired-state.ts';
 import { stripPrefixLength } from './plan/names.ts';
@@ -56,19 +56,13 @@ export class NetworkState {
     return this.#containers.has(address);
   }
 
-  /** Replaces the container locations. Returns the namespaces and networks of new or moved containers. */
-  setContainers(containers: ReadonlyMap<string, ContainerInterface>): { namespaces: string[]; networks: NetworkId[] } {
-    const moved = new Map(
-      [...containers].filter(([address, { namespace }]) => this.#containers.get(address)?.namespace !== namespace),
+  /** Replaces the container locations. Returns the namespaces of new or moved containers. */
+  setContainers(containers: ReadonlyMap<string, ContainerInterface>): readonly string[] {
+    const moved = [...containers].filter(
+      ([address, { namespace }]) => this.#containers.get(address)?.namespace !== namespace,
     );
     this.#containers = containers;
-    if (moved.size === 0) return { namespaces: [], networks: [] };
-    const networks = [...this.records.values()].flatMap((record) =>
-      record.Kind === 'task' && record.Addresses.some((address) => moved.has(stripPrefixLength(address)))
-        ? record.Network
-        : [],
-    );
-    return { namespaces: [...moved.values()].map(({ namespace }) => namespace), networks };
+    return moved.map(([, { namespace }]) => namespace);
   }
 
   /** Reclaims the host ports of containers that an earlier daemon started and that are now running. */

@@ -70,7 +70,12 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
     hasSandboxes: async () => kernel.hasLeftovers,
     markCreated: () => undefined,
     apply: async () => undefined,
-    invalidate: () => void applied.push(['resync']),
+    /** The namespaces of each partial resync. */
+    invalidated: [] as (readonly string[])[],
+    invalidate(namespaces?: readonly string[]) {
+      applied.push(['resync']);
+      if (namespaces !== undefined) kernel.invalidated.push(namespaces);
+    },
     async reconcile(plan: NodePlan) {
       applied.push([...plan.keys()].filter((name) => name !== ''));
       kernel.hostPlan = inspect(plan.get(''), { depth: null });
@@ -92,7 +97,12 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
     isolatedLinks: [],
     ownsForwarding: false,
   };
-  const watch = { namespaces: [], expect: () => undefined, resume: async () => undefined, close: () => undefined };
+  const watch = {
+    namespaces: [] as string[],
+    expect: () => undefined,
+    resume: async () => undefined,
+    close: () => undefined,
+  };
   const firewall = { isPresent: false, open: noop, remove: noop, close: () => undefined };
   const recoveredPorts = new Map<TaskId, readonly PortConfig[]>();
   const loadAllocations = async () => ({ defaultBridgeAddresses: new Map(), hostPorts: new Map(), recoveredPorts });
@@ -102,7 +112,7 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
   const setRecords = (...records: readonly EndpointRecord[]) =>
     networks.setRecords(new Map(records.map((record) => [endpointRecordKey(record), record])), nodeId);
-  return { clock, applied, warnings, kernel, networks, setRecords, recoveredPorts };
+  return { clock, applied, warnings, kernel, networks, setRecords, recoveredPorts, watch };
 }
 
 const { signal } = new AbortController();
@@ -185,6 +195,18 @@ test('resyncs on schedule even when changes are frequent', async () => {
   expect(await countResyncs(2)).toBe(1);
   kernel.excluded.add('r-web1');
   expect(await countResyncs(13)).toBe(2);
+});
+
+test('a periodic resync reads a few namespaces per pass, so that it does not delay endpoint changes', async () => {
+  const { clock, kernel, setRecords, watch } = setUp();
+  watch.namespaces = Array.from({ length: 25 }, (_, number) => `r-task${number}`);
+  setRecords(network, node, task);
+  for (const delayMs of [50, 120_000, 50, 50, 50, 50]) {
+    await settle();
+    clock.advance(delayMs);
+  }
+  expect(kernel.invalidated.map(({ length }) => length)).toEqual([10, 10, 5]);
+  expect(kernel.invalidated.flat()).toEqual(watch.namespaces);
 });
 
 test('links a task that has a host port but no network to the host until it is released', async () => {

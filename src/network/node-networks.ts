@@ -14,7 +14,7 @@ import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';
 import { type ContainerInterface, localNodeEndpoints, taskNamespace } from './plan/build-desired-state.ts';
 import { type EngineLink, engineLink } from './plan/engine-link.ts';
-import { sandboxName, stripPrefixLength } from './plan/names.ts';
+import { stripPrefixLength } from './plan/names.ts';
 import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
 import { attachedNetworks, defaultBridgeAttachment, type TaskSandbox } from './task-sandbox.ts';
@@ -169,10 +169,8 @@ export class NodeNetworks {
 
   /** Records the namespace that the engine created for each task address, so that those links are reconciled too. */
   setContainers(containers: ReadonlyMap<string, ContainerInterface>): void {
-    const { owner } = this.#options;
-    const { namespaces, networks } = this.#state.setContainers(containers);
-    if (namespaces.length > 0)
-      this.#reconciler.resync([...namespaces, ...networks.map((id) => sandboxName(owner, id))]);
+    const namespaces = this.#state.setContainers(containers);
+    if (namespaces.length > 0) this.#reconciler.resync(namespaces);
   }
 
   /** Removes all networks from this node. Resolves when the cleanup is complete. */

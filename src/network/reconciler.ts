@@ -26,6 +26,9 @@ const PORT_CONFLICT_RETRY_MS = 5_000;
 /** Interval of the full resync, which finds drift that caused no kernel event. It costs 10 ms of CPU per task. */
 const RESYNC_MS = 120_000;
 
+/** The number of namespaces that one pass of a periodic resync reads. Endpoint changes wait for at most one pass. */
+const RESYNC_BATCH_SIZE = 10;
+
 /** Resync interval while a task is excluded because its own changes to its namespace break the plan. */
 const EXCLUDED_RESYNC_MS = 30_000;
 
@@ -67,6 +70,8 @@ export class NetworkReconciler {
   /** The kernel is left alone until this daemon or an earlier one has had a network. */
   #hasHadNetworks = false;
   #isLeaving = false;
+  /** The namespaces that the current periodic resync has not read yet. */
+  #awaitingResync: string[] = [];
   /** What was last logged, so that retries do not repeat it. `NetworkKernel` replaces the set when it retries. */
   #loggedExclusions: ReadonlySet<string> = new Set();
   #loggedError: string | undefined;
@@ -80,7 +85,11 @@ export class NetworkReconciler {
       clock,
       reconcile: () => this.#runPass(),
       // Unwatched namespaces have only a link to the host, so they are normally not worth reading.
-      onResync: () => this.resync(kernel.excluded.size > 0 ? undefined : watch.namespaces),
+      onResync: () => {
+        if (kernel.excluded.size > 0) return this.resync();
+        this.#awaitingResync = [...watch.namespaces];
+        this.#resyncNextBatch();
+      },
     });
     this.#peers = new PeerMonitor({
       clock,
@@ -174,6 +183,7 @@ export class NetworkReconciler {
         for (const { resolve } of joined) resolve();
       });
       this.#loggedError = undefined;
+      if (this.#awaitingResync.length > 0 && !this.#loop.isClosed) this.#resyncNextBatch();
       return true;
     } catch (cause) {
       const error = messageOf(cause);
@@ -182,6 +192,10 @@ export class NetworkReconciler {
       this.#joins.reject(pending, cause);
       return false;
     }
+  }
+
+  #resyncNextBatch(): void {
+    this.resync(this.#awaitingResync.splice(0, RESYNC_BATCH_SIZE));
   }
 
   /** Fails the joins of tasks whose namespaces the kernel had to skip. */

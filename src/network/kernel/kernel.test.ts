@@ -124,10 +124,13 @@ describe('a namespace that was not in any earlier plan', () => {
   /** Creates a kernel with these links by namespace, and records the changes that it runs. */
   function setUp(links: Map<string, readonly string[]>, onChange: (text: string) => void = () => undefined) {
     const changes: string[] = [];
+    const reads: string[] = [];
     const kernel = new NetworkKernel({
       run: async (command, text) => {
         if (text.includes('ip -j')) {
-          const names = links.get(/netns\/(\S+)/.exec(command.join(' '))?.[1] ?? '') ?? [];
+          const namespace = /netns\/(\S+)/.exec(command.join(' '))?.[1] ?? '';
+          reads.push(namespace);
+          const names = links.get(namespace) ?? [];
           const link = { mtu: 1450, flags: ['UP'], linkinfo: { info_kind: 'veth' }, addr_info: [] };
           return JSON.stringify(names.map((ifname) => ({ ifname, ...link })));
         }
@@ -138,7 +141,7 @@ describe('a namespace that was not in any earlier plan', () => {
       list: async () => [...links.keys()],
       isSandbox: (name) => name === sandbox,
     });
-    return { kernel, changes };
+    return { kernel, changes, reads };
   }
 
   test.each([
@@ -149,13 +152,15 @@ describe('a namespace that was not in any earlier plan', () => {
       [sandbox, ['t1']],
       [container, ['eth0']],
     ]);
-    const { kernel, changes } = setUp(links);
+    const { kernel, changes, reads } = setUp(links);
     await kernel.reconcile(unplaced);
     kernel.invalidate([container, sandbox]);
     await kernel.reconcile(unplaced);
     kernel.invalidate([invalidated]);
+    reads.splice(0);
     await kernel.reconcile(placed);
     expect(changes).toEqual([]);
+    expect(new Set(reads)).toEqual(new Set([invalidated, container]));
   });
 
   test('is linked even if it appeared during another repair', async () => {

@@ -1,6 +1,13 @@
 import { networkError } from '../errors.ts';
 import type { Batch } from '../plan/commands.ts';
-import { diffPlan, linkedNamespaces, type NodeState, unconvergedTaskNamespaces, withoutLinks } from '../plan/diff.ts';
+import {
+  diffPlan,
+  linkedNamespaces,
+  linksOf,
+  type NodeState,
+  unconvergedTaskNamespaces,
+  withoutLinks,
+} from '../plan/diff.ts';
 import type { Item, Link } from '../plan/items.ts';
 import { HOST_NAMESPACE, LINK_PREFIX } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
@@ -145,8 +152,10 @@ export class NetworkKernel {
     const existing = new Set([HOST_NAMESPACE, ...(await this.#options.list())]);
     const cached = remainingState(applied, plan, existing);
     if (invalidated.size === 0) return { state: cached, unreadable: new Set() };
-    const { state, unreadable } = await this.read(plan, invalidated.union(newNamespaces(applied, plan, existing)));
-    return { state: new Map([...without(cached, unreadable), ...state]), unreadable };
+    // The engine may have put a link into a namespace that was created since the last applied plan.
+    const created = [...plan.keys()].filter((name) => existing.has(name) && !applied.has(name));
+    const { state, unreadable } = await this.read(plan, invalidated.union(new Set(created)));
+    return { state: new Map([...withEngineLinks(without(cached, unreadable), plan, state), ...state]), unreadable };
   }
 
   /** Reads the planned namespaces and all other sandboxes from the kernel, or just those that are in `only`. */
@@ -287,13 +296,24 @@ function remainingState(applied: NodePlan, plan: NodePlan, existing: ReadonlySet
 }
 
 /**
- * Returns the namespaces that were created since the last applied plan, and those that are to be linked to them. The
- * engine may have put a link there. If only one end were read, the link would look broken and be deleted.
+ * Adds the planned links whose peers were found by a read, because the two ends of a veth pair exist together. An engine
+ * creates such links. Reading the sandbox for each new container would take time proportional to its number of tasks.
  */
-function newNamespaces(applied: NodePlan, plan: NodePlan, existing: ReadonlySet<string>): ReadonlySet<string> {
-  const isNew = (namespace: string) => existing.has(namespace) && !applied.has(namespace);
-  const linksToNew = (item: Item) => item.kind === 'link' && linkedNamespaces(item).some(isNew);
-  return new Set([...plan].flatMap(([name, items]) => (isNew(name) || items.some(linksToNew) ? name : [])));
+function withEngineLinks(cached: NodeState, plan: NodePlan, read: NodeState): NodeState {
+  const has = (items: readonly Item[] | undefined, name: string) =>
+    items !== undefined && linksOf(items).some((link) => link.name === name);
+  return new Map(
+    [...cached].map(([namespace, items]) => {
+      const found = linksOf(plan.get(namespace) ?? []).filter(
+        (link) =>
+          link.type === 'veth' &&
+          link.peer &&
+          has(read.get(link.peer.namespace), link.peer.name) &&
+          !has(items, link.name),
+      );
+      return [namespace, found.length === 0 ? items : [...items, ...found]];
+    }),
+  );
 }
 
 /** Returns the command line that reads a batch from stdin. With `isForced`, it continues after a line fails. */

@@ -280,7 +280,10 @@ export class ContainerSandboxes {
     location: Omit<ContainerInterface, 'interface'>,
     assigned: Pick<NamedContainer['names'], 'has'>,
   ): Promise<ReadonlyMap<string, ContainerInterface>> {
-    const text = await this.#options.run(['ip', '-j', '-n', location.namespace, 'address'], '');
+    const text = await this.#options.run(
+      ['nsenter', `--net=${NETNS_DIRECTORY}/${location.namespace}`, 'ip', '-j', 'address'],
+      '',
+    );
     const links = parseJsonList<{
       readonly ifname: string;
       readonly addr_info: ReadonlyArray<{ readonly local: string }>;
