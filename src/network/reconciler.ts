@@ -279,7 +279,7 @@ export class NetworkReconciler {
     const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
     const isTproxyMissing = servesIngress && !(await hasTproxy());
     const host = { isolatedLinks: this.#isolatedLinks, hasFirewall: firewall.isPresent, isTproxyMissing };
-    const onHost = { ...desired, ...host, hostRoutes: isNftMissing ? [] : hostRoutes() };
+    const onHost = { ...desired, ...host, hostRoutes: desired.networks.length === 0 ? [] : hostRoutes() };
     const plan = isNftMissing ? planWithoutNft(desired) : planNode(onHost);
     if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
     else watch.close();

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import type { Item } from '../plan/items.ts';
@@ -177,4 +178,51 @@ describe('a namespace that was not in any earlier plan', () => {
     await kernel.reconcile(placed);
     expect(changes.join('')).toContain(`peer name eth0 netns ${container}`);
   });
+});
+
+test('reads only the affected namespaces after a failed command, and limits concurrent commands', async () => {
+  const tasks = Array.from({ length: 50 }, (_, number) => `r-task${number}`);
+  const reads: string[] = [];
+  const commands = { running: 0, peak: 0, failuresLeft: 0 };
+  const kernel = new NetworkKernel({
+    run: async (command, text) => {
+      commands.peak = Math.max(commands.peak, ++commands.running);
+      await setImmediate();
+      commands.running--;
+      if (text.includes('ip -j')) reads.push(/netns\/(\S+)/.exec(command.join(' '))?.[1] ?? '');
+      else if (commands.failuresLeft-- > 0) throw new Error('interrupted');
+      return '';
+    },
+    list: async () => tasks,
+    isSandbox: () => false,
+  });
+  const plan = new Map<string, readonly Item[]>(['', ...tasks].map((name) => [name, []]));
+  await kernel.reconcile(plan);
+  expect([reads.splice(0).length, commands.peak]).toEqual([51, 8]);
+  commands.failuresLeft = 1;
+  await kernel.reconcile(new Map(plan).set('r-task7', [{ kind: 'setting', name: 'ipv4/ip_forward', value: '1' }]));
+  expect(new Set(reads)).toEqual(new Set(['r-task7']));
+});
+
+test('does not read the kernel again if a link has disappeared before its deletion', async () => {
+  const scripts: string[] = [];
+  const kernel = new NetworkKernel({
+    run: async (_command, text) => {
+      scripts.push(text);
+      if (text.includes('link delete')) throw new Error('Cannot find device "t1"');
+      return '';
+    },
+    list: async () => ['r-net-demo'],
+    isSandbox: (name) => name === 'r-net-demo',
+  });
+  const planWith = (...names: readonly string[]) =>
+    new Map([
+      ['', []],
+      ['r-net-demo', names.map((name): Item => ({ kind: 'link', type: 'veth', name, mtu: 1450 }))],
+    ]);
+  await kernel.reconcile(planWith());
+  await kernel.reconcile(planWith('t1', 't2'));
+  scripts.splice(0);
+  await kernel.reconcile(planWith());
+  expect(scripts).toEqual(['link set dev t1 group 1\nlink set dev t2 group 1\nlink delete group 1\n']);
 });

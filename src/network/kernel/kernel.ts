@@ -1,3 +1,4 @@
+import { messageOf, Semaphore } from '../../base/index.ts';
 import { networkError } from '../errors.ts';
 import type { Batch } from '../plan/commands.ts';
 import {
@@ -11,7 +12,7 @@ import {
 import type { Item, Link } from '../plan/items.ts';
 import { HOST_NAMESPACE, LINK_PREFIX } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
-import { FAMILIES, type RuleSet } from '../plan/rules.ts';
+import type { RuleSet, TableFamily } from '../plan/rules.ts';
 import { parseState, readStateScript } from './read-state.ts';
 
 /** Runs a command with `input` on stdin and returns its stdout. Rejects with its error output if it fails. */
@@ -27,6 +28,9 @@ const MAX_ROUNDS = 5;
  * apply the rest of the plan and one to verify it.
  */
 const ROUNDS_BEFORE_EXCLUSION = MAX_ROUNDS - 2;
+
+/** The limit on concurrent commands. Hundreds of them would slow each other down until they time out. */
+const MAX_COMMANDS = 8;
 
 export interface KernelOptions {
   readonly run: RunWithInput;
@@ -48,6 +52,7 @@ export interface ObservedState {
 /** Reads a node's network state from the kernel and applies plans to it. */
 export class NetworkKernel {
   readonly #options: KernelOptions;
+  readonly #commands = new Semaphore(MAX_COMMANDS);
   /** The last applied plan. Undefined at first and during a change. */
   #applied: NodePlan | undefined;
   #invalidated: ReadonlySet<string> | 'all' = new Set();
@@ -55,8 +60,8 @@ export class NetworkKernel {
   #excluded: ReadonlySet<string> = new Set();
   /** The last error, if any, before a task's namespace was excluded. */
   exclusionCause: unknown;
-  /** The last applied rules and their nft listing, by family and namespace. The next read fills in the listing. */
-  readonly #rules = new Map<string, { readonly rules: RuleSet; listing?: string }>();
+  /** The last applied rules and their nft listing, by namespace and family. The next read fills in the listing. */
+  readonly #rules = new Map<string, Map<TableFamily, { readonly rules: RuleSet; listing?: string }>>();
 
   constructor(options: KernelOptions) {
     this.#options = options;
@@ -74,13 +79,13 @@ export class NetworkKernel {
   /**
    * Applies the plan and removes all other objects that Ruche manages. Rejects with `network-setup-failed`.
    *
-   * The kernel state is read on the first call, for invalidated namespaces, and after a failed change. Otherwise the
-   * plan is compared with the last applied plan.
+   * The kernel state is read on the first call, for invalidated namespaces, and for those in which a change failed.
+   * Otherwise the plan is compared with the last applied plan.
    */
   async reconcile(desired: NodePlan): Promise<void> {
     if (this.#invalidated === 'all') this.#excluded = new Set();
     let plan = without(desired, this.#excluded);
-    const invalidated = this.#invalidated === 'all' ? new Set<string>() : this.#invalidated;
+    const invalidated = new Set(this.#invalidated === 'all' ? [] : this.#invalidated);
     let applied = this.#invalidated === 'all' ? undefined : this.#applied;
     this.#invalidated = new Set();
     this.#applied = undefined;
@@ -107,17 +112,21 @@ export class NetworkKernel {
       const isDone = failures.length === 0;
       // Task namespaces that were created after the read are still empty.
       const appliedPlan = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
+      for (const batch of stages.flat()) {
+        const { program, namespace = HOST_NAMESPACE } = batch;
+        // Rules can be recognized later only if the next round reads their listing.
+        const isReadNext = applied === undefined || invalidated.has(namespace);
+        if (program === 'nft')
+          this.#recordRules(namespace, isReadNext && done.has(batch) ? plan.get(namespace) : undefined);
+      }
       if ((stages.length === 0 && unreadable.isSubsetOf(this.#excluded)) || (isFromCache && isDone)) {
         this.#applied = appliedPlan;
+        for (const namespace of this.#rules.keys()) if (!desired.has(namespace)) this.#rules.delete(namespace);
         return;
       }
       failure = failures[0];
-      if (!isFromCache)
-        for (const batch of stages.flat()) {
-          const { program, namespace = HOST_NAMESPACE } = batch;
-          if (program === 'nft') this.#recordRules(namespace, done.has(batch) ? plan.get(namespace) : undefined);
-        }
-      applied = isDone && applied !== undefined ? appliedPlan : undefined;
+      if (!isDone) for (const namespace of changedNamespaces(stages, plan, state)) invalidated.add(namespace);
+      applied &&= appliedPlan;
     }
     throw networkError('network-setup-failed', { cause: failure });
   }
@@ -184,7 +193,7 @@ export class NetworkKernel {
   }
 
   async #readNamespace(namespace: string, planned: readonly Item[]): Promise<readonly Item[]> {
-    const text = await this.#options.run(
+    const text = await this.#execute(
       commandLine({ program: 'sh', ...(namespace !== HOST_NAMESPACE && { namespace }) }),
       readStateScript(planned),
     );
@@ -192,13 +201,13 @@ export class NetworkKernel {
       text,
       planned,
       isManaged: (device) => namespace !== HOST_NAMESPACE || device.startsWith(LINK_PREFIX),
-      knownRules: (family, listing) => this.#cachedRules(`${family} ${namespace}`, listing),
+      knownRules: (family, listing) => this.#cachedRules(namespace, family, listing),
     });
   }
 
   /** Returns `undefined` if another process has changed the table or an earlier daemon created it. */
-  #cachedRules(table: string, listing: string): RuleSet | undefined {
-    const cached = this.#rules.get(table);
+  #cachedRules(namespace: string, family: TableFamily, listing: string): RuleSet | undefined {
+    const cached = this.#rules.get(namespace)?.get(family);
     if (cached === undefined) return undefined;
     cached.listing ??= listing;
     return cached.listing === listing ? cached.rules : undefined;
@@ -206,17 +215,13 @@ export class NetworkKernel {
 
   /** Records the rules that were just applied. `planned` is undefined if it is unknown whether they took effect. */
   #recordRules(namespace: string, planned: readonly Item[] | undefined): void {
-    for (const family of FAMILIES) {
-      const rules = planned?.find((item) => item.kind === 'rules' && item.family === family);
-      if (rules?.kind === 'rules' && rules.rules !== undefined)
-        this.#rules.set(`${family} ${namespace}`, { rules: rules.rules });
-      else this.#rules.delete(`${family} ${namespace}`);
-    }
+    const tables = (planned ?? []).flatMap((item) => (item.kind === 'rules' ? (item.rules ?? []) : []));
+    this.#rules.set(namespace, new Map(tables.map((rules) => [rules.family, { rules }])));
   }
 
   /** Runs commands that are not part of the plan. Errors are ignored, because a namespace may have been removed. */
   async runAll(batches: readonly Batch[]): Promise<void> {
-    await Promise.allSettled(batches.map((batch) => this.#options.run(commandLine(batch), batch.text)));
+    await Promise.allSettled(batches.map((batch) => this.#execute(commandLine(batch), batch.text)));
   }
 
   /**
@@ -242,7 +247,10 @@ export class NetworkKernel {
     // name.
     const isShared = ({ namespace = HOST_NAMESPACE }: Batch) =>
       namespace === HOST_NAMESPACE || this.#options.isSandbox(namespace);
-    const run = (batch: Batch) => this.#options.run(commandLine(batch, isForced && isShared(batch)), batch.text);
+    const run = (batch: Batch) =>
+      batch.isDeletion
+        ? this.#deleteLinks(batch)
+        : this.#execute(commandLine(batch, isForced && isShared(batch)), batch.text);
     const done = new Set<Batch>();
     const failures: unknown[] = [];
     for (const stage of stages) {
@@ -267,6 +275,19 @@ export class NetworkKernel {
     return { done, failures };
   }
 
+  /** A link disappears when the namespace of its peer is removed, which often happens at the same time. */
+  async #deleteLinks(batch: Batch): Promise<void> {
+    try {
+      await this.#execute(commandLine(batch, true), batch.text);
+    } catch (error) {
+      if (!/Cannot find device|No such device/.test(messageOf(error))) throw error;
+    }
+  }
+
+  #execute(command: readonly string[], input: string): Promise<string> {
+    return this.#commands.run(() => this.#options.run(command, input));
+  }
+
   /** Since Linux 6.8, querying a link refreshes its operational state, so the first query is usually enough. */
   async #waitUntilUp(batch: Batch): Promise<void> {
     const { run } = this.#options;
@@ -281,6 +302,14 @@ export class NetworkKernel {
 function waitUntilUpScript(queries: string): string {
   const states = `printf '%s' '${queries}' | ip -o -force -batch - 2> /dev/null`;
   return `i=0; while ${states} | grep -qv 'state UP' && [ $i -lt 200 ]; do i=$((i+1)); sleep 0.01; done\n`;
+}
+
+/** Returns the namespaces in which the stages run commands, and those that leave the plan. */
+function changedNamespaces(stages: readonly (readonly Batch[])[], plan: NodePlan, state: NodeState): readonly string[] {
+  return [
+    ...stages.flat().map(({ namespace = HOST_NAMESPACE }) => namespace),
+    ...[...state.keys()].filter((namespace) => !plan.has(namespace)),
+  ];
 }
 
 function without(items: NodeState, namespaces: ReadonlySet<string>): NodeState {

@@ -60,3 +60,16 @@ test('skips removing a missing namespace and reports command errors', async () =
   });
   await expect(namespaces.create('../etc', signal)).rejects.toMatchObject({ code: 'network-namespace-name-invalid' });
 });
+
+test('does not list a namespace while it is being created or removed', async () => {
+  const listed: (readonly string[])[] = [];
+  const namespaces: NetworkNamespaces = new NetworkNamespaces(async () => {
+    await writeFile(join(directory, 'task1'), '');
+    listed.push(await namespaces.list());
+    return { code: 0, stderr: '' };
+  }, directory);
+  await namespaces.create('task1', signal);
+  expect(await namespaces.list()).toEqual(['task1']);
+  await namespaces.remove('task1', signal);
+  expect(listed).toEqual([[], [], []]);
+});

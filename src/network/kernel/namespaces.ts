@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { messageOf } from '../../base/index.ts';
 import { errorCode } from '../../os/index.ts';
@@ -35,6 +36,8 @@ export class NetworkNamespaces {
   readonly #directory: string;
   /** Whether the directory is a mount point. The first `ip netns add` after a boot makes it one. */
   #isMounted = false;
+  /** The namespaces that are being created or removed. Their files exist, but commands cannot use them. */
+  readonly #changing = new Set<string>();
 
   /** @param run Runs `ip` and `unshare`. */
   constructor(run: RunCommand, directory = NAMESPACE_DIRECTORY) {
@@ -56,21 +59,39 @@ export class NetworkNamespaces {
   async create(name: string, signal: AbortSignal): Promise<string> {
     const path = this.path(name);
     const call = { name, signal };
-    if (!(await this.#isDirectoryMounted())) await this.#createWithIpNetns(call, path);
-    else if (await this.#reserve(path))
-      await this.#runChecked(call, 'unshare', [`--net=${path}`, 'ip', 'link', 'set', 'lo', 'up']);
-    else await this.#loopbackUp(call);
+    await this.#whileChanging(name, async () => {
+      if (!(await this.#isDirectoryMounted())) await this.#createWithIpNetns(call, path);
+      else if (await this.#reserve(path))
+        await this.#runChecked(call, 'unshare', [`--net=${path}`, 'ip', 'link', 'set', 'lo', 'up']);
+      else await this.#loopbackUp(call);
+    });
     return path;
   }
 
-  /** Lists all named namespaces on the host, including those that Ruche did not create. */
+  /** Lists all usable named namespaces on the host, including those that Ruche did not create. */
   async list(): Promise<readonly string[]> {
-    return (await exists(this.#directory)) ? readdir(this.#directory) : [];
+    const names = (await exists(this.#directory)) ? await readdir(this.#directory) : [];
+    return names.filter((name) => !this.#changing.has(name));
+  }
+
+  /** Whether `list` would include the namespace. */
+  has(name: string): boolean {
+    return !this.#changing.has(name) && existsSync(this.path(name));
   }
 
   /** Removes a namespace if it exists. Processes inside keep it alive until they exit. */
   async remove(name: string, signal: AbortSignal): Promise<void> {
-    if (await exists(this.path(name))) await this.#runChecked({ name, signal }, 'ip', ['netns', 'delete', name]);
+    if (!(await exists(this.path(name)))) return;
+    await this.#whileChanging(name, () => this.#runChecked({ name, signal }, 'ip', ['netns', 'delete', name]));
+  }
+
+  async #whileChanging(name: string, change: () => Promise<void>): Promise<void> {
+    this.#changing.add(name);
+    try {
+      await change();
+    } finally {
+      this.#changing.delete(name);
+    }
   }
 
   async #isDirectoryMounted(): Promise<boolean> {

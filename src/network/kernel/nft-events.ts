@@ -7,13 +7,14 @@ const [NEW_CHAIN, NEW_GENERATION] = [3, 15].map((message) => (SUBSYSTEM << 8) | 
 
 /**
  * A command that prints raw nftables netlink messages. `nft monitor` would cover only one namespace. The address
- * selects the nftables multicast group. The socket options are NETLINK_LISTEN_ALL_NSID and NETLINK_NO_ENOBUFS.
+ * selects the nftables multicast group. The socket options are NETLINK_LISTEN_ALL_NSID, NETLINK_NO_ENOBUFS and
+ * SO_RCVBUFFORCE. The buffer has 16 MiB, because a large transaction that loses its signature looks like a foreign change.
  */
 export const RULES_MONITOR = [
   'socat',
   '-u',
   '-b1048576',
-  `SOCKET-RECV:${NETLINK}:${RAW}:${NETFILTER}:x0000x00000000x40000000,${[8, 5].map((option) => `setsockopt-listen=${OPTIONS}:${option}:x01000000`).join(',')}`,
+  `SOCKET-RECV:${NETLINK}:${RAW}:${NETFILTER}:x0000x00000000x40000000,${[8, 5].map((option) => `setsockopt-listen=${OPTIONS}:${option}:x01000000`).join(',')},setsockopt-listen=1:33:x00000001`,
   '-',
 ];
 

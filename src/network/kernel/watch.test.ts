@@ -8,7 +8,7 @@ import { KernelWatch } from './watch.ts';
 const plan = planNode(demoDesiredState(demoNetwork()));
 
 /** Creates a watch for the demo network. The sandbox has namespace ID 0 and the task has ID 1. */
-async function setUp() {
+async function setUp(removedTask?: string) {
   const clock = new ManualClock();
   const reports: (readonly string[] | undefined)[] = [];
   const monitors: ((chunk: Buffer) => void)[] = [];
@@ -21,6 +21,7 @@ async function setUp() {
     },
     sysctls: { has: () => false, open: async () => new Map() },
     run: async () => '[{"nsid":0,"name":"r-net-demo"},{"nsid":1,"name":"r-web1"},{"nsid":2}]',
+    isRemovedTask: (namespace) => namespace === removedTask,
     onDrift: (namespaces) => reports.push(namespaces),
   });
   watch.expect(plan);
@@ -159,4 +160,17 @@ test("reports only foreign changes to Ruche's tables, however the messages are s
     rules(Buffer.of(byte));
   clock.advance(250);
   expect(reports).toEqual([sharedNamespaces]);
+});
+
+test('does not report the links that disappear with the namespace of a task that is still in the plan', async () => {
+  const { clock, emit, reports } = await setUp('r-web1');
+  emit(
+    '[nsid 1]Deleted default via 10.0.1.2 dev eth0 onlink ',
+    '[nsid 0]Deleted 4: tweb1@if2: <BROADCAST,UP> mtu 1450 qdisc noqueue state UP group default \\    link/ether',
+  );
+  clock.advance(250);
+  expect(reports).toEqual([]);
+  emit('[nsid 0]Deleted default via 169.254.255.1 dev eth0 onlink ');
+  clock.advance(250);
+  expect(reports).toEqual([['r-net-demo']]);
 });

@@ -1,4 +1,5 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { linkedNamespaces, withoutLinks } from '../plan/diff.ts';
 import type { Item } from '../plan/items.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
@@ -33,6 +34,8 @@ export interface KernelWatchOptions {
   readonly run: RunWithInput;
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  /** Whether this is the namespace of a task, and it does not exist. Its links are then expected to be missing. */
+  readonly isRemovedTask: (namespace: string) => boolean;
   /** Called when these namespaces no longer match the plan. `undefined` means any namespace that has nft rules. */
   readonly onDrift: (namespaces: readonly string[] | undefined) => void;
 }
@@ -172,6 +175,17 @@ export class KernelWatch {
     return planned;
   }
 
+  /** Objects that were removed just before they left the plan, or together with their task, are not drift. */
+  #isDrift(namespace: string, subjects: ReadonlySet<string>): boolean {
+    const { isRemovedTask } = this.#options;
+    if (subjects.size === 0 || isRemovedTask(namespace)) return false;
+    const remaining = withoutLinks(
+      this.#plan.get(namespace) ?? [],
+      (link) => !linkedNamespaces(link).some(isRemovedTask),
+    );
+    return remaining.some((item) => expectedChanges(item).some(({ subject }) => subjects.has(subject)));
+  }
+
   #scheduleReport(): void {
     this.#cancelReport ??= this.#options.clock.after(SETTLE_MS, () => this.#report());
   }
@@ -180,18 +194,16 @@ export class KernelWatch {
     const { clock, onDrift } = this.#options;
     this.#cancelReport = undefined;
     if (this.#isChanging) return;
-    const namespaces = [...this.#drifted].flatMap(([namespace, subjects]) => {
-      // An object that was removed just before it left the plan is not drift.
-      const planned = this.#plannedIn(namespace);
-      return [...subjects].some((subject) => planned.has(subject)) ? [namespace] : [];
-    });
+    const namespaces = [...this.#drifted].flatMap(([namespace, subjects]) =>
+      this.#isDrift(namespace, subjects) ? namespace : [],
+    );
+    this.#drifted.clear();
     const lost = this.#lostRules;
     if (namespaces.length === 0 && lost === undefined) return;
     // A recreated namespace has a new ID.
     this.#namespaces = new Map();
     const shared = lost === 'shared' ? this.#sharedNamespaces() : [];
     onDrift(lost === 'everywhere' ? undefined : [...new Set([...namespaces, ...shared])]);
-    this.#drifted.clear();
     this.#lostRules = lost === 'shared' ? 'everywhere' : undefined;
     this.#cancelReport = clock.after(MIN_REPORT_INTERVAL_MS, () => this.#report());
   }

@@ -10,12 +10,29 @@ export interface Batch {
   readonly program: 'ip' | 'bridge' | 'nft' | 'sh' | 'wait';
   readonly namespace?: string;
   readonly text: string;
+  /** Set for a batch that only deletes links. It is not an error if they have disappeared in the meantime. */
+  readonly isDeletion?: true;
 }
 
 /** Returns a list with one batch, or an empty list if there are no lines. */
 export function batch(program: Batch['program'], namespace: string, lines: readonly string[]): readonly Batch[] {
   if (lines.length === 0) return [];
   return [{ program, ...(namespace !== HOST_NAMESPACE && { namespace }), text: `${lines.join('\n')}\n` }];
+}
+
+/** The device group of a sandbox's links that are about to be deleted. */
+const DELETION_GROUP = 1;
+
+/**
+ * Returns the batch that deletes links. The kernel waits about 30 ms for each request, so the links of a sandbox are
+ * deleted as one group. In other namespaces, the group could contain devices that are not Ruche's.
+ */
+export function deleteLinksBatch(namespace: string, names: readonly string[], isSandbox: boolean): readonly Batch[] {
+  const lines =
+    isSandbox && names.length > 1
+      ? [...names.map((name) => `link set dev ${name} group ${DELETION_GROUP}`), `link delete group ${DELETION_GROUP}`]
+      : names.map((name) => `link delete ${name}`);
+  return batch('ip', namespace, lines).map((deletion) => ({ ...deletion, isDeletion: true }));
 }
 
 /** One line of a batch that runs in the item's namespace. */

@@ -5,6 +5,7 @@ import {
   configureLinkCommand,
   createLinkCommands,
   creationNamespace,
+  deleteLinksBatch,
   peerCommands,
   removeCommands,
   replaceCommands,
@@ -53,7 +54,6 @@ export function diffPlan(
   const missing = missingSandboxes(plan, state, isSandbox);
   const changes = diffNamespaces(plan, state, isSandbox);
   const late = lateEnds(changes);
-  const deleteLink = (name: string) => `link delete ${name}`;
   const batchFor = (program: Batch['program']) => (change: Changes) =>
     batch(
       program,
@@ -65,7 +65,7 @@ export function diffPlan(
       ...removed.map((name) => `netns delete ${name}`),
       ...missing.map((name) => `netns add ${name}`),
     ]),
-    changes.flatMap(({ namespace, removedLinks }) => batch('ip', namespace, removedLinks.map(deleteLink))),
+    changes.flatMap(({ namespace, removedLinks }) => deleteLinksBatch(namespace, removedLinks, isSandbox(namespace))),
     createLinkBatches(changes),
     // Some of a bridge's sysctls take effect only if they are set before it is configured.
     changes.filter(({ namespace }) => isSandbox(namespace)).flatMap(batchFor('sh')),

@@ -82,7 +82,16 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls(followProcess);
-  const watch = new KernelWatch({ follow: followProcess, sysctls, run: runWithInput, clock, log, onDrift });
+  const isRemovedTask = (name: string) => name !== '' && !isSandbox(name) && !namespaces.has(name);
+  const watch = new KernelWatch({
+    follow: followProcess,
+    sysctls,
+    run: runWithInput,
+    clock,
+    log,
+    isRemovedTask,
+    onDrift,
+  });
   const isNftMissing = options.unsupportedReason !== undefined;
   const markerPath = join(runDirectory, `${owner}-forwards`);
   const hostLock = new HostLock({ run: runWithInput, owner, ...(!isNftMissing && { markerPath }) });
