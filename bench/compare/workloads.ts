@@ -200,6 +200,7 @@ class TaskHost {
   /** Returns the proportional set size (PSS) of all processes on the host except the tasks, in bytes. */
   async measureMemory(): Promise<number> {
     await delay(MEMORY_SETTLE_MS, undefined, { signal: this.#signal });
+    this.#host.assertRunning();
     return this.#host
       .processes()
       .filter(({ commandLine }) => commandLine[0] !== HTTPD[0])
