@@ -185,7 +185,10 @@ server {
 }`;
 }
 
-/** The denied fingerprinters would contact the metadata services of cloud providers. */
+/**
+ * The denied fingerprinters would contact the metadata services of cloud providers. By default, Docker would rotate a
+ * task's log every 2 MB, which loses lines of a burst before Nomad has copied them.
+ */
 function clientConfiguration(servers: readonly Host[], dockerSocket: string): string {
   return `
 client {
@@ -202,6 +205,12 @@ plugin "docker" {
     endpoint = ${JSON.stringify(`unix://${dockerSocket}`)}
     gc {
       image = false
+    }
+    logging {
+      type = "json-file"
+      config {
+        max-size = "100m"
+      }
     }
   }
 }`;

@@ -32,7 +32,7 @@ describe('the table', () => {
     expect(table(results(trials)).split('\n')).toEqual([
       '| Workload | Ruche | Docker Swarm |',
       '|---|--:|--:|',
-      '| Scale from 1 to 50 replicas | 1.5 s | **900 ms** |',
+      '| Scale from 1 to 30 replicas | 1.5 s | **900 ms** |',
       '',
       'Lower is better, and the best result in each row is bold. Each value is the median of 1 to 3 rounds.',
       'Measured on 2026-01-02 with 2 CPUs (Test CPU), 8 GiB of memory and Linux 6.1.',

@@ -15,7 +15,7 @@ export type WorkloadId = (typeof workloadIds)[number];
 
 export const fullSizes = {
   replicas: 20,
-  scaledReplicas: 50,
+  scaledReplicas: 30,
   parallelism: 4,
   busyReplicas: 100,
   busyParallelism: 10,
