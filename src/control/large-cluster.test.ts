@@ -2,6 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { globalWeb, toImageWith, web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
 import type { ServiceSpec, Task } from '../model/index.ts';
+import { AddressState } from './allocator/address-state.ts';
+import { MAX_OBJECTS_PER_PASS } from './runtime/loop.ts';
 import { StagedView } from './runtime/staged-view.ts';
 
 /** Counts the store queries that the control loops make in one reconciliation, after `change`. */
@@ -118,4 +120,19 @@ test('draining nodes one by one rewrites many pending tasks once, with the final
   expect([...new Set(world.live(ID).map(({ Status }) => Status.Err))]).toEqual([
     'no suitable node (insufficient resources on 6 nodes; 4 nodes not available for new tasks)',
   ]);
+});
+
+test('releases a backlog of expired address cooldowns in bounded steps', () => {
+  const world = new World(1, { isBare: true });
+  const { ID } = world.createNetwork({ Name: 'net', IPAM: { Config: [{ Subnet: '10.1.0.0/16' }] } });
+  world.settle();
+  const addresses = new AddressState();
+  addresses.syncNetwork(world.network(ID), ID);
+  for (let at = 0; at <= MAX_OBJECTS_PER_PASS; at++)
+    addresses.startCooldown(ID, `10.1.${1 + (at >> 8)}.${at & 255}/16`, 0);
+  const expire = () => {
+    addresses.expireCooldowns(1);
+    return addresses.takeFreed().get(ID);
+  };
+  expect([expire(), expire(), expire()]).toEqual([MAX_OBJECTS_PER_PASS, 1, undefined]);
 });

@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { Network, NetworkAttachment, NetworkId } from '../../model/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
+import { MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { NetworkPool } from './network-pool.ts';
 
 const noAttachments: readonly NetworkAttachment[] = [];
@@ -80,9 +81,9 @@ export class AddressState {
     if (attachments.length > 0) this.#byOwner.set(owner, attachments);
   }
 
-  /** Releases the addresses whose cooldown has expired. */
+  /** Releases the addresses whose cooldown has expired. A large backlog takes several calls. */
   expireCooldowns(now: Instant): void {
-    for (const owner of this.#cooldowns.takeDue(now)) this.setOwned(owner, noAttachments);
+    for (const owner of this.#cooldowns.takeDue(now, MAX_OBJECTS_PER_PASS)) this.setOwned(owner, noAttachments);
   }
 
   nextCooldownExpiry(): Instant | undefined {

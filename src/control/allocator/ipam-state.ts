@@ -12,7 +12,7 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { type LoopContext, MAX_OBJECTS_PER_PASS, type QuarantineReport } from '../runtime/loop.ts';
+import { type LoopContext, MAX_OBJECTS_PER_PASS, type QuarantineReport, type WorkBudget } from '../runtime/loop.ts';
 import { earliest } from '../runtime/worklist.ts';
 import { AddressState } from './address-state.ts';
 import { DirtySet } from './dirty-set.ts';
@@ -108,7 +108,7 @@ export class IpamState {
     const synced = {
       networks: networks.drain(pass, (id) => this.#syncNetwork(view.get('network', id), id, now), onError),
       services: services.drain(pass, (id) => this.#syncService(view.get('service', id), id), onError),
-      nodes: [...nodes.drain(pass, (id) => this.#syncNode(view.get('node', id), id), onError)],
+      nodes: [...nodes.drain(pass, (id) => this.#syncNode(view.get('node', id), id, work), onError)],
     };
     const onNetworksChanged = (id: NodeId) => synced.nodes.push(id);
     tasks.drain(pass, (id) => this.#syncTask(view.get('task', id), id, now, onNetworksChanged), onError);
@@ -153,8 +153,11 @@ export class IpamState {
     this.addresses.setOwned(id, attachments, until, this.#isInitialLoad);
   }
 
-  #syncNode(node: Node | undefined, id: NodeId): void {
-    this.addresses.setOwned(id, node?.Internal.Attachments ?? [], undefined, this.#isInitialLoad);
+  #syncNode(node: Node | undefined, id: NodeId, work: WorkBudget): void {
+    const attachments = node?.Internal.Attachments ?? [];
+    // Syncing four addresses costs about as much as syncing a task.
+    work.objectsLeft -= attachments.length >> 2;
+    this.addresses.setOwned(id, attachments, undefined, this.#isInitialLoad);
   }
 }
 

@@ -54,10 +54,10 @@ export class Deadlines<K> {
     return undefined;
   }
 
-  /** Removes and returns the keys that are due, earliest first. */
-  takeDue(now: Instant): readonly K[] {
+  /** Removes and returns up to `limit` keys that are due, earliest first. */
+  takeDue(now: Instant, limit = Number.POSITIVE_INFINITY): readonly K[] {
     const due: K[] = [];
-    for (let next = this.next(); next !== undefined && next <= now; next = this.next()) {
+    for (let next = this.next(); next !== undefined && next <= now && due.length < limit; next = this.next()) {
       const entry = this.#pop();
       if (entry === undefined) break;
       this.#current.delete(entry.key);
