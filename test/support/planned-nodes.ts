@@ -147,7 +147,7 @@ export class PlannedNodes {
       sysctls: kernelSysctls(follow),
       run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
       clock: systemClock(),
-      isRemovedTask: () => false,
+      isMissingTask: () => false,
       log: { warn: (fields, event) => process.stderr.write(`${event}: ${JSON.stringify(fields)}\n`) },
       onDrift: (namespaces) => {
         this.#kernel(host).invalidate(namespaces);

@@ -8,7 +8,7 @@ import { KernelWatch } from './watch.ts';
 const plan = planNode(demoDesiredState(demoNetwork()));
 
 /** Creates a watch for the demo network. The sandbox has namespace ID 0 and the task has ID 1. */
-async function setUp(removedTask?: string) {
+async function setUp(missingTask?: string) {
   const clock = new ManualClock();
   const reports: (readonly string[] | undefined)[] = [];
   const monitors: ((chunk: Buffer) => void)[] = [];
@@ -21,7 +21,7 @@ async function setUp(removedTask?: string) {
     },
     sysctls: { has: () => false, open: async () => new Map() },
     run: async () => '[{"nsid":0,"name":"r-net-demo"},{"nsid":1,"name":"r-web1"},{"nsid":2}]',
-    isRemovedTask: (namespace) => namespace === removedTask,
+    isMissingTask: (namespace) => namespace === missingTask,
     onDrift: (namespaces) => reports.push(namespaces),
   });
   watch.expect(plan);

@@ -35,7 +35,7 @@ export interface KernelWatchOptions {
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
   /** Whether this is the namespace of a task, and it does not exist. Its links are then expected to be missing. */
-  readonly isRemovedTask: (namespace: string) => boolean;
+  readonly isMissingTask: (namespace: string) => boolean;
   /** Called when these namespaces no longer match the plan. `undefined` means any namespace that has nft rules. */
   readonly onDrift: (namespaces: readonly string[] | undefined) => void;
 }
@@ -86,17 +86,17 @@ export class KernelWatch {
    * events.
    */
   async resume(): Promise<void> {
-    const { run, log } = this.#options;
+    const { isMissingTask, run, log } = this.#options;
     this.#isChanging = false;
     this.#poller.resume();
     this.#scheduleReport();
     const registered = new Set([HOST_NAMESPACE, ...this.#namespaces.values()]);
     const lines = [...this.#plan.keys()]
-      .filter((name) => !registered.has(name))
+      .filter((name) => !registered.has(name) && !isMissingTask(name))
       .map((name) => `netns set ${name} auto\n`);
     if (lines.length === 0) return;
     try {
-      // `-force` skips namespaces that already have an ID or do not exist yet.
+      // `-force` skips namespaces that already have an ID or do not exist.
       const script = 'ip -force -batch - 2> /dev/null; ip -j netns list-id';
       // The output of `ip` is trusted.
       const list = JSON.parse(await run(['sh', '-c', script], lines.join(''))) as readonly NamespaceIdEntry[];
@@ -177,11 +177,11 @@ export class KernelWatch {
 
   /** Objects that were removed just before they left the plan, or together with their task, are not drift. */
   #isDrift(namespace: string, subjects: ReadonlySet<string>): boolean {
-    const { isRemovedTask } = this.#options;
-    if (subjects.size === 0 || isRemovedTask(namespace)) return false;
+    const { isMissingTask } = this.#options;
+    if (subjects.size === 0 || isMissingTask(namespace)) return false;
     const remaining = withoutLinks(
       this.#plan.get(namespace) ?? [],
-      (link) => !linkedNamespaces(link).some(isRemovedTask),
+      (link) => !linkedNamespaces(link).some(isMissingTask),
     );
     return remaining.some((item) => expectedChanges(item).some(({ subject }) => subjects.has(subject)));
   }

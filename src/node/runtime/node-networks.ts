@@ -82,14 +82,14 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls(followProcess);
-  const isRemovedTask = (name: string) => name !== '' && !isSandbox(name) && !namespaces.has(name);
+  const isMissingTask = (name: string) => name !== '' && !isSandbox(name) && !namespaces.has(name);
   const watch = new KernelWatch({
     follow: followProcess,
     sysctls,
     run: runWithInput,
     clock,
     log,
-    isRemovedTask,
+    isMissingTask,
     onDrift,
   });
   const isNftMissing = options.unsupportedReason !== undefined;
