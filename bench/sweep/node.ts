@@ -68,11 +68,9 @@ export class SweepNode {
     return (await this.waitUntilIdle()) - before;
   }
 
-  /** Returns the CPU time that the node uses within the next `durationMs`, in milliseconds. */
-  async sample(durationMs: number): Promise<number> {
-    const before = this.#readCpuMs();
-    await sleep(durationMs, undefined, { signal: this.#signal });
-    return this.#readCpuMs() - before;
+  /** The CPU time that the node has used so far, in milliseconds. */
+  get cpuMs(): number {
+    return this.#readCpuMs();
   }
 
   /** Waits until the node is idle. Returns its total CPU time at the start of the idle period. */
@@ -80,7 +78,8 @@ export class SweepNode {
     const deadline = performance.now() + IDLE_TIMEOUT_MS;
     for (;;) {
       const before = this.#readCpuMs();
-      if ((await this.sample(IDLE_WINDOW_MS)) < IDLE_CPU_MS || performance.now() > deadline) return before;
+      await sleep(IDLE_WINDOW_MS, undefined, { signal: this.#signal });
+      if (this.#readCpuMs() - before < IDLE_CPU_MS || performance.now() > deadline) return before;
     }
   }
 
