@@ -6,13 +6,13 @@ export interface Panel {
 }
 
 const COLUMNS = 3;
-const PANEL = { width: 310, height: 250 };
+const PANEL_WIDTH = 310;
 /** The plot area within a panel. The legend is below it. */
 const AREA = { left: 52, right: 286, top: 32, bottom: 172 };
 const HEADER_HEIGHT = 34;
 const LEGEND_LINE_HEIGHT = 14;
 /** These colors remain distinct for color-blind readers. */
-const COLORS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7'];
+const COLORS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000', '#999'];
 
 const escapeXml = (text: string): string => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
 const formatNumber = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
@@ -64,10 +64,22 @@ function drawPanel({ title, points }: Panel): string[] {
   return [label(16, 18, title, 'font-size="12" font-weight="bold"'), ...grid, ...sizeLabels, ...lines];
 }
 
+/** A panel grows with its legend. */
+function panelHeight({ points }: Panel): number {
+  return AREA.bottom + 36 + new Set(points.map(({ series }) => series)).size * LEGEND_LINE_HEIGHT;
+}
+
 /** Draws the cost per unit against the size as an SVG image, with one panel per dimension and logarithmic axes. */
 export function plot(panels: readonly Panel[]): string {
-  const width = COLUMNS * PANEL.width;
-  const height = HEADER_HEIGHT + Math.ceil(panels.length / COLUMNS) * PANEL.height;
+  const width = COLUMNS * PANEL_WIDTH;
+  const body: string[] = [];
+  let height = HEADER_HEIGHT;
+  for (let first = 0; first < panels.length; first += COLUMNS) {
+    const row = panels.slice(first, first + COLUMNS);
+    for (const [column, panel] of row.entries())
+      body.push(`<g transform="translate(${column * PANEL_WIDTH} ${height})">`, ...drawPanel(panel), '</g>');
+    height += Math.max(...row.map(panelHeight));
+  }
   const heading =
     'CPU time per unit in milliseconds, against size. A flat line means that the total cost grows linearly.';
   return [
@@ -75,11 +87,7 @@ export function plot(panels: readonly Panel[]): string {
     `<title>${heading}</title>`,
     `<rect width="${width}" height="${height}" fill="#fff"/>`,
     label(16, 22, heading, 'font-size="13"'),
-    ...panels.flatMap((panel, index) => [
-      `<g transform="translate(${(index % COLUMNS) * PANEL.width} ${HEADER_HEIGHT + Math.floor(index / COLUMNS) * PANEL.height})">`,
-      ...drawPanel(panel),
-      '</g>',
-    ]),
+    ...body,
     '</svg>\n',
   ].join('\n');
 }
