@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../src/base/index.ts';
 import { callApi } from '../../src/client/index.ts';
+import { lastLogLine } from '../../src/lab/hosts.ts';
 import {
   ensureLab,
   fetchPoolStatuses,
@@ -121,8 +122,10 @@ export class LargeCluster {
 
   async pools(): Promise<readonly PoolStatus[]> {
     const statuses = await fetchPoolStatuses(this.#lab);
-    if (statuses.length < planPools(this.#lab).length) throw new Error('a process of simulated workers has stopped');
-    return statuses;
+    const pools = planPools(this.#lab);
+    if (statuses.length === pools.length) return statuses;
+    const lines = await Promise.all(pools.map((pool) => lastLogLine(poolPaths(pool).log)));
+    throw new Error(`a process of simulated workers does not respond; last log lines: ${lines.join('; ')}`);
   }
 
   /** Returns the sum of a counter over all simulated workers. */

@@ -79,7 +79,10 @@ export async function runPool(directory: string, environment: PoolEnvironment): 
     recordDecoder: sharedRecordDecoder(),
   };
   const workers: SimulatedWorker[] = [];
-  const server = createServer((_request, response) => response.end(JSON.stringify(statusOf(workers, context))));
+  const server = createServer((_request, response) => {
+    // A busy process could close an idle connection just as the next request arrives on it.
+    response.setHeader('connection', 'close').end(JSON.stringify(statusOf(workers, context)));
+  });
   await once(server.listen(paths.socket), 'listening');
   // The workers share one key, because managers do not check for duplicates and generating keys would slow the start.
   const signing = await newSigningRequest();
