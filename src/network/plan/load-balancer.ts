@@ -11,10 +11,12 @@ const FAMILIES = [
 ] as const;
 
 /**
- * The source ports of TCP connections after the load balancer. Linux picks ports from this range by default, and the
- * load balancer moves any other port into it. A packet to a lower port therefore cannot be a reply to translate.
+ * By default, Linux picks the source ports of clients from the high range, and most servers listen in the low range. A
+ * TCP connection between a low local port and a high remote port is therefore left on the bridge. The load balancer
+ * never creates such a connection.
  */
-const CLIENT_PORTS = '32768-65535';
+const LOW_PORTS = '0-32767';
+const HIGH_PORTS = '32768-65535';
 
 const ICMP_ERRORS = 'type { destination-unreachable, time-exceeded, parameter-problem }';
 
@@ -43,9 +45,10 @@ export function loadBalancerRules(network: DesiredNetwork): RuleSet {
   const sourceNat = families.flatMap(({ family, name, nodeAddress }) => [
     // A task that reaches itself would drop a packet from its own address, so it sees the node's address.
     `ct status dnat ${name} saddr . ${name} daddr @hairpin${family} snat ${name} to ${nodeAddress}`,
-    // The source port is kept if it is in the range and no other connection to the backend has it.
-    ...['ct status dnat meta l4proto tcp', `tcp sport ${CLIENT_PORTS}`].map(
-      (match) => `${match} snat ${name} to ${name} saddr : ${CLIENT_PORTS}`,
+    // Replies from a high port to a low port would stay on the bridge. A source port is kept if it is already high and
+    // no other connection to the backend has it.
+    ...['ct status dnat', `tcp sport ${HIGH_PORTS}`].map(
+      (match) => `${match} tcp dport ${HIGH_PORTS} snat ${name} to ${name} saddr : ${HIGH_PORTS}`,
     ),
   ]);
   return {
@@ -68,7 +71,8 @@ export function loadBalancerRules(network: DesiredNetwork): RuleSet {
  * Returns the bridge's sets and chains that pass possible replies from backends to the sandbox's IP stack, which
  * reverses the translation and routes them on. A bridge cannot see which connections are translated, so the rules
  * select by protocol and port. They select both directions, so that a direct connection is tracked too and is never
- * mistaken for a translated one with the same ports. TCP traffic to a server on this node stays on the bridge.
+ * mistaken for a translated one with the same ports. Most TCP traffic from other nodes to a local server stays on
+ * the bridge.
  */
 export function replyRules(network: DesiredNetwork): Pick<RuleSet, 'sets' | 'chains'> {
   const families = familiesOf(network);
@@ -88,11 +92,12 @@ export function replyRules(network: DesiredNetwork): Pick<RuleSet, 'sets' | 'cha
           'type filter hook prerouting priority -200;',
           // Skip broadcasts, multicasts, and frames that are already addressed to the sandbox.
           'meta pkttype != other accept',
-          `tcp sport ${CLIENT_PORTS} iifname != "vx0" goto to_ip_stack`,
+          `tcp dport ${LOW_PORTS} tcp sport ${HIGH_PORTS} iifname "vx0" accept`,
           ...families.map(
-            ({ family, name }) => `tcp dport ${CLIENT_PORTS} ${name} daddr @local${family} goto to_ip_stack`,
+            ({ family, name }) =>
+              `tcp sport ${LOW_PORTS} tcp dport ${HIGH_PORTS} ${name} daddr != @local${family} accept`,
           ),
-          'meta l4proto tcp accept',
+          'meta l4proto tcp goto to_ip_stack',
           // Only the first fragment of a datagram has its ports.
           'meta l4proto { udp, sctp } goto to_ip_stack',
           ...families.map(({ icmp }) => `${icmp} ${ICMP_ERRORS} goto to_ip_stack`),

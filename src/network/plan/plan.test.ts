@@ -174,9 +174,9 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       chain select_replies {
         type filter hook prerouting priority -200;
         meta pkttype != other accept
-        tcp sport 32768-65535 iifname != "vx0" goto to_ip_stack
-        tcp dport 32768-65535 ip daddr @local4 goto to_ip_stack
-        meta l4proto tcp accept
+        tcp dport 0-32767 tcp sport 32768-65535 iifname "vx0" accept
+        tcp sport 0-32767 tcp dport 32768-65535 ip daddr != @local4 accept
+        meta l4proto tcp goto to_ip_stack
         meta l4proto { udp, sctp } goto to_ip_stack
         icmp type { destination-unreachable, time-exceeded, parameter-problem } goto to_ip_stack
       }
@@ -199,8 +199,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook postrouting priority srcnat;
         iifname "gw" ip saddr 169.254.255.53 tcp dport 9 snat ip to 10.0.1.2
         ct status dnat ip saddr . ip daddr @hairpin4 snat ip to 10.0.1.2
-        ct status dnat meta l4proto tcp snat ip to ip saddr : 32768-65535
-        tcp sport 32768-65535 snat ip to ip saddr : 32768-65535
+        ct status dnat tcp dport 32768-65535 snat ip to ip saddr : 32768-65535
+        tcp sport 32768-65535 tcp dport 32768-65535 snat ip to ip saddr : 32768-65535
       }
       chain stray_resets {
         type filter hook forward priority filter;

@@ -165,6 +165,30 @@ describe('a service VIP', () => {
     await nodes.apply(1);
   });
 
+  // If the port changed, a backend in TIME_WAIT would reject some new connections of a busy client.
+  test('preserves the source port, unless it is below 32768 and the server port is not', async () => {
+    await nodes.apply(1, desiredStateFor(1, nodes, [2]));
+    const listen = `for (const port of [8080, 50051])
+      require('net').createServer((c) => c.on('error', () => {}).write(String(c.remotePort)))
+        .listen(port, () => port === 50051 && console.log('ready'));`;
+    const server = spawn('nsenter', [`--net=/run/netns/${nodes.namespace(2)}`, process.execPath, '-e', listen]);
+    onTestFinished(() => void server.kill());
+    await once(server.stdout, 'data');
+    const script = 'socat -u TCP:$0,sourceport=$1,reuseaddr,readbytes=5,linger=0,shut-none -';
+    const seenPort = async (host: string, to: number, from: number) =>
+      Number((await nodes.inTask(1, 'timeout', '20', 'sh', '-c', script, `${host}:${to}`, String(from))).stdout);
+    for (const [vip, backend] of [
+      ['10.77.1.200', '10.77.1.12'],
+      ['[fd77:1::200]', '[fd77:1::12]'],
+    ] as const) {
+      expect([await seenPort(vip, 8080, 21_000), await seenPort(vip, 8080, 41_000)]).toEqual([21_000, 41_000]);
+      expect([await seenPort(backend, 8080, 21_001), await seenPort(backend, 8080, 41_001)]).toEqual([21_001, 41_001]);
+      expect([await seenPort(backend, 50_051, 21_002), await seenPort(vip, 50_051, 41_002)]).toEqual([21_002, 41_002]);
+      expect(await seenPort(vip, 50_051, 21_003)).toBeGreaterThanOrEqual(32_768);
+    }
+    await nodes.apply(1);
+  });
+
   test('translates fragmented datagrams and ICMP errors', async () => {
     await nodes.apply(1, desiredStateFor(1, nodes, [2]));
     const echo = `const s = require('dgram').createSocket('udp6').on('message', (m, r) => s.send(m, r.port, r.address));
