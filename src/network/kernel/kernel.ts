@@ -216,7 +216,9 @@ export class NetworkKernel {
   /** Records the rules that were just applied. `planned` is undefined if it is unknown whether they took effect. */
   #recordRules(namespace: string, planned: readonly Item[] | undefined): void {
     const tables = (planned ?? []).flatMap((item) => (item.kind === 'rules' ? (item.rules ?? []) : []));
-    this.#rules.set(namespace, new Map(tables.map((rules) => [rules.family, { rules }])));
+    // A known listing still identifies its rules, so a table that the change did not touch needs no rewrite.
+    const listed = [...(this.#rules.get(namespace) ?? [])].filter(([, { listing }]) => listing !== undefined);
+    this.#rules.set(namespace, new Map([...listed, ...tables.map((rules) => [rules.family, { rules }] as const)]));
   }
 
   /** Runs commands that are not part of the plan. Errors are ignored, because a namespace may have been removed. */
