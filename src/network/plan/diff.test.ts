@@ -47,6 +47,7 @@ test('creates everything in stages, with load balancers last', () => {
         "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/br0/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/br0/send_redirects",
         "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait ] || ! grep -qx 60 /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait || echo 3600 > /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait",
         "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal ] || ! grep -qx 0 /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal || echo 1 > /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal",
+        "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait ] || ! grep -qx 120 /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait || echo 65 > /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait",
       ],
       [
         "machine sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",

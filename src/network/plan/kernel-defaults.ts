@@ -17,6 +17,9 @@ export const natSysctls: readonly Item[] = [
   halfClosedTimeout,
   // By default, a segment outside the tracked window is not translated, and its receiver responds with a reset.
   replaceDefault('netfilter/nf_conntrack_tcp_be_liberal', 0, 1),
+  // A network's tasks share the conntrack limit, and closed connections use most of it. A socket stays in TIME_WAIT for
+  // 60 seconds, so its entry is not needed for much longer.
+  replaceDefault('netfilter/nf_conntrack_tcp_timeout_time_wait', 120, 65),
 ];
 
 /**

@@ -154,6 +154,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "neighbor 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
         "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
         "setting netfilter/nf_conntrack_tcp_be_liberal = 1",
+        "setting netfilter/nf_conntrack_tcp_timeout_time_wait = 65",
         "table bridge ruche_networks {
       set local4 { type ipv4_addr; size 256; elements = { 10.0.1.3 }; }
       map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
