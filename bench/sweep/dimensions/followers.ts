@@ -57,9 +57,9 @@ export const followers: Dimension = {
         await node.waitFor('all followers are connected', () => open.every(({ bytes }) => bytes > 0));
         if (isFirst) await deliver(node, open, 'USR1', BURST_LINES);
         await node.waitUntilIdle();
-        yield { series: 'burst, per 1,000 lines sent', size, cpuMs: await deliver(node, open, 'USR1', BURST_LINES) };
+        yield { series: 'burst, per 1,000 lines', size, cpuMs: await deliver(node, open, 'USR1', BURST_LINES) };
         yield {
-          series: 'trickle, per 1,000 lines sent',
+          series: 'trickle, per 1,000 lines',
           size,
           cpuMs: await deliver(node, open, 'USR2', TRICKLE_LINES),
         };
