@@ -316,12 +316,14 @@ export class Connections {
   /**
    * Returns an error if another live host is connected with the same identity, usually because its disk was cloned. A
    * restarted daemon has either closed its old connection or is accepted once that connection has been silent for a few
-   * seconds.
+   * seconds. A host at another address must also wait for the heartbeat period, because a live node is silent that long.
    */
   #checkDuplicate(session: Session, { target, remote }: ConnectionState): RucheError | undefined {
     const peer = target && this.#peers.get(keyOf(target));
+    const isLive = (other: Session): boolean =>
+      this.remoteOf(other).address === remote.address ? other.hasRecentData : other.isResponsive;
     const older = peer?.[session.channel].sessions.find(
-      ({ hello, isResponsive }) => isResponsive && hello?.instance !== session.hello?.instance,
+      (other) => other.hello?.instance !== session.hello?.instance && isLive(other),
     );
     if (older === undefined) return undefined;
     const addresses = { address: remote.address, other: this.remoteOf(older).address };

@@ -184,6 +184,23 @@ describe('connections', () => {
     expect(server.connectionCount).toBe(1);
   });
 
+  test('accepts a rebooted host between infrequent heartbeats, but rejects a clone at another address', async () => {
+    const { node, network, certificateOf, clock } = memoryCluster({ a: 'manager', w: 'worker' });
+    const server = node('a');
+    const session = { ...byteStream, callers: ['worker'] } as const;
+    const ping = { ...echo, callers: ['worker'] } as const;
+    server.handleCall(ping, (request) => request);
+    server.handleStream(session, (stream) => stream.expectMessageEvery(60_000));
+    (await node('w').open(a, session, x)).expectMessageEvery(60_000);
+    for (let second = 0; second < 10; second++) {
+      await waitForDelivery();
+      clock.advance(1_000);
+    }
+    const clone = node('w', { network: network.forHost('elsewhere', certificateOf('w')) });
+    await expect(clone.call(a, ping, x)).rejects.toThrow('two hosts use the identity of node w');
+    expect(textOf(await node('w').call(a, ping, x))).toBe('x');
+  });
+
   test('rejects a clone of a node that this side dialed', async () => {
     const { client, node, server } = managers();
     client.handleCall(echo, (request) => request);

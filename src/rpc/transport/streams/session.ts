@@ -118,7 +118,12 @@ export class Session implements Multiplexer {
     return this.#closeReason;
   }
 
-  /** Whether the peer has sent data recently or has not yet had time to respond to a ping. */
+  /** Whether the peer has sent data in the last few seconds. */
+  get hasRecentData(): boolean {
+    return this.#silentTicks <= PING_AFTER_TICKS;
+  }
+
+  /** Whether the peer has sent data within its heartbeat period or has not yet had time to respond to a ping. */
   get isResponsive(): boolean {
     return this.#unexpectedSilentTicks <= PING_AFTER_TICKS;
   }
