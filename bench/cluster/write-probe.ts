@@ -22,13 +22,13 @@ export class WriteProbe {
     await this.#running;
   }
 
-  /** Returns the number of acknowledged writes. Throws if a running manager lacks one of them. */
+  /** Returns the number of acknowledged writes. Throws if a running manager is missing one of them. */
   async verify(): Promise<number> {
     if (this.#acknowledged.length === 0) throw new Error('no write was acknowledged');
     for (const host of this.#cluster.managers) {
       const stored = new Set(await this.#cluster.docker('config ls --format {{.Name}}', { host }));
       const lost = this.#acknowledged.filter((name) => !stored.has(name));
-      if (lost.length > 0) throw new Error(`${host.name} lacks acknowledged writes: ${lost.join(', ')}`);
+      if (lost.length > 0) throw new Error(`${host.name} is missing acknowledged writes: ${lost.join(', ')}`);
     }
     return this.#acknowledged.length;
   }

@@ -27,7 +27,7 @@ interface StartOptions {
   /** A command that executes the daemon without forking, such as `nsenter` with its options. */
   readonly prefix?: readonly string[];
   /** Defaults to true. The measurement wakes the daemon 200 times per second, which adds to its CPU time. */
-  readonly measuresLoopDelay?: boolean;
+  readonly shouldMeasureLoopDelay?: boolean;
 }
 
 /** A Ruche daemon in a temporary directory. It runs from the built bundle if one exists, and otherwise from source. */
@@ -49,7 +49,7 @@ export class Daemon {
   static async start(
     engine: 'embedded' | 'docker',
     dockerSocket?: string,
-    { prefix = [], measuresLoopDelay = true }: StartOptions = {},
+    { prefix = [], shouldMeasureLoopDelay = true }: StartOptions = {},
   ): Promise<Daemon> {
     const directory = await mkdtemp(join(tmpdir(), `ruche-bench-${engine}-`));
     const pathTo = (name: string) => join(directory, name);
@@ -74,7 +74,7 @@ export class Daemon {
     const daemon = new Daemon(directory, child);
     try {
       await daemon.#waitForReady();
-      if (measuresLoopDelay) child.kill('SIGUSR2');
+      if (shouldMeasureLoopDelay) child.kill('SIGUSR2');
       return daemon;
     } catch (error) {
       await daemon.dispose();

@@ -43,7 +43,7 @@ export class SweepNode {
     if (network === undefined) throw new Error('failed to create a network namespace');
     const daemon = await Daemon.start('embedded', undefined, {
       prefix: [...meter.prefix, ...network.nsenterPrefix],
-      measuresLoopDelay: false,
+      shouldMeasureLoopDelay: false,
     });
     cleanup.defer(() => daemon.dispose());
     const engineGroup = ownerName(join(daemon.directory, 'state'));

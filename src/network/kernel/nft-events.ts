@@ -8,7 +8,8 @@ const [NEW_CHAIN, NEW_GENERATION] = [3, 15].map((message) => (SUBSYSTEM << 8) | 
 /**
  * A command that prints raw nftables netlink messages. `nft monitor` would cover only one namespace. The address
  * selects the nftables multicast group. The socket options are NETLINK_LISTEN_ALL_NSID, NETLINK_NO_ENOBUFS and
- * SO_RCVBUFFORCE. The buffer has 16 MiB, because a large transaction that loses its signature looks like a foreign change.
+ * SO_RCVBUFFORCE. The buffer has 16 MiB, because a large transaction that loses its signature is mistaken for a
+ * foreign change.
  */
 export const RULES_MONITOR = [
   'socat',

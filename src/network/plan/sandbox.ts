@@ -68,7 +68,7 @@ export function sandboxItems(
   ];
 }
 
-/** The sandbox owns the VIPs, so that it answers ARP requests and pings, and rejects clients if there is no backend. */
+/** The sandbox owns the VIPs, so it responds to ARP requests and pings, and rejects clients if there is no backend. */
 const vipItems = memoize(({ vips }: DesiredService) => vips.map((vip) => singleAddressItem('br0', vip)));
 
 /** Returns the sandbox's end of a task's link. */

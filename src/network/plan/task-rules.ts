@@ -18,7 +18,7 @@ export function taskRules(endpoints: readonly LocalTask[], ingressSubnets: reado
   return { family: 'inet', sets: new Map(), chains };
 }
 
-/** Returns the rules that redirect a task's DNS queries to the node, if this endpoint leads to the DNS server. */
+/** Returns the rules that redirect a task's DNS queries to the node, if this endpoint has the route to the DNS server. */
 function dnsRulesOf(task: LocalTask): readonly string[] {
   return [
     ...(servesDockerNameServer(task) ? [dockerNameServerRule] : []),
@@ -29,7 +29,7 @@ function dnsRulesOf(task: LocalTask): readonly string[] {
 
 /**
  * Returns the rules that redirect DNS queries to the node, for a container whose DNS servers can no longer be changed.
- * The node forwards the queries that it cannot answer. Only queries that would leave through Ruche's link are
+ * The node forwards the queries that it cannot resolve. Only queries that would leave through Ruche's link are
  * redirected, so other routes are unaffected, as is the container after it disconnects.
  */
 function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {

@@ -81,7 +81,7 @@ export function nodeRecords(view: View, { ID, Status, Internal, Description }: N
 
 /**
  * Returns one record for each of the task's networks, from assignment until the task reaches a terminal state. Other
- * nodes thus learn its location before it starts.
+ * nodes thus learn its location before it starts, unless a large cluster delays the broadcast.
  */
 export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const { ID, NodeID, ServiceID, Slot, Status, DesiredState, NetworksAttachments = [], Internal } = task;
