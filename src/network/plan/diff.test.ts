@@ -374,6 +374,14 @@ test('recreates a veth pair if one end is missing', () => {
   );
 });
 
+test("sets a link's sysctls again when it is recreated", () => {
+  const lines = diffLines(new Map([...complete].filter(([name]) => name !== SANDBOX))).flat();
+  expect(lines).toContain('machine ip: link delete ruche.demo');
+  expect(lines.filter((line) => line.startsWith('machine sh:'))).toEqual([
+    expect.stringContaining('ruche.demo/route_localnet'),
+  ]);
+});
+
 test("skips a task whose namespace does not exist yet and keeps a task's own items", () => {
   const absent = new Map([...complete].filter(([name]) => name !== 'r-web1'));
   absent.set(

@@ -169,6 +169,7 @@ export function deviceOf(item: Item): string | undefined {
     case 'link':
       return item.name;
     case 'setting':
+      return /^ipv[46]\/conf\/(?!all\/|default\/)([^/]+)\//.exec(item.name)?.[1];
     case 'rules':
       return undefined;
     default:
