@@ -107,6 +107,9 @@ export class NetworkKernel {
         this.#excluded = this.#excluded.union(unconverged);
         [plan, state] = [without(plan, unconverged), without(state, unconverged)];
       }
+      // A repair verifies the sandboxes that it recreates.
+      if (!isFromCache)
+        for (const name of plan.keys()) if (this.#options.isSandbox(name) && !state.has(name)) invalidated.add(name);
       const stages = diffPlan(plan, state, this.#options.isSandbox);
       const { done, failures } = await this.#run(stages, round > 0);
       const isDone = failures.length === 0;
