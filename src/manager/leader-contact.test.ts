@@ -1,17 +1,20 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { settle } from '../../test/support/replication/fixtures.ts';
+import type { Leadership } from '../replication/index.ts';
 import { storeError } from '../store/index.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { UptimeClock } from './uptime-clock.ts';
 
-function setup() {
+function setup(heartbeatPeriodMs = 1_000) {
   const clock = new ManualClock();
   const uptime = new UptimeClock(clock);
   const events: string[] = [];
   let respond: () => Promise<void> = () => Promise.resolve();
+  const leadership = { role: 'follower' };
   const contact = new LeaderContact({
-    log: { readBarrier: () => respond() },
+    log: { readBarrier: () => respond(), leadership: () => leadership as Leadership },
+    heartbeatPeriodMs: () => heartbeatPeriodMs,
     clock,
     uptimeNow: () => uptime.now(),
     onEstablished: () => events.push('established'),
@@ -23,7 +26,7 @@ function setup() {
       await settle(1);
     }
   };
-  return { contact, events, advance, respondWith: (next: () => Promise<void>) => (respond = next) };
+  return { clock, leadership, contact, events, advance, respondWith: (next: () => Promise<void>) => (respond = next) };
 }
 
 test('loses contact after 5 s without a leader response and regains it with the next one', async () => {
@@ -52,6 +55,39 @@ test('does not establish contact from a response that arrives too late', async (
   await started;
   await advance(2_000);
   expect(events).toEqual([]);
+  contact.stop();
+});
+
+test('keeps contact while every probe takes two seconds', async () => {
+  const { clock, contact, events, advance, respondWith } = setup();
+  await contact.start();
+  respondWith(() => new Promise((resolve) => clock.after(2_000, resolve)));
+  await advance(30_000);
+  expect(events).toEqual(['established']);
+  contact.stop();
+});
+
+test('waits for two heartbeat periods if that is longer than 5 s', async () => {
+  const { contact, advance, respondWith } = setup(5_000);
+  await contact.start();
+  respondWith(() => Promise.reject(storeError('no-leader')));
+  await advance(9_500);
+  expect(contact.isEstablished).toBe(true);
+  await advance(500);
+  expect(contact.isEstablished).toBe(false);
+  contact.stop();
+});
+
+test('an overloaded leader keeps contact until it steps down', async () => {
+  const { contact, leadership, advance, respondWith } = setup();
+  leadership.role = 'leader';
+  await contact.start();
+  respondWith(() => new Promise(() => undefined));
+  await advance(20_000);
+  expect(contact.isEstablished).toBe(true);
+  leadership.role = 'follower';
+  await advance(1_000);
+  expect(contact.isEstablished).toBe(false);
   contact.stop();
 });
 

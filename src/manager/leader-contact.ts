@@ -5,16 +5,19 @@ import type { ReplicatedLog } from '../replication/index.ts';
 const PROBE_INTERVAL_MS = 1_000;
 
 /**
- * How long contact lasts without a successful probe. This is longer than an election, but short enough for this
- * manager's agents to find another manager before the leader marks them down.
+ * Contact lasts for two heartbeat periods without a successful probe, and at least for this long. That is longer than an
+ * election, but a third of the time that this manager's agents have to find another manager before they are marked down.
  */
-export const CONTACT_TIMEOUT_MS = 5_000;
+const MIN_TIMEOUT_MS = 5_000;
+const TIMEOUT_PERIODS = 2;
 
 export interface LeaderContactOptions {
-  readonly log: Pick<ReplicatedLog, 'readBarrier'>;
+  readonly log: Pick<ReplicatedLog, 'readBarrier' | 'leadership'>;
   readonly clock: Clock;
   /** Returns the process uptime, which excludes time during which the process was suspended. */
   readonly uptimeNow: () => Instant;
+  /** Returns the cluster's current heartbeat period for agents, in milliseconds. */
+  readonly heartbeatPeriodMs: () => number;
   readonly onEstablished: () => void;
   readonly onLost: () => void;
 }
@@ -23,7 +26,8 @@ export interface LeaderContactOptions {
  * Tracks whether this manager has two-way connectivity with the cluster.
  *
  * The probe is a read barrier. It succeeds only if a leader with a quorum responds and this manager has applied all
- * entries up to that point. A leader is in contact for as long as it leads.
+ * entries up to that point. A leader stays in contact for as long as it leads, even if its probes are slow. It steps down
+ * by itself when it loses the quorum, and closing its sessions would only add to the load that delays the probes.
  */
 export class LeaderContact {
   readonly #options: LeaderContactOptions;
@@ -60,9 +64,9 @@ export class LeaderContact {
     const [result] = await Promise.allSettled([log.readBarrier()]);
     if (this.#isStopped) return;
     if (result.status === 'fulfilled') this.#onProbeSucceeded(sentAt);
-    // A probe that succeeded too late says nothing about the current state, so retry immediately.
-    const isLate = result.status === 'fulfilled' && !this.#isEstablished;
-    this.#cancelProbeTimer = clock.after(isLate ? 0 : PROBE_INTERVAL_MS, () => void this.#probe());
+    // The interval includes the probe's own duration, so that slow responses use up as little of the timeout as possible.
+    const delayMs = Math.max(0, sentAt + PROBE_INTERVAL_MS - uptimeNow());
+    this.#cancelProbeTimer = clock.after(delayMs, () => void this.#probe());
   }
 
   #onProbeSucceeded(sentAt: Instant): void {
@@ -74,13 +78,17 @@ export class LeaderContact {
   }
 
   #remainingMs(): number {
-    return this.#lastProbeSentAt + CONTACT_TIMEOUT_MS - this.#options.uptimeNow();
+    const { heartbeatPeriodMs, uptimeNow } = this.#options;
+    return this.#lastProbeSentAt + Math.max(MIN_TIMEOUT_MS, TIMEOUT_PERIODS * heartbeatPeriodMs()) - uptimeNow();
   }
 
   #checkExpiry(): void {
+    const { clock, log } = this.#options;
     const remainingMs = this.#remainingMs();
-    if (remainingMs > 0) {
-      this.#cancelExpiryTimer = this.#options.clock.after(remainingMs, () => this.#checkExpiry());
+    if (remainingMs > 0 || log.leadership().role === 'leader') {
+      // The heartbeat period may be shortened in the meantime.
+      const delayMs = remainingMs > 0 ? Math.min(remainingMs, MIN_TIMEOUT_MS) : PROBE_INTERVAL_MS;
+      this.#cancelExpiryTimer = clock.after(delayMs, () => this.#checkExpiry());
       return;
     }
     this.#isEstablished = false;

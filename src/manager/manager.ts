@@ -12,6 +12,7 @@ import {
 import { createLoops, demoteNode, type Loop, type QuarantineReport } from '../control/index.ts';
 import {
   entriesForSlowFollowers,
+  heartbeatPeriodMs,
   type KindName,
   kindNames,
   kinds,
@@ -233,6 +234,7 @@ export class Manager {
       log,
       clock,
       uptimeNow,
+      heartbeatPeriodMs: () => heartbeatPeriodMs(this.#store.cluster()?.Spec ?? {}),
       onEstablished: () => this.#dispatcher.start(),
       onLost: () => this.#dispatcher.stop(NO_CONTACT),
     });
