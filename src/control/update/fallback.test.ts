@@ -117,7 +117,7 @@ test('keeps the old task while its address would only be reserved for another no
   world.run(10);
   const spare = world.addNode();
   expect(update(world, ID)).toEqual([3, 3]);
-  expect(world.live(ID).filter(({ Status }) => Status.Err?.includes('use a network with a larger'))).toHaveLength(1);
+  expect(world.live(ID).filter(({ Status }) => Status.Err?.includes('a network with a larger'))).toHaveLength(1);
   world.removeNode(spare.ID);
   world.run(60);
   expect(world.service(ID).UpdateStatus?.Message).toBe(FELL_BACK);
