@@ -12,7 +12,7 @@ const MAX_WORKERS_PER_POOL = 1_250;
 export const SIMULATED_LABEL = 'ruche.simulated';
 
 /** Simulated workers advertise addresses in this benchmark range (RFC 2544). The lab drops packets to it. */
-export const SIMULATED_SUBNET = '198.19.0.0/16';
+export const SIMULATED_SUBNET = '198.19.0.0/18';
 
 /** A process that runs the simulated workers with the numbers `first` to `first + count - 1`. */
 export interface Pool {
