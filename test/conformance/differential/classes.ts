@@ -139,6 +139,7 @@ export const classes: readonly DifferenceClass[] = [
     matches: anyOf(
       field(/\.Networks\.d\d+-network\d+x\.Gateway$/, /^""$/, /^"(<ip>|100\.[\d.]+)"$/),
       field(/\.Networks\.d\d+-network\d+x\.IPAMConfig$/, /^\{"IPv4Address":"[^"]+"\}$/, /^(null|\{\})$/),
+      field(/\.Networks\.bridge\.IPAMConfig$/, /^null$/, /^\{"IPv4Address":"<ip>"\}$/),
       field(/\.(NetworkSettings|bridge)\.Gateway$/, /^"<ip>"$/, /^""$/),
       field(/\.(NetworkSettings|bridge)\.IPPrefixLen$/, /^16$/, /^32$/),
     ),

@@ -61,7 +61,8 @@ function listTasks(s: Scenario): void {
   s.list('/tasks', [
     { service: [s.refer('service', name)] },
     { service: [s.name('app'), s.name('app')] },
-    { name: [s.pick([name, `${name}.1`, s.prefix])] },
+    // Without the second dot, the filter would also match a global task on a node whose random ID starts with 1.
+    { name: [s.pick([name, `${name}.1.`, s.prefix])] },
     { id: [reference('task', 'service', name)] },
     { 'desired-state': s.some(['running', 'shutdown', 'accepted', 'asleep'], 1, 2) },
     s.labelFilter(),
