@@ -141,6 +141,11 @@ describe('a service VIP', () => {
     expect(await nodes.pings(1, '10.77.1.200')).toBe(true);
   });
 
+  test('keeps translating a half-closed connection for an hour', async () => {
+    const command = ['cat', '/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait'];
+    expect((await nodes.in(sandboxName(nodes.owner(1), DEMO), command)).stdout.trim()).toBe('3600');
+  });
+
   test('preserves the client address if the client has flushed its own rules', async () => {
     await nodes.apply(1, desiredStateFor(1, nodes, [2]));
     await nodes.inTask(1, 'nft', 'flush ruleset');

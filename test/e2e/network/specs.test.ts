@@ -86,7 +86,6 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       ['Aliases', 'web', requestAll('www'), /^node1 node2$/],
       ['the endpoint mode vip', 'web', lookup('www'), /^1$/],
       ['the endpoint mode dnsrr', 'hidden', lookup('hidden'), /^2$/],
-      ['the timeout for half-closed connections', 'web', 'cat /proc/sys/net/netfilter/*_close_wait', /^3600$/],
     ])('%s takes effect in a task', async (_field, service, script, expected) => {
       await expect.poll(() => inTask(node, service, script), { timeout: 30_000 }).toMatch(expected);
     });
