@@ -1,12 +1,15 @@
 import { setMaxListeners } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { addAbortSignal } from 'node:stream';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
 import { Router } from './http/router.ts';
-import { createHttpServer } from './http/server.ts';
+import { createHttpServer, serveTunnel } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
+import { ContainerLocator } from './remote/locator.ts';
+import { withRemoteTasks } from './remote/routes.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
 import { explainNoLeader } from './swarm/manager-access.ts';
@@ -36,8 +39,9 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const stopping = new AbortController();
   // Every open stream listens to this signal.
   setMaxListeners(0, stopping.signal);
+  const locator = new ContainerLocator(ports);
   const pipeline: Pipeline = {
-    router: new Router(createRoutes(ports, journal)),
+    router: new Router(createRoutes(ports, journal).map((route) => withRemoteTasks(ports, locator, route))),
     middleware: [
       ...(ports.middleware ?? []),
       checkOrigin,
@@ -49,6 +53,10 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   };
   const standard = standardHeaders(ports.engineInfo.version().version);
   const servers: Array<{ readonly server: Server; readonly unbind: () => Promise<void> }> = [];
+  const tunnelServer = createHttpServer({ ...pipeline, standard, transport: { kind: 'node' } });
+  ports.tunnels?.acceptTunnels((connection, from) =>
+    serveTunnel(tunnelServer, addAbortSignal(stopping.signal, connection), from),
+  );
 
   return {
     async listen(listener) {

@@ -103,3 +103,9 @@ export function engineRoutes(backend: EngineBackend | undefined): readonly Route
     };
   });
 }
+
+/** Reports whether a route is an engine endpoint whose response is not a single document. */
+export function isStreamingEndpoint({ method, path }: Route): boolean {
+  const table: Readonly<Record<string, EngineEndpointInfo>> = endpoints;
+  return table[`${method} ${path}`]?.response !== undefined;
+}

@@ -16,6 +16,25 @@ export const apiError = defineErrors({
       `pruning only anonymous volumes requires Docker Engine API ${required}, but this node's engine supports ${actual}: prune all unused volumes (--all), or upgrade the engine`,
   },
   'api-no-such-exec': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
+  'not-a-container': {
+    kind: 'notFound',
+    message: ({ reference, hint }: { reference: string; hint: string }) => `No such container: ${reference} (${hint})`,
+  },
+  'task-node-unreachable': {
+    kind: 'unavailable',
+    message: ({ node, reason }: { node: string; reason: string }) =>
+      `cannot reach node ${node}, which has this container (${reason}); to check the node, run: docker node ls`,
+  },
+  'task-node-lost': {
+    kind: 'unavailable',
+    message: ({ node, reason }: { node: string; reason: string }) =>
+      `lost the connection to node ${node}, so the output may be incomplete (${reason})`,
+  },
+  'exec-id-invalid': { kind: 'internal', message: () => "the container's engine returned an invalid exec ID" },
+  'port-forward-invalid': {
+    kind: 'invalid',
+    message: () => 'port forwarding requires a connection upgrade and a port parameter from 1 to 65535',
+  },
   'api-body-not-object': {
     kind: 'invalid',
     message: () => 'the request body must be a single JSON object',

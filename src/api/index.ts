@@ -2,7 +2,7 @@
  * The Docker Engine API, versions 1.24 to 1.51, as Swarm mode serves it.
  * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
- *   endpoints.
+ *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
 export { createApi } from './api.ts';
@@ -12,6 +12,7 @@ export type {
   ApiEvent,
   ApiPorts,
   BackupPort,
+  ContainersPort,
   EngineBackend,
   EngineInfo,
   EngineInfoPort,
@@ -23,5 +24,6 @@ export type {
   ResolvedJoin,
   SwarmControl,
   SwarmMembership,
+  TunnelsPort,
 } from './ports.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';

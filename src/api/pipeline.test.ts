@@ -76,7 +76,7 @@ const backends = {
 type Client = https.RequestOptions;
 
 /** Each function starts a listener and returns the options to connect to it, and the caller that the pipeline should see. */
-const listeners: Record<Caller['kind'], () => Promise<{ client: Client; caller: unknown }>> = {
+const listeners: Record<Exclude<Caller['kind'], 'node'>, () => Promise<{ client: Client; caller: unknown }>> = {
   async unix() {
     const socketPath = join(directory, 'api.sock');
     await api.listen({ kind: 'unix', path: socketPath });

@@ -1,5 +1,6 @@
+import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
-import type { ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
+import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
   Node,
@@ -187,6 +188,22 @@ export interface ApiEvent {
   readonly from?: string;
 }
 
+/** API connections between nodes, over the cluster's mutual TLS. */
+export interface TunnelsPort {
+  /** Connects to the API of another node. If the connection fails later, it is destroyed with a `RucheError`. */
+  openTunnel(node: Node, signal: AbortSignal): Promise<Duplex>;
+  /** Sets the function that serves incoming connections. `from` is the manager that opened or relayed one. */
+  acceptTunnels(accept: (connection: Duplex, from: NodeId) => void): void;
+}
+
+/** Access to this node's containers that is the same for both engines. */
+export interface ContainersPort {
+  /** Finds a container by ID, name or ID prefix. Resolves with `undefined` if there is none. */
+  inspect(reference: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
+  /** Connects to a TCP port from inside the container's network namespace. Rejects with a user-facing error. */
+  connect(container: ContainerInspect, port: number): Promise<Duplex>;
+}
+
 /** Implements the container, image and volume endpoints: either the embedded engine or a proxy to a Docker Engine. */
 export interface EngineBackend {
   /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
@@ -231,6 +248,8 @@ export interface ApiPorts {
   readonly backup: BackupPort;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
+  readonly containers?: ContainersPort;
+  readonly tunnels?: TunnelsPort;
   /** Runs for every request, before the built-in middleware. */
   readonly middleware?: readonly Middleware[];
   /** Returns this node's own attachments to swarm networks, as assigned by the managers. */

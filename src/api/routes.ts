@@ -1,6 +1,7 @@
 import { engineRoutes } from './engine-routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
+import { portForwardRoute } from './remote/routes.ts';
 import { swarmRoutes } from './swarm/cluster/routes.ts';
 import type { EventJournal } from './swarm/events/journal.ts';
 import { eventRoutes } from './swarm/events/routes.ts';
@@ -28,6 +29,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Rou
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),
     ...pluginRoutes,
+    portForwardRoute(ports),
     ...engineRoutes(ports.engine),
   ];
 }

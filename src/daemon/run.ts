@@ -13,6 +13,7 @@ import {
   backupPort,
   ContainerApiSocket,
   ensureDirectory,
+  localContainers,
   lockState,
   type NodeEngine,
   openDocker,
@@ -107,6 +108,8 @@ async function start(
     backup: backupPort(swarm, wall, random),
     engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
+    containers: localContainers(node.engine),
+    tunnels: swarm,
     nodeAttachments: node.network.status.nodeEndpoints,
     timeRequest: collector.timeRequest,
   });

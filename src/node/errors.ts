@@ -1,6 +1,12 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const nodeError = defineErrors({
+  'api-starting': { kind: 'unavailable', retryable: true, message: () => 'its daemon is still starting' },
+  'port-forward-failed': {
+    kind: 'conflict',
+    message: ({ container, port, reason }: { container: string; port: number; reason: string }) =>
+      `cannot connect to port ${port} of ${container}: ${reason}`,
+  },
   'api-relay-failed': {
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) =>

@@ -20,6 +20,7 @@ export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } fro
 export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
 export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
+export { localContainers } from './runtime/container-ports.ts';
 export { openDocker } from './runtime/docker/docker.ts';
 export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';

@@ -103,6 +103,8 @@ export const rpcError = defineErrors({
   },
   /** The peer sent an error that could not be decoded. */
   'call-rejected': { kind: 'invalid', message: ({ text }: { text: string }) => text },
+  'tunnel-closed': { kind: 'unavailable', message: () => 'the other node closed the stream' },
+  'tunnel-aborted': { kind: 'unavailable', message: () => 'the other node aborted the stream' },
   'stream-ended': {
     kind: 'unavailable',
     retryable: true,

@@ -10,6 +10,7 @@ export { rpcError } from './errors.ts';
 export {
   type AttachableNetwork,
   type AttachedContainer,
+  apiTunnel,
   certificateRenew,
   clusterMethods,
   imageArchive,
@@ -61,6 +62,7 @@ export type { Authorizer, PeerLink, Remote } from './transport/peers/network.ts'
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
 export { type RejectionEvent, RejectionLog } from './transport/peers/rejection-log.ts';
 export type { Stream } from './transport/streams/message-stream.ts';
+export { Tunnel } from './transport/streams/tunnel.ts';
 export type { CertificateReader, TlsCredentials } from './transport/tls/credentials.ts';
 export { listenTls, type TlsListener } from './transport/tls/listen.ts';
 export { tlsNetwork } from './transport/tls/network.ts';

@@ -75,7 +75,7 @@ export async function bridgeConnection(stream: ProcessStream, connection: Connec
  * Ends the output, and later closes a connection that the client leaves open. Closing it immediately with unread input would
  * reset it, and the client would lose the end of the output.
  */
-function endOutput(socket: Duplex): void {
+export function endOutput(socket: Duplex): void {
   socket.end(() => {
     if (!socket.destroyed) destroyAfterLinger(socket);
   });
@@ -86,7 +86,7 @@ function endOutput(socket: Duplex): void {
  * cannot distinguish a full close from a half-close, so an idle connection is probed with a zero-byte write, which
  * fails only after a full close.
  */
-function onDisconnect(socket: Duplex, callback: () => void): () => void {
+export function onDisconnect(socket: Duplex, callback: () => void): () => void {
   const timer = setInterval(() => {
     if (socket.readableEnded && socket.writable && socket.writableLength === 0) socket.write(new Uint8Array(0));
   }, DISCONNECT_PROBE_MS);

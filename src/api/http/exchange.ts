@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable, type Writable } from 'node:stream';
+import type { NodeId } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { readRequestBody } from './body.ts';
 import type { Target } from './path.ts';
@@ -11,6 +12,8 @@ const completed = new Error('the request completed');
 /** How the client is connected. A task that mounts the API socket uses the node's socket, so its caller is `unix`. */
 export type Caller =
   | { readonly kind: 'unix' }
+  /** A manager that forwards a request through a tunnel. The request has passed the pipeline of the first manager. */
+  | { readonly kind: 'node'; readonly nodeId: NodeId }
   /** TCP without TLS, which is allowed only on the loopback interface. */
   | { readonly kind: 'tcp'; readonly address: string }
   /** TLS with a verified client certificate. `subject` is its distinguished name, for example `O=example, CN=alice`. */
@@ -39,8 +42,8 @@ export class Exchange {
   readonly request: IncomingMessage;
   readonly caller: Caller;
   readonly route: RouteInfo;
-  readonly target: Target;
-  readonly params: Readonly<Record<string, string>>;
+  target: Target;
+  params: Readonly<Record<string, string>>;
   /** The minor part of the client's API version, from 24 to 51. */
   readonly apiMinor: number;
   readonly #output: Writable;
@@ -110,6 +113,13 @@ export class Exchange {
 
   param(name: string): string {
     return this.params[name] ?? '';
+  }
+
+  /** Changes a single-segment path parameter, and the target with it. `request.url` keeps what the client sent. */
+  replaceParam(name: string, value: string): void {
+    this.params = { ...this.params, [name]: value };
+    const rawPath = this.route.path.replace(/\{(\w+)\}/g, (_match, key: string) => encodeURIComponent(this.param(key)));
+    this.target = { ...this.target, rawPath, path: decodeURIComponent(rawPath) };
   }
 
   header(name: string): string | undefined {

@@ -39,3 +39,24 @@ export function streamContentType(hasTerminal: boolean, apiMinor: number): strin
     ? 'application/vnd.docker.raw-stream'
     : 'application/vnd.docker.multiplexed-stream';
 }
+
+/** Follows the frames of a multiplexed stream without buffering them, to tell where another frame can be inserted. */
+export class FrameCounter {
+  readonly #header = Buffer.alloc(HEADER_BYTES);
+  #headerBytes = 0;
+  #remainingBytes = 0;
+
+  get isAtBoundary(): boolean {
+    return this.#headerBytes === 0 && this.#remainingBytes === 0;
+  }
+
+  add(chunk: Buffer): void {
+    let offset = this.#remainingBytes;
+    while (offset < chunk.length) {
+      const copied = chunk.copy(this.#header, this.#headerBytes, offset);
+      this.#headerBytes = (this.#headerBytes + copied) % HEADER_BYTES;
+      offset += copied + (this.#headerBytes === 0 ? this.#header.readUInt32BE(4) : 0);
+    }
+    this.#remainingBytes = offset - chunk.length;
+  }
+}

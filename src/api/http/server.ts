@@ -3,7 +3,8 @@ import https from 'node:https';
 import type { Socket } from 'node:net';
 import { addAbortSignal, type Duplex } from 'node:stream';
 import type { TLSSocket, TlsOptions } from 'node:tls';
-import { RucheError } from '../../base/index.ts';
+import { assert, RucheError } from '../../base/index.ts';
+import type { NodeId } from '../../model/index.ts';
 import { readUpgradeBody } from './body.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming } from './exchange.ts';
@@ -30,7 +31,7 @@ const KEEPALIVE_DELAY_MS = 15_000;
 const MAX_HEADER_BYTES = 64 * 1024;
 
 /** How clients connect to a listener. It determines the `Caller` of their requests. */
-export type Transport = { readonly kind: 'unix' | 'tcp' } | { readonly kind: 'tls'; readonly tls: TlsOptions };
+export type Transport = { readonly kind: 'unix' | 'tcp' | 'node' } | { readonly kind: 'tls'; readonly tls: TlsOptions };
 
 export interface HttpOptions extends Pipeline {
   readonly transport: Transport;
@@ -87,7 +88,13 @@ export function createHttpServer(options: HttpOptions): Server {
 }
 
 /** Callers are cached per connection, because reading the peer certificate is slow. */
-const callers = new WeakMap<Socket, Caller>();
+const callers = new WeakMap<Duplex, Caller>();
+
+/** Serves a connection from another node. The server's transport must be `node`. */
+export function serveTunnel(server: Server, connection: Duplex, nodeId: NodeId): void {
+  callers.set(connection, { kind: 'node', nodeId });
+  server.emit('connection', connection);
+}
 
 /**
  * Identifies the caller. The kind comes from the listener, because a closed TCP socket has no remote address and must
@@ -97,6 +104,7 @@ function identifyCaller({ kind }: Transport, socket: Socket): Caller {
   if (kind === 'unix') return { kind };
   let caller = callers.get(socket);
   if (caller === undefined) {
+    assert(kind !== 'node', 'a tunnel must be served with serveTunnel');
     const address = socket.remoteAddress ?? '';
     caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: peerSubject(socket as TLSSocket) };
     callers.set(socket, caller);

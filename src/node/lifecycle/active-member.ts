@@ -1,8 +1,9 @@
+import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
 import { type Instant, messageOf } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
-import type { ClusterId, NodeId, NodeRole, Task } from '../../model/index.ts';
+import type { ClusterId, Node, NodeId, NodeRole, Task } from '../../model/index.ts';
 import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcError } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
@@ -18,6 +19,7 @@ import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
 import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
+import { type AcceptTunnel, openApiTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { identifyManager, isTokenOf } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
@@ -35,6 +37,7 @@ import { waitUntil } from './wait.ts';
 export interface MemberHooks {
   readonly onCommit: (commit: Commit) => void;
   readonly onSession: () => void;
+  readonly onTunnel: AcceptTunnel;
   /** Called when the node has been removed from the cluster. */
   readonly onRemoved: (reason: string) => void;
   /** Writes the member file. The write is durable when the promise resolves. */
@@ -151,6 +154,7 @@ export class ActiveMember {
       onDemoted: () => this.#desiredCertificate && this.#renewer.setDesired(...this.#desiredCertificate),
     });
     registerManagerHandlers(this.#peers, context, () => this.manager);
+    serveApiTunnels(this.#peers, member.nodeId, options.onTunnel);
     const searchOptions = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
     this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
@@ -297,6 +301,11 @@ export class ActiveMember {
     else if (sessionOwner === undefined || sessionOwner === this.#member.nodeId)
       yield* manager.dispatcher.taskLogs(nodeId, taskId, options, signal);
     else yield* remoteTaskLogs(this.#peers, sessionOwner, { nodeId, taskId, options }, signal);
+  }
+
+  /** Connects this manager to the API of another node. */
+  openTunnel(node: Node, signal: AbortSignal): Promise<Duplex> {
+    return openApiTunnel(this.#peers, this.#member.nodeId, node, signal);
   }
 
   /** Reports whether this node is cut off from all managers and the join token belongs to its own swarm. */

@@ -22,7 +22,7 @@ export type NodeState =
   | { readonly kind: 'error'; readonly error: string; readonly isManager?: boolean }
   | { readonly kind: 'running'; readonly member: ActiveMember };
 
-type MemberEvents = Pick<MemberHooks, 'onCommit' | 'onSession'>;
+type MemberEvents = Pick<MemberHooks, 'onCommit' | 'onSession' | 'onTunnel'>;
 
 /**
  * Owns the node's state and performs every transition: it starts and stops the member, and keeps the swarm directory consistent with it.

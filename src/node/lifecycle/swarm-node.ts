@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import { agentError } from '../../agent/index.ts';
 import {
   apiError,
@@ -6,6 +7,7 @@ import {
   type ResolvedJoin,
   type SwarmControl,
   type SwarmMembership,
+  type TunnelsPort,
 } from '../../api/index.ts';
 import { type Cancel, withTimeout } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
@@ -17,6 +19,7 @@ import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { ActiveMember, MemberReport } from './active-member.ts';
+import type { AcceptTunnel } from './api-tunnels.ts';
 import { withFirstReachable } from './join.ts';
 import { MemberSupervisor } from './member-supervisor.ts';
 import {
@@ -46,18 +49,23 @@ const LEAVE_TIMEOUT_MS = 15_000;
  * Implements the `docker swarm` commands for this node. It runs one command at a time, delegates the state transition to
  * `MemberSupervisor`, and waits until the result is visible to the client.
  */
-export class SwarmNode implements SwarmControl, LogsPort {
+export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
   readonly #context: MemberContext;
   readonly #operations = new OperationLock();
   readonly #supervisor: MemberSupervisor;
   readonly #commitListeners = new Set<(commit: Commit) => void>();
   readonly #sessionListeners = new Set<() => void>();
+  #acceptTunnel: AcceptTunnel | undefined;
 
   private constructor(context: MemberContext) {
     this.#context = context;
     this.#supervisor = new MemberSupervisor(context, this.#operations, {
       onCommit: (commit) => {
         for (const listener of this.#commitListeners) listener(commit);
+      },
+      onTunnel: (connection, from) => {
+        if (this.#acceptTunnel === undefined) throw nodeError('api-starting');
+        this.#acceptTunnel(connection, from);
       },
       onSession: () => {
         for (const listener of this.#sessionListeners) listener();
@@ -193,6 +201,16 @@ export class SwarmNode implements SwarmControl, LogsPort {
   watchCommits(listener: (commit: Commit) => void): Cancel {
     this.#commitListeners.add(listener);
     return () => this.#commitListeners.delete(listener);
+  }
+
+  async openTunnel(node: Node, signal: AbortSignal): Promise<Duplex> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.openTunnel(node, signal);
+  }
+
+  acceptTunnels(accept: AcceptTunnel): void {
+    this.#acceptTunnel = accept;
   }
 
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {

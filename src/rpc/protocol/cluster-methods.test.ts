@@ -23,6 +23,7 @@ test('each method has the expected channel and allowed callers', () => {
     'raft.messages control: manager',
     'raft.snapshot bulk: manager',
     'task.logs bulk: manager',
+    'api.tunnel bulk: manager',
     'image.archive bulk: worker manager',
     'image.exists control: manager',
     'image.fetch bulk: manager',

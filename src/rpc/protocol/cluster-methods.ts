@@ -41,6 +41,18 @@ export const taskLogs = streamMethod({
   limits: { windowBytes: 256 * KIB, messageBytes: 8 * MIB, queueBytes: 256 * KIB },
 });
 
+/** Carries one HTTP connection to the API of a node, which is the called node or a worker that it relays to. */
+export const apiTunnel = streamMethod({
+  name: 'api.tunnel',
+  callers: ['manager'],
+  channel: 'bulk',
+  maxConcurrent: 1024,
+  request: packed(object({ nodeId })),
+  up: opaque,
+  down: opaque,
+  limits: { windowBytes: MIB, messageBytes: 64 * KIB, queueBytes: 256 * KIB },
+});
+
 /** Streams an image that no registry has from a manager's engine to a node, in `docker save` format. */
 export const imageArchive = streamMethod({
   name: 'image.archive',
@@ -231,6 +243,7 @@ export const clusterMethods: readonly Method[] = [
   raftMessages,
   raftSnapshot,
   taskLogs,
+  apiTunnel,
   imageArchive,
   imageExists,
   imageFetch,

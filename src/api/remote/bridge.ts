@@ -1,0 +1,31 @@
+import type { Duplex } from 'node:stream';
+import { endOutput, onDisconnect } from '../engine/hijack.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { ResponseHeaders, UpgradeResponse } from '../http/response.ts';
+
+/**
+ * Returns the response that connects the client to `upstream`, with backpressure and half-close in both directions.
+ * The client gets all output however slowly it reads. If it disconnects, `upstream` is destroyed even if it is idle.
+ */
+export function bridge(exchange: Exchange, upstream: Duplex, headers: ResponseHeaders = {}): UpgradeResponse {
+  const abort = () => upstream.destroy(new Error('the client disconnected'));
+  let isTakenOver = false;
+  // Middleware may replace this response.
+  exchange.once('close', () => isTakenOver || abort());
+  return {
+    kind: 'upgrade',
+    status: 101,
+    statusText: 'UPGRADED',
+    headers: { ...headers, Connection: 'Upgrade', Upgrade: exchange.header('upgrade') ?? 'tcp' },
+    async takeOver(client, head) {
+      isTakenOver = true;
+      // If both directions have ended, `upstream` closes by itself once it has delivered the client's last input.
+      const stopWatching = onDisconnect(client, () => (client.readableEnded && client.writableFinished) || abort());
+      if (head.length > 0) upstream.write(head);
+      client.pipe(upstream).pipe(client);
+      if (!upstream.closed) await new Promise((resolve) => upstream.once('close', resolve));
+      stopWatching();
+      endOutput(client.unpipe(upstream).resume());
+    },
+  };
+}

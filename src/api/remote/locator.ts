@@ -1,0 +1,98 @@
+import { type NodeId, type ServiceId, TASK_ID_LABEL, type Task, type TaskId } from '../../model/index.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { RouteInfo } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import { taskName } from '../swarm/lookup.ts';
+import { findTask } from './task-names.ts';
+
+/** How many exec instances a manager remembers. It forgets the least recently used one first. */
+export const MAX_EXECS = 10_000;
+
+/** The container that a request refers to. */
+export interface ContainerLocation {
+  /** The name or ID under which the container's own engine knows it. */
+  readonly container: string;
+  /** The container's node, unless that is this node. */
+  readonly remoteNode: NodeId | undefined;
+  /** The task according to the store. A standalone container has none. */
+  readonly task: { readonly id: TaskId; readonly serviceId: ServiceId } | undefined;
+  /** For an exec instance, the error that cut off its stream. */
+  readonly failure?: Error;
+}
+
+/** Returns what the `id` parameter of a route names, or `undefined` if the route is not about one container. */
+export function subjectOf({ path }: RouteInfo): 'container' | 'exec' | undefined {
+  if (path.startsWith('/exec/{id}')) return 'exec';
+  return path.includes('/containers/{id}') ? 'container' : undefined;
+}
+
+/** Finds the container, task and node of requests for a container or an exec instance on a manager. */
+export class ContainerLocator {
+  readonly #ports: Pick<ApiPorts, 'swarm' | 'containers'>;
+  readonly #located = new WeakMap<Exchange, Promise<ContainerLocation | undefined>>();
+  readonly #execs = new Map<string, ContainerLocation>();
+
+  constructor(ports: Pick<ApiPorts, 'swarm' | 'containers'>) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Locates the container of a request, without contacting other nodes. The result is cached for the request, so
+   * middleware that calls this sees the task that the handler then acts on.
+   *
+   * Resolves with `undefined` if the container or exec instance is unknown, if this node is not a manager, or if another
+   * node has forwarded the request. The local engine handles such a request as it is.
+   *
+   * @throws {RucheError} The errors of `findTask`, or the engine's error if it cannot look for a local container.
+   */
+  locate(exchange: Exchange): Promise<ContainerLocation | undefined> {
+    const location = this.#located.get(exchange) ?? this.#find(exchange);
+    this.#located.set(exchange, location);
+    return location;
+  }
+
+  /** Records where an exec instance is, because later requests name only its ID. */
+  rememberExec(id: string, location: ContainerLocation): void {
+    this.#execs.delete(id);
+    this.#execs.set(id, location);
+    if (this.#execs.size > MAX_EXECS) this.#execs.delete(this.#execs.keys().next().value ?? id);
+  }
+
+  hasExec(id: string): boolean {
+    return this.#execs.has(id);
+  }
+
+  async #find(exchange: Exchange): Promise<ContainerLocation | undefined> {
+    const { swarm, containers } = this.#ports;
+    const subject = subjectOf(exchange.route);
+    const reference = exchange.param('id');
+    if (subject === undefined || containers === undefined || exchange.caller.kind === 'node') return undefined;
+    if (subject === 'exec') {
+      const location = this.#execs.get(reference);
+      if (location !== undefined) this.rememberExec(reference, location);
+      return location;
+    }
+    const manager = swarm.manager();
+    const membership = swarm.membership();
+    if (manager === undefined || membership.kind !== 'active') return undefined;
+
+    const local = await containers.inspect(reference, exchange.signal);
+    // There is no read barrier, because tasks must stay reachable while the cluster has no leader.
+    const view = manager.view();
+    if (local !== undefined) {
+      // Any container can have the label, for example from its image, but only one can have the task's name.
+      const labeled = view.get('task', local.Config.Labels?.[TASK_ID_LABEL] ?? '');
+      const isTask = labeled?.NodeID === membership.nodeId && local.Name === `/${taskName(view, labeled)}`;
+      return { container: reference, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
+    }
+    const task = findTask(view, reference);
+    if (task === undefined) return undefined;
+    return {
+      container: task.Status.ContainerStatus?.ContainerID || taskName(view, task),
+      remoteNode: task.NodeID === membership.nodeId ? undefined : task.NodeID,
+      task: identify(task),
+    };
+  }
+}
+
+const identify = ({ ID, ServiceID }: Task) => ({ id: ID, serviceId: ServiceID });

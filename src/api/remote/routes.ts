@@ -1,0 +1,66 @@
+import { engineError } from '../../engine/index.ts';
+import { isStreamingEndpoint } from '../engine-routes.ts';
+import { apiError } from '../errors.ts';
+import { readObject } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { ApiResponse } from '../http/response.ts';
+import { failWith, type Handler, type Route, unboundedRoute } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import { bridge } from './bridge.ts';
+import { forward } from './forward.ts';
+import { type ContainerLocator, subjectOf } from './locator.ts';
+
+/** Makes a route for one container or exec instance work for the tasks of all nodes. Other routes are unchanged. */
+export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, route: Route): Route {
+  const subject = subjectOf(route);
+  if (subject === undefined) return route;
+  const isStream = isStreamingEndpoint(route);
+
+  const serve = async (exchange: Exchange, handleLocally: Handler, upgradeBody?: Buffer): Promise<ApiResponse> => {
+    const location = await locator.locate(exchange);
+    if (location === undefined) return handleLocally(exchange);
+    // The docker CLI asks for the exit code when the stream ends. It must not report success for truncated output.
+    if (location.failure !== undefined) throw location.failure;
+    if (subject === 'container') exchange.replaceParam('id', location.container);
+    const onStreamEnd = (failure: Error | undefined) => {
+      if (subject === 'exec') locator.rememberExec(exchange.param('id'), { ...location, ...(failure && { failure }) });
+    };
+    const response = await (location.remoteNode === undefined
+      ? handleLocally(exchange)
+      : forward(ports, location.remoteNode, exchange, { isStream, upgradeBody, onStreamEnd }));
+    if (route.path === '/containers/{id}/exec' && response.status === 201) {
+      const id = createdId(response);
+      if (!/^[0-9a-f]{64}$/.test(id) || locator.hasExec(id)) throw apiError('exec-id-invalid');
+      locator.rememberExec(id, location);
+    }
+    return response;
+  };
+
+  const { handle, upgrade } = route;
+  return {
+    ...route,
+    handle: (exchange) => serve(exchange, handle),
+    ...(upgrade && { upgrade: (exchange, body) => serve(exchange, () => upgrade(exchange, body), body) }),
+  };
+}
+
+function createdId(response: ApiResponse): string {
+  if (response.kind === 'bytes') return String(readObject(response.body).Id);
+  return response.kind === 'json' ? (response.body as { readonly Id: string }).Id : ''; // The Engine API defines this shape.
+}
+
+/** Upgrades the connection to a raw stream to the TCP port of a container that the `port` parameter names. */
+export function portForwardRoute({ containers }: ApiPorts): Route {
+  const invalid = () => apiError('port-forward-invalid');
+  return {
+    ...unboundedRoute('POST /ruche/containers/{id}/port-forward', 'container', 'exec', failWith(invalid)),
+    async upgrade(exchange) {
+      const port = Number(exchange.query.get('port'));
+      if (!Number.isInteger(port) || port < 1 || port > 65_535) throw invalid();
+      const id = exchange.param('id');
+      const container = await containers?.inspect(id, exchange.signal);
+      if (containers === undefined || container === undefined) throw engineError('api-no-such-container', { id });
+      return bridge(exchange, await containers.connect(container, port));
+    },
+  };
+}
