@@ -4,10 +4,10 @@ import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { formatShellArgument, messageOf } from '../base/index.ts';
-import { downloadTo } from '../client/index.ts';
+import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
-import { resolveSocket, type SocketOptions } from './socket.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { version } from './version.ts';
 
 interface PassphraseOption {
@@ -19,23 +19,20 @@ const passphraseFile = '--passphrase-file <file>';
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
   const backup = program.command('backup').description('Create and verify backups of the swarm state');
-  backup
-    .command('create <file>', { isDefault: true })
+  withConnection(backup.command('create <file>', { isDefault: true }))
     .description('Write an encrypted backup of the swarm state while the managers keep running')
-    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
-    .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
     .option(
       passphraseFile,
       "File with the passphrase to encrypt the backup, or - for stdin (default: use the swarm's unlock key)",
     )
-    .action(async (file: string, options: PassphraseOption & SocketOptions) => {
+    .action(async (file: string, options: PassphraseOption & ConnectionOptions) => {
       if (existsSync(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
       if (!existsSync(dirname(file)))
         throw new Error(`the directory ${dirname(file)} does not exist; create it or choose another path`);
-      const socket = await resolveSocket(options, process.env.DOCKER_HOST);
+      const daemon = await resolveDaemon(options);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
-      await downloadTo(file, socket, '/ruche/backup', { Passphrase });
-      process.stdout.write(`Backup written to ${file}. ${verifyInstructions(file, socket, options)}\n`);
+      await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
+      process.stdout.write(`Backup written to ${file}. ${verifyInstructions(file, daemon, options)}\n`);
     });
   backup
     .command('verify <file>')
@@ -87,11 +84,11 @@ interface RestoreFlags {
 }
 
 /** Returns a command that verifies a new backup. It gets the passphrase from the same source as the backup did. */
-export function verifyInstructions(file: string, socket: string, { passphraseFile }: PassphraseOption): string {
+export function verifyInstructions(file: string, daemon: DaemonAddress, { passphraseFile }: PassphraseOption): string {
   const verify = `ruche backup verify ${formatShellArgument(file)} --passphrase-file ${formatShellArgument(passphraseFile ?? '-')}`;
   if (passphraseFile === '-') return `To check it, pipe the passphrase into: ${verify}`;
   if (passphraseFile !== undefined) return `To check it, run: ${verify}`;
-  const unlockKey = `docker -H ${formatShellArgument(`unix://${socket}`)} swarm unlock-key -q`;
+  const unlockKey = `docker -H ${formatShellArgument(formatAddress(daemon))} swarm unlock-key -q`;
   return `It is encrypted with the swarm's current unlock key. To check it, run: ${unlockKey} | ${verify}`;
 }
 

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { callApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, formatFindings } from '../diagnostics/index.ts';
-import { resolveSocket, type SocketOptions } from './socket.ts';
+import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 
 /** Registers `ruche doctor`, which exits with status 1 if the host lacks a prerequisite. */
 export function registerDoctor(program: Command): void {
@@ -30,7 +30,7 @@ export function registerNetwork(program: Command): void {
     .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
     .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
     .option('--json', 'Print the results as JSON')
-    .action(async (options: SocketOptions & { json?: true }) => {
+    .action(async (options: ConnectionOptions & { json?: true }) => {
       if (process.getuid?.() !== 0)
         throw new Error("inspecting this node's networks requires root; run: sudo ruche network doctor");
       const findings = [...(await checkNetworks()), engineRestartFinding(await engineInfo(options))];
@@ -40,7 +40,10 @@ export function registerNetwork(program: Command): void {
 }
 
 /** Returns undefined if the daemon is unreachable, because the networks can be checked without it. */
-async function engineInfo(options: SocketOptions): Promise<{ readonly LiveRestoreEnabled?: boolean } | undefined> {
-  const response = await callApi(await resolveSocket(options, process.env.DOCKER_HOST), '/info').catch(() => undefined);
+async function engineInfo(options: ConnectionOptions): Promise<{ readonly LiveRestoreEnabled?: boolean } | undefined> {
+  const selected = await resolveDaemon(options);
+  // The findings are about this host, even if the docker CLI points at another one.
+  const socket = typeof selected === 'string' ? selected : (await readConfiguration(undefined)).socket;
+  const response = await callApi(socket, '/info').catch(() => undefined);
   return response?.ok ? (response.body as { readonly LiveRestoreEnabled?: boolean }) : undefined; // The cast follows the Engine API format.
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { type ApiResponse, callApi } from '../client/index.ts';
-import { resolveSocket, type SocketOptions } from './socket.ts';
+import { type ApiResponse, callApi, type DaemonAddress } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 
 /** One node's entry in the response of `GET /ruche/services/{id}/placement`. */
 interface NodePlacement {
@@ -16,14 +16,11 @@ interface NodePlacement {
 
 /** Registers `ruche explain`, which shows which nodes could run another task and why the others cannot. */
 export function registerExplain(program: Command): void {
-  program
-    .command('explain <service-or-task>')
+  withConnection(program.command('explain <service-or-task>'))
     .description("Show which nodes can run a service's tasks, and why the others cannot")
-    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
-    .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
     .option('--json', 'Print the API response as JSON')
-    .action(async (name: string, options: SocketOptions & { json?: true }) => {
-      const response = await fetchPlacement(await resolveSocket(options, process.env.DOCKER_HOST), name);
+    .action(async (name: string, options: ConnectionOptions & { json?: true }) => {
+      const response = await fetchPlacement(await resolveDaemon(options), name);
       if (!response.ok) throw new Error(response.message);
       // The cast follows the documented response format.
       const nodes = response.body as readonly NodePlacement[];
@@ -35,12 +32,12 @@ export function registerExplain(program: Command): void {
  * Fetches the placement of a service, or of a task if no service matches. Rejects an empty name, `.` and `..`, which
  * would change the request path.
  */
-export async function fetchPlacement(socket: string, name: string): Promise<ApiResponse> {
+export async function fetchPlacement(daemon: DaemonAddress, name: string): Promise<ApiResponse> {
   if (/^\.{0,2}$/.test(name)) throw new Error(`${JSON.stringify(name)} is not a valid service name or task ID`);
   const id = encodeURIComponent(name);
-  const serviceResponse = await callApi(socket, `/ruche/services/${id}/placement`);
+  const serviceResponse = await callApi(daemon, `/ruche/services/${id}/placement`);
   if (serviceResponse.ok || serviceResponse.status !== 404) return serviceResponse;
-  const taskResponse = await callApi(socket, `/ruche/tasks/${id}/placement`);
+  const taskResponse = await callApi(daemon, `/ruche/tasks/${id}/placement`);
   if (taskResponse.ok || taskResponse.status !== 404) return taskResponse;
   return {
     ...taskResponse,

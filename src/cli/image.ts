@@ -4,9 +4,10 @@ import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { uploadTo } from '../client/index.ts';
 import { packImages, writeArchive } from '../engine/embedded/images/index.ts';
-import { resolveSocket, type SocketOptions } from './socket.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { collect } from './options.ts';
 
-interface PackFlags extends SocketOptions {
+interface PackFlags extends ConnectionOptions {
   readonly tag: readonly string[];
   readonly program?: readonly string[];
   readonly change?: readonly string[];
@@ -26,8 +27,7 @@ To load the image into another daemon, add: --output - | docker load`;
 /** Registers `ruche image pack`, which builds an image without a registry or a Dockerfile. */
 export function registerImage(program: Command): void {
   const image = program.command('image').description('Create images (use docker image for all other image operations)');
-  image
-    .command('pack <folder>')
+  withConnection(image.command('pack <folder>'))
     .description(
       'Create an image from a folder and, optionally, executables from this host with their shared libraries',
     )
@@ -43,8 +43,6 @@ export function registerImage(program: Command): void {
       '-o, --output <file>',
       'Write an archive for docker load to a file, or - for stdout, instead of loading the image',
     )
-    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
-    .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
     .addHelpText('after', examples)
     .action(pack);
 }
@@ -55,11 +53,7 @@ async function pack(folder: string, flags: PackFlags): Promise<void> {
   const searchPath = [process.env.PATH, dirname(process.execPath)].join(delimiter);
   const archive = writeArchive(await packImages({ folder, destination, programs, searchPath }, [{ names, changes }]));
   if (output === undefined) {
-    const socket = await resolveSocket(flags, process.env.DOCKER_HOST);
-    process.stdout.write(await uploadTo(socket, '/images/load?quiet=1', archive));
+    const daemon = await resolveDaemon(flags);
+    process.stdout.write(await uploadTo(daemon, '/images/load?quiet=1', archive));
   } else await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output));
-}
-
-function collect(value: string, previous: readonly string[] = []): readonly string[] {
-  return [...previous, value];
 }

@@ -1,10 +1,16 @@
 import { Command } from 'commander';
 import { registerBackup } from './backup.ts';
+import { registerCompletion } from './completion.ts';
+import { registerDialStdio } from './connection.ts';
 import { registerDaemon } from './daemon.ts';
 import { registerDoctor, registerNetwork } from './doctor.ts';
+import { addExamples } from './examples.ts';
+import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
 import { registerImage } from './image.ts';
 import { registerLab } from './lab.ts';
+import { registerMembership } from './membership.ts';
+import { registerPortForward } from './port-forward.ts';
 import { version } from './version.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
@@ -22,11 +28,17 @@ export function createProgram(): Command {
       process.stdout.write(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
     });
   registerDaemon(program);
+  registerMembership(program);
+  registerExec(program);
+  registerPortForward(program);
   registerBackup(program);
   registerDoctor(program);
   registerExplain(program);
   registerImage(program);
   registerLab(program);
   registerNetwork(program);
+  registerCompletion(program);
+  registerDialStdio(program);
+  addExamples(program);
   return program;
 }

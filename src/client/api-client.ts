@@ -1,9 +1,12 @@
 import { createWriteStream } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../base/index.ts';
+import { type DaemonAddress, formatAddress } from './address.ts';
+import { connectionOptions } from './connect.ts';
 
 /** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
 const TIMEOUT_MS = 30_000;
@@ -18,19 +21,24 @@ export interface ApiRequestOptions {
   /** Sent as JSON in a `POST` request. */
   readonly body?: unknown;
   readonly signal?: AbortSignal;
+  readonly method?: 'POST' | 'PUT' | 'DELETE';
+  /** The deadline for the whole request, or 0 for none. The default is 30 seconds. */
+  readonly timeoutMs?: number;
 }
 
 const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
 /** Calls the API and parses the JSON response. Rejects if the daemon is unreachable or the response is not JSON. */
 export async function callApi(
-  socketPath: string,
+  daemon: DaemonAddress,
   path: string,
-  { body, signal }: ApiRequestOptions = {},
+  { body, signal, method, timeoutMs = TIMEOUT_MS }: ApiRequestOptions = {},
 ): Promise<ApiResponse> {
-  const options = { path, timeout: TIMEOUT_MS, ...(signal && { signal }), ...(body !== undefined && postJson) };
-  const response = await send(socketPath, options, (req) => {
-    req.on('timeout', () => req.destroy(new Error(`timed out after ${TIMEOUT_MS / 1000} s`)));
+  const options = { path, ...(signal && { signal }), ...(body !== undefined && postJson), ...(method && { method }) };
+  const response = await send(daemon, options, (req) => {
+    const expire = () => req.destroy(new Error(`timed out after ${timeoutMs / 1000} s`));
+    const timer = timeoutMs > 0 ? setTimeout(expire, timeoutMs).unref() : undefined;
+    req.once('close', () => clearTimeout(timer));
     req.end(body === undefined ? undefined : JSON.stringify(body));
   });
   const status = response.statusCode ?? 0;
@@ -39,13 +47,39 @@ export async function callApi(
     if (status < 200 || status >= 300) return { ok: false, status, message: errorMessage(received) };
     return { ok: true, body: received === '' ? undefined : JSON.parse(received) };
   } catch (cause) {
-    throw unreachable(socketPath, cause);
+    throw unreachable(daemon, cause);
   }
 }
 
+/** Like `callApi`, but returns only the body, unvalidated, and rejects with the daemon's message on an error status. */
+export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?: ApiRequestOptions): Promise<T> {
+  const response = await callApi(daemon, path, options);
+  if (!response.ok) throw new Error(response.message);
+  return response.body as T;
+}
+
+/** Posts `body` as JSON and returns the raw stream that the connection switches to. Rejects like `fetchApi`. */
+export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {}): Promise<Duplex> {
+  const headers = { ...postJson.headers, connection: 'Upgrade', upgrade: 'tcp' };
+  return new Promise((resolve, reject) => {
+    const onUpgrade = (_response: IncomingMessage, socket: Duplex, head: Buffer) => {
+      socket.allowHalfOpen = true;
+      if (head.length > 0) socket.unshift(head);
+      resolve(socket);
+    };
+    send(
+      daemon,
+      { path, method: 'POST', headers },
+      (req) => void req.on('upgrade', onUpgrade).end(JSON.stringify(body)),
+    )
+      .then(async (declined) => reject(new Error(errorMessage(await text(declined)))))
+      .catch(reject);
+  });
+}
+
 /** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only when complete. */
-export async function downloadTo(file: string, socketPath: string, path: string, body: unknown): Promise<void> {
-  const response = await send(socketPath, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
+export async function downloadTo(file: string, daemon: DaemonAddress, path: string, body: unknown): Promise<void> {
+  const response = await send(daemon, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
   if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
   const partial = `${file}.part`;
   try {
@@ -66,9 +100,9 @@ interface ProgressLine {
 }
 
 /** Posts a tar archive and returns the daemon's progress output. Rejects if that output reports an error. */
-export async function uploadTo(socketPath: string, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
+export async function uploadTo(daemon: DaemonAddress, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
-  const response = await send(socketPath, options, (req) => pipeline(archive, req));
+  const response = await send(daemon, options, (req) => pipeline(archive, req));
   const received = await text(response);
   if (response.statusCode !== 200) throw new Error(errorMessage(received));
   const lines = received
@@ -82,20 +116,20 @@ export async function uploadTo(socketPath: string, path: string, archive: AsyncI
 
 /** Resolves when the response headers arrive. A later `writeBody` failure is ignored, as the response explains it. */
 function send(
-  socketPath: string,
+  daemon: DaemonAddress,
   options: RequestOptions,
   writeBody: (req: ClientRequest) => Promise<void> | undefined,
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const req = request({ socketPath, ...options }, resolve);
-    req.on('error', (cause) => reject(unreachable(socketPath, cause)));
+    const req = request({ ...connectionOptions(daemon), ...options }, resolve);
+    req.on('error', (cause) => reject(unreachable(daemon, cause)));
     writeBody(req)?.catch(reject);
   });
 }
 
-function unreachable(socketPath: string, cause: unknown): Error {
+function unreachable(daemon: DaemonAddress, cause: unknown): Error {
   return new Error(
-    `cannot reach the daemon at ${socketPath} (${messageOf(cause)}); check that it is running, or use --socket to select another socket`,
+    `cannot reach the daemon at ${formatAddress(daemon)} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
     { cause },
   );
 }

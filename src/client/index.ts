@@ -1,2 +1,4 @@
-/** A minimal client for the daemon's API socket, used by the CLI and the lab. */
-export { type ApiResponse, callApi, downloadTo, uploadTo } from './api-client.ts';
+/** A minimal client for the daemon's API over a Unix socket, TCP, TLS or SSH, used by the CLI and the lab. */
+export { type DaemonAddress, dockerAddress, formatAddress } from './address.ts';
+export { type ApiResponse, callApi, downloadTo, fetchApi, upgradeApi, uploadTo } from './api-client.ts';
+export { demultiplex } from './demultiplex.ts';

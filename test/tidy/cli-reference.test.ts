@@ -1,5 +1,6 @@
 import type { Command, Option } from 'commander';
 import { expect, test } from 'vitest';
+import { examples } from '../../src/cli/examples.ts';
 import { createProgram } from '../../src/cli/program.ts';
 
 const INTRODUCTION = `# The \`ruche\` command
@@ -8,7 +9,8 @@ const INTRODUCTION = `# The \`ruche\` command
 
 \`ruche\` runs the daemon and provides the tools that Docker does not have. Use the \`docker\` CLI to manage nodes, services
 and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.
-\`ruche backup FILE\` is short for \`ruche backup create FILE\`.`;
+\`ruche backup FILE\` is short for \`ruche backup create FILE\`. Commands that call the API
+[select a daemon](../guides/tasks.md#connect-from-another-machine) as the docker CLI does.`;
 
 test('docs/reference/cli.md matches the command definitions', async () => {
   const commands = leafCommands(createProgram());
@@ -41,6 +43,7 @@ function section(command: Command): string[] {
     `${toMarkdown(command.description())}.`,
     ['```text', `${name} ${usage}`.trim(), '```'].join('\n'),
     ...(hasOptions ? [table(['Option', 'Description'], command.options.map(optionRow))] : []),
+    ...(examples[name] ? [['```sh', ...examples[name], '```'].join('\n')] : []),
   ];
 }
 

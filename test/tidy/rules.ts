@@ -48,7 +48,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'api',
     'diagnostics',
   ],
-  client: ['base'],
+  client: ['base', 'os'],
   lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'client', 'node'],
   cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],

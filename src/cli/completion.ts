@@ -1,0 +1,86 @@
+import { Argument, type Command, type Option } from 'commander';
+import { fetchApi } from '../client/index.ts';
+import type { Service } from '../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from './connection.ts';
+
+/** How long the shell waits for the names of services, in milliseconds. */
+const LOOKUP_TIMEOUT_MS = 2_000;
+
+/** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
+const scripts: Readonly<Record<string, string>> = {
+  // COMP_WORDS is not used, because bash splits it at the colon of an address.
+  bash: `_ruche() {
+  local line=\${COMP_LINE:0:COMP_POINT} words
+  read -ra words <<<"$line"
+  [[ $line == *' ' ]] && words+=('')
+  mapfile -t COMPREPLY < <(ruche __complete -- "\${words[@]:1}" 2>/dev/null)
+}
+complete -o default -F _ruche ruche`,
+  zsh: `_ruche() {
+  local -a found
+  found=(\${(f)"$(ruche __complete -- "\${(@)words[2,CURRENT]}" 2>/dev/null)"})
+  if (( $#found )); then compadd -a found; else _files; fi
+}
+compdef _ruche ruche`,
+  fish: `function __ruche_complete
+  set -l current (commandline -ct)
+  set -l found (ruche __complete -- (commandline -opc)[2..] "$current" 2>/dev/null)
+  if set -q found[1]; printf '%s\\n' $found; else; __fish_complete_path "$current"; end
+end
+complete -c ruche -f -a '(__ruche_complete)'`,
+};
+
+/** Registers `ruche completion` and the hidden command that its scripts call. */
+export function registerCompletion(program: Command): void {
+  program
+    .command('completion')
+    .description('Print a script for bash, zsh or fish that completes commands, options and service names')
+    .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
+    .action((shell: string) => void process.stdout.write(`${scripts[shell]}\n`));
+  program.command('__complete [words...]', { hidden: true }).action(async (words: string[]) => {
+    process.stdout.write((await complete(program, words)).map((word) => `${word}\n`).join(''));
+  });
+}
+
+/** Returns the completions of the last word. Arguments whose names start with `service` complete to service names. */
+export async function complete(
+  program: Command,
+  words: readonly string[],
+  listServices = serviceNames,
+): Promise<string[]> {
+  const current = words.at(-1) ?? '';
+  const matching = (names: readonly string[] = []) => names.filter((name) => name.startsWith(current)).sort();
+  const { command, position, values, pending } = parseWords(program, words.slice(0, -1));
+  const help = command.createHelp();
+  if (pending !== undefined) return matching(pending.argChoices);
+  if (current.startsWith('-')) return matching(help.visibleOptions(command).flatMap(({ long }) => long ?? []));
+  if (command.commands.length > 0) return matching(help.visibleCommands(command).map((child) => child.name()));
+  const argument = command.registeredArguments[position];
+  return matching(argument?.name().startsWith('service') ? await listServices(values) : argument?.argChoices);
+}
+
+/** Finds the subcommand, the number of its arguments, its option values, and the option that still needs a value. */
+function parseWords(program: Command, words: readonly string[]) {
+  const values: Record<string, string> = {};
+  let command = program;
+  let position = 0;
+  let pending: Option | undefined;
+  for (const word of words.flatMap((typed) => /^(--[\w-]+)=(.*)$/.exec(typed)?.slice(1) ?? typed)) {
+    const child = command.commands.find((candidate) => candidate.name() === word);
+    if (pending !== undefined) {
+      values[pending.attributeName()] = word;
+      pending = undefined;
+    } else if (word.startsWith('-'))
+      pending = command.options.find(({ long, short, required }) => required && [long, short].includes(word));
+    else if (child !== undefined) command = child;
+    else position++;
+  }
+  return { command, position, values, pending };
+}
+
+async function serviceNames(options: ConnectionOptions): Promise<string[]> {
+  const services = await fetchApi<Service[]>(await resolveDaemon(options), '/services', {
+    timeoutMs: LOOKUP_TIMEOUT_MS,
+  });
+  return services.flatMap(({ Spec }) => Spec.Name ?? []);
+}

@@ -1,0 +1,45 @@
+import type { Command } from 'commander';
+
+/** The examples in `--help` and in docs/reference/cli.md, by the full name of the command. */
+export const examples: Readonly<Record<string, readonly string[]>> = {
+  ruche: [
+    'ruche init',
+    'ruche exec web',
+    'ruche port-forward db 15432:5432',
+    'ruche explain -H ssh://admin@manager1 web',
+  ],
+  'ruche daemon': ['ruche daemon --config /etc/ruche/ruche.json'],
+  'ruche start': ['ruche start --engine docker'],
+  'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
+  'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
+  'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],
+  'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
+  'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],
+  'ruche port-forward': [
+    'ruche port-forward db 15432:5432',
+    'ruche port-forward web.2 8080:80 9090',
+    'ruche port-forward web :80  # uses a free local port',
+  ],
+  'ruche completion': [
+    'source <(ruche completion bash)  # in ~/.bashrc',
+    'source <(ruche completion zsh)   # in ~/.zshrc, after compinit',
+    'ruche completion fish > ~/.config/fish/completions/ruche.fish',
+  ],
+  'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
+  'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
+  'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],
+  'ruche doctor': ['ruche doctor --json'],
+  'ruche network doctor': ['sudo ruche network doctor'],
+  'ruche lab up': ['ruche lab up --managers 1 --workers 2', 'ruche lab up --lab large --simulated-workers 1000'],
+  'ruche lab exec': ['ruche lab exec node2 docker ps'],
+  'ruche lab partition': ['ruche lab partition node1 / node2 node3'],
+  'ruche lab kill': ['ruche lab kill node1 && ruche lab start node1'],
+  'ruche lab down': ['ruche lab down --lab large'],
+};
+
+/** Appends the examples to the help of a command and of its subcommands. */
+export function addExamples(command: Command, name = command.name()): void {
+  const lines = examples[name];
+  if (lines !== undefined) command.addHelpText('after', ['\nExamples:', ...lines].join('\n  '));
+  for (const child of command.commands) addExamples(child, `${name} ${child.name()}`);
+}

@@ -1,0 +1,95 @@
+import { once } from 'node:events';
+import type { Command } from 'commander';
+import { callApi, type DaemonAddress, demultiplex, fetchApi, upgradeApi } from '../client/index.ts';
+import { errorCode } from '../os/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { collect } from './options.ts';
+import { pickContainer } from './tasks.ts';
+
+/** The status that a shell reports for a program that SIGPIPE has killed. */
+const BROKEN_PIPE_STATUS = 141;
+
+interface ExecFlags extends ConnectionOptions {
+  readonly interactive?: boolean;
+  readonly tty?: boolean;
+  readonly user?: string;
+  readonly workdir?: string;
+  readonly env?: readonly string[];
+}
+
+/** Registers `ruche exec`, which exits with the status of the command that it runs. */
+export function registerExec(program: Command): void {
+  withConnection(program.command('exec <service-or-task> [command...]'))
+    .description('Run a command (default: sh) in a running task of a service, on any node')
+    .option('-i, --interactive', 'Pass standard input to the command (the default)')
+    .option('-n, --no-interactive', 'Do not read standard input')
+    .option('-t, --tty', 'Allocate a terminal (the default if input and output are terminals)')
+    .option('-T, --no-tty', 'Do not allocate a terminal')
+    .option('-u, --user <user>', 'User name or ID (format: <user>[:<group>])')
+    .option('-w, --workdir <directory>', 'Working directory inside the container')
+    .option(
+      '-e, --env <name=value>',
+      'Environment variable; a name alone passes its current value (repeatable)',
+      collect,
+    )
+    .passThroughOptions()
+    .action(execute);
+}
+
+async function execute(name: string, words: readonly string[], flags: ExecFlags): Promise<void> {
+  const { stdin, stdout, stderr } = process;
+  const { interactive = true, tty = Boolean(stdin.isTTY && stdout.isTTY), env = [] } = flags;
+  const command = words[0] === '--' ? words.slice(1) : words;
+  if (command[0]?.startsWith('-')) throw new Error(`put options such as ${command[0]} before the service name`);
+  const daemon = await resolveDaemon(flags);
+  const container = await pickContainer(daemon, name);
+  if (tty && stderr.isTTY && container !== name) stderr.write(`Using task ${container}\n`);
+  const terminal = { Tty: tty, ...(tty && stdout.isTTY && { ConsoleSize: [stdout.rows, stdout.columns] }) };
+  const body = {
+    ...terminal,
+    Cmd: command.length > 0 ? command : ['sh'],
+    AttachStdin: interactive,
+    AttachStdout: true,
+    AttachStderr: true,
+    User: flags.user,
+    WorkingDir: flags.workdir,
+    Env: env.map((entry) => (process.env[entry] === undefined ? entry : `${entry}=${process.env[entry]}`)),
+  };
+  const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
+  await runAttached(daemon, Id, terminal, interactive);
+  const { ExitCode, Running } = await fetchApi<{ ExitCode: number; Running: boolean }>(daemon, `/exec/${Id}/json`);
+  if (Running) throw new Error('the session ended while the command was still running');
+  process.exitCode = ExitCode;
+}
+
+/** Starts an exec instance and connects it to the standard streams until its output ends. */
+async function runAttached(
+  daemon: DaemonAddress,
+  id: string,
+  start: { Tty: boolean },
+  hasInput: boolean,
+): Promise<void> {
+  const { stdin, stdout } = process;
+  const socket = await upgradeApi(daemon, `/exec/${id}/start`, start);
+  // A resize fails if the command has exited or the connection is lost, and the stream reports both.
+  const resize = () =>
+    callApi(daemon, `/exec/${id}/resize?h=${stdout.rows}&w=${stdout.columns}`, { method: 'POST' }).catch(
+      () => undefined,
+    );
+  const isRaw = start.Tty && hasInput && stdin.isTTY;
+  stdout.on('error', (error) =>
+    errorCode(error) === 'EPIPE' ? process.exit(BROKEN_PIPE_STATUS) : socket.destroy(error),
+  );
+  if (start.Tty) stdout.on('resize', resize);
+  if (isRaw) stdin.setRawMode(true);
+  // With a terminal, the daemon takes the end of the input for a disconnect.
+  if (hasInput) stdin.pipe(socket, { end: !start.Tty });
+  try {
+    for await (const { stream, bytes } of demultiplex(socket, start.Tty))
+      if (!process[stream].write(bytes)) await once(process[stream], 'drain');
+  } finally {
+    stdout.off('resize', resize);
+    if (isRaw) stdin.setRawMode(false);
+    stdin.destroy();
+  }
+}

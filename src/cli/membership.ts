@@ -1,0 +1,141 @@
+import { readFile } from 'node:fs/promises';
+import { text } from 'node:stream/consumers';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
+import { formatShellArgument } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { collect } from './options.ts';
+
+interface CommonFlags extends ConnectionOptions {
+  readonly json?: true;
+}
+
+interface NodeFlags extends CommonFlags {
+  readonly advertiseAddr?: string;
+  readonly listenAddr: string;
+  readonly dataPathAddr?: string;
+  readonly availability?: string;
+}
+
+interface InitFlags extends NodeFlags {
+  readonly dataPathPort?: number;
+  readonly defaultAddrPool?: readonly string[];
+  readonly defaultAddrPoolMaskLength?: number;
+  readonly forceNewCluster?: true;
+}
+
+/** Registers the commands that put a node into a swarm and take it out. Their options match `docker swarm`. */
+export function registerMembership(program: Command): void {
+  const command = (usage: string, description: string) =>
+    withConnection(program.command(usage).description(description).option('--json', 'Print the result as JSON'));
+  withNodeOptions(command('init', 'Create a swarm with this node as its first manager'))
+    .option('--data-path-port <port>', 'UDP port for container traffic (default: 4789)', parseCount)
+    .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
+    .option('--default-addr-pool-mask-length <bits>', 'Prefix length of the subnets from the pools', parseCount)
+    .option('--force-new-cluster', 'Recover from quorum loss by making this node the only manager')
+    .action(init);
+  withNodeOptions(command('join <managers...>', 'Join a swarm through the first manager address that responds'))
+    .addOption(new Option('--token <token>', 'Join token, which determines the role').conflicts('tokenFile'))
+    .option('--token-file <file>', 'File with the join token, or - for stdin')
+    .action(join);
+  command('join-token', 'Print the commands that add a worker or a manager').action(async (flags: CommonFlags) => {
+    const details = await joinDetails(await resolveDaemon(flags));
+    print(flags, details, `${joinCommand(details, 'Worker')}\n\n${joinCommand(details, 'Manager')}`);
+  });
+  command('leave', "Stop this node's tasks and leave the swarm")
+    .option('-f, --force', 'Leave even if this node is a manager')
+    .action(async (flags: CommonFlags & { force?: true }) => {
+      await change(await resolveDaemon(flags), 'Leaving the swarm', `/swarm/leave?force=${flags.force === true}`, {});
+      print(flags, { LocalNodeState: 'inactive' }, 'This node left the swarm.');
+    });
+}
+
+function withNodeOptions(command: Command): Command {
+  const format = '(format: <ip|interface>[:port])';
+  return command
+    .option('--advertise-addr <address>', `Address that other nodes use to reach this node ${format}`)
+    .option('--listen-addr <address>', `Address to listen on for cluster traffic ${format}`, DEFAULT_LISTEN_ADDR)
+    .option('--data-path-addr <address>', 'Address or interface for container traffic')
+    .addOption(new Option('--availability <state>', 'Availability of the node').choices(['active', 'pause', 'drain']));
+}
+
+function nodeFields(flags: NodeFlags) {
+  return {
+    ListenAddr: flags.listenAddr,
+    AdvertiseAddr: flags.advertiseAddr,
+    DataPathAddr: flags.dataPathAddr,
+    Availability: flags.availability,
+  };
+}
+
+async function init(flags: InitFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  await change(daemon, 'Creating the swarm', '/swarm/init', {
+    ...nodeFields(flags),
+    DataPathPort: flags.dataPathPort,
+    DefaultAddrPool: flags.defaultAddrPool?.flatMap((pools) => pools.split(',')),
+    SubnetSize: flags.defaultAddrPoolMaskLength,
+    ForceNewCluster: flags.forceNewCluster,
+  });
+  const details = await joinDetails(daemon);
+  const created = `Swarm initialized. This node (${details.NodeID}) is now a manager.`;
+  print(flags, details, `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, see: ruche join-token`);
+}
+
+async function join(managers: string[], flags: NodeFlags & { token?: string; tokenFile?: string }): Promise<void> {
+  const { tokenFile: file } = flags;
+  const token = file === undefined ? flags.token : await (file === '-' ? text(process.stdin) : readFile(file, 'utf8'));
+  if (!token)
+    throw new Error('--token or --token-file is required; to get a token, run on a manager: ruche join-token');
+  const daemon = await resolveDaemon(flags);
+  const request = { ...nodeFields(flags), RemoteAddrs: managers, JoinToken: token.trim() };
+  await change(daemon, 'Joining the swarm', '/swarm/join', request);
+  const { NodeID, ControlAvailable } = await swarmInfo(daemon);
+  const Role = ControlAvailable ? 'manager' : 'worker';
+  print(flags, { NodeID, Role }, `This node joined the swarm as a ${Role}.`);
+}
+
+/** Sends a request and shows the elapsed time on a terminal. The daemon limits how long these operations take. */
+async function change(daemon: DaemonAddress, activity: string, path: string, body: object): Promise<void> {
+  const { stderr } = process;
+  let seconds = 0;
+  const timer = stderr.isTTY ? setInterval(() => stderr.write(`\r${activity}... ${++seconds} s`), 1000) : undefined;
+  try {
+    await fetchApi(daemon, path, { body, timeoutMs: 0 });
+  } finally {
+    clearInterval(timer);
+    if (seconds > 0) stderr.write('\r\x1b[K');
+  }
+}
+
+async function swarmInfo(daemon: DaemonAddress) {
+  return (await fetchApi<{ Swarm: { NodeID: string; ControlAvailable: boolean } }>(daemon, '/info')).Swarm;
+}
+
+interface JoinDetails {
+  readonly NodeID: string;
+  readonly Address: string;
+  readonly JoinTokens: Readonly<Record<'Worker' | 'Manager', string>>;
+}
+
+async function joinDetails(daemon: DaemonAddress): Promise<JoinDetails> {
+  const { JoinTokens } = await fetchApi<Pick<JoinDetails, 'JoinTokens'>>(daemon, '/swarm');
+  const { NodeID } = await swarmInfo(daemon);
+  const { ManagerStatus } = await fetchApi<{ ManagerStatus: { Addr: string } }>(daemon, `/nodes/${NodeID}`);
+  return { NodeID, Address: ManagerStatus.Addr, JoinTokens };
+}
+
+function joinCommand({ Address, JoinTokens }: JoinDetails, role: 'Worker' | 'Manager'): string {
+  const command = `ruche join --token ${JoinTokens[role]} ${formatShellArgument(Address)}`;
+  return `To add a ${role.toLowerCase()}, run this command on its host:\n\n  ${command}`;
+}
+
+function print({ json }: CommonFlags, result: object, message: string): void {
+  process.stdout.write(`${json ? JSON.stringify(result, undefined, 2) : message}\n`);
+}
+
+function parseCount(value: string): number {
+  if (!/^\d+$/.test(value)) throw new InvalidArgumentError('Use a whole number.');
+  return Number(value);
+}

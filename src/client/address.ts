@@ -1,0 +1,85 @@
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import type { ConnectionOptions } from 'node:tls';
+import { messageOf } from '../base/index.ts';
+import { ifExists } from '../os/index.ts';
+
+/** Where a daemon listens: the path of a Unix socket, or a remote address. */
+export type DaemonAddress = string | RemoteAddress;
+
+export interface RemoteAddress {
+  /** A `tcp://` URL with a port, or an `ssh://` URL. */
+  readonly url: URL;
+  readonly tls?: Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'rejectUnauthorized'> | undefined;
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Returns an address in the format of `DOCKER_HOST`. */
+export function formatAddress(address: DaemonAddress): string {
+  return typeof address === 'string' ? `unix://${address}` : address.url.href;
+}
+
+/**
+ * Selects a daemon as the docker CLI does: by the options, `DOCKER_HOST`, `DOCKER_CONTEXT`, and then the current docker
+ * context. Returns `undefined` if that leads to the default context without a host.
+ *
+ * @throws If the address is invalid, or if the context or a certificate cannot be read.
+ */
+export function dockerAddress(
+  options: { readonly host?: string; readonly context?: string },
+  env: Environment,
+): DaemonAddress | undefined {
+  const directory = env.DOCKER_CONFIG || join(homedir(), '.docker');
+  const host = options.host ?? (env.DOCKER_HOST || undefined);
+  const current = () => readJson<{ currentContext?: string }>(join(directory, 'config.json'))?.currentContext;
+  const context = options.context ?? (host === undefined ? env.DOCKER_CONTEXT || current() : undefined);
+  if (context && context !== 'default') return contextAddress(directory, context);
+  if (host === undefined) return undefined;
+  const isVerified = Boolean(env.DOCKER_TLS_VERIFY);
+  return parseHost(
+    host,
+    isVerified || env.DOCKER_TLS ? readTls(env.DOCKER_CERT_PATH || directory, isVerified) : undefined,
+  );
+}
+
+interface ContextMetadata {
+  readonly Endpoints?: { readonly docker?: { readonly Host?: string; readonly SkipTLSVerify?: boolean } };
+}
+
+/** The docker CLI stores a context in directories that are named after the SHA-256 hash of its name. */
+function contextAddress(directory: string, name: string): DaemonAddress {
+  const id = createHash('sha256').update(name).digest('hex');
+  const endpoint = readJson<ContextMetadata>(join(directory, 'contexts/meta', id, 'meta.json'))?.Endpoints?.docker;
+  if (endpoint?.Host === undefined)
+    throw new Error(`the docker context "${name}" does not exist; to list the contexts, run: docker context ls`);
+  const tls = readTls(join(directory, 'contexts/tls', id, 'docker'), endpoint.SkipTLSVerify !== true);
+  return parseHost(endpoint.Host, tls.ca || tls.cert || endpoint.SkipTLSVerify ? tls : undefined);
+}
+
+function parseHost(host: string, tls: RemoteAddress['tls']): DaemonAddress {
+  if (/^unix:\/\/./.test(host)) return host.slice('unix://'.length);
+  const url = URL.parse(host.includes('://') ? host : `tcp://${host}`);
+  if (url?.password) throw new Error('a daemon address cannot contain a password; use an SSH key or a certificate');
+  if (url?.hostname && url.protocol === 'ssh:') return { url };
+  if (!url?.hostname || url.protocol !== 'tcp:' || url.pathname.length > 1)
+    throw new Error(`invalid daemon address "${host}"; use unix:///PATH, tcp://HOST:PORT or ssh://USER@HOST`);
+  url.port ||= tls === undefined ? '2375' : '2376';
+  return { url, tls };
+}
+
+function readTls(directory: string, rejectUnauthorized: boolean): NonNullable<RemoteAddress['tls']> {
+  const read = (name: string) => ifExists(() => readFileSync(join(directory, `${name}.pem`)));
+  return { ca: read('ca'), cert: read('cert'), key: read('key'), rejectUnauthorized };
+}
+
+function readJson<T>(file: string): T | undefined {
+  try {
+    const text = ifExists(() => readFileSync(file, 'utf8'))?.trim();
+    return text ? JSON.parse(text) : undefined;
+  } catch (cause) {
+    throw new Error(`cannot read ${file} (${messageOf(cause)}); repair it, or select a daemon with --host`, { cause });
+  }
+}
