@@ -1,4 +1,4 @@
-// Implements `npm run sim` and `npm run soak`. Bundling makes the simulator start immediately and run about 15% faster.
+// Implements `npm run sim`. Bundling makes the simulator start immediately and run about 15% faster.
 // It also lets a long soak test keep its code while the sources are edited.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

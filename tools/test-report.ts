@@ -1,7 +1,7 @@
 // A vitest reporter that writes the results for the summary of `tools/test.ts` and records which suites have passed.
 import { writeFileSync } from 'node:fs';
 import type { Reporter, SerializedError, TestCase, TestModule, TestSpecification, TestSuite } from 'vitest/node';
-import { clearPassed, markPassed, suiteOfFile } from './test-suites.ts';
+import { clearPassed, filesOfSuite, markPassed, suiteOfFile } from './test-suites.ts';
 
 /** A test or a `describe` block that did not run. */
 export interface Skip {
@@ -27,7 +27,7 @@ export default class ReportWriter implements Reporter {
   onTestRunStart(files: readonly TestSpecification[]): void {
     for (const { moduleId } of files) {
       const suite = suiteOfFile(moduleId);
-      if (suite !== undefined) this.#remaining.set(suite, (this.#remaining.get(suite) ?? new Set()).add(moduleId));
+      if (suite !== undefined) this.#remaining.set(suite, new Set(filesOfSuite(suite)));
     }
   }
 

@@ -1,10 +1,11 @@
 // The suites of `npm run test:full`, and the record of those that have passed, which `--resume` reads.
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
+import { isSoak, repetitions } from '../test/support/tier.ts';
 
 const E2E_DIRECTORY = join(import.meta.dirname, '../test/e2e');
 /** Holds one empty file for each suite that passed the last time it ran. */
-const STATE_DIRECTORY = join(import.meta.dirname, '../dist/passed-suites');
+const STATE_DIRECTORY = join(import.meta.dirname, '../dist/passed-suites', isSoak ? 'soak' : 'full');
 
 /** Each folder in test/e2e is one suite. */
 export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFileTypes: true })
@@ -12,23 +13,33 @@ export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFil
   .map(({ name }) => name)
   .sort();
 
+/** Only the 200 seeds of the soak tier reach every fault and every rare branch. */
+const randomSeeds = `--seeds ${repetitions(200)}${isSoak ? ' --require-coverage' : ''}`;
+
 /**
- * The arguments of `tools/sim.ts` for each simulator suite, longest suite first. 200 seeds reach every fault and every
- * rare branch. The unit tests run the two large plans at a tenth of their size.
+ * The arguments of `tools/sim.ts` for each simulator suite. The unit tests run the two large plans at a tenth of their
+ * size.
  */
 export const simulatorSuites: ReadonlyMap<string, string> = new Map([
-  ['sim-three-managers', '--seeds 200 --managers 3 --require-coverage'],
-  ['sim-one-manager', '--seeds 200 --require-coverage'],
+  ['sim-three-managers', `${randomSeeds} --managers 3`],
   ['sim-self-test', '--self-test'],
-  ['sim-lifecycle', '--plan lifecycle --seeds 30'],
-  ['sim-join-storm', '--plan join-storm --seeds 3'],
-  ['sim-retained-tasks', '--plan retained-tasks --seeds 3'],
+  ['sim-one-manager', randomSeeds],
+  ['sim-lifecycle', `--plan lifecycle --seeds ${repetitions(30)}`],
+  ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
+  ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
 ]);
 
 /** Returns the end-to-end suite that contains the file at this absolute path, if any. */
 export function suiteOfFile(path: string): string | undefined {
   const [folder] = relative(E2E_DIRECTORY, dirname(path)).split(sep);
   return e2eSuites.find((suite) => suite === folder);
+}
+
+/** Returns the absolute paths of the test files of an end-to-end suite. */
+export function filesOfSuite(suite: string): string[] {
+  return readdirSync(join(E2E_DIRECTORY, suite), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.test.ts'))
+    .map((name) => join(E2E_DIRECTORY, suite, name));
 }
 
 export function hasPassed(suite: string): boolean {

@@ -1,15 +1,17 @@
-// Runs one of the two test tiers and prints a summary.
+// Runs one of the three test tiers and prints a summary.
 //
 //   npm test            types, lint, unit tests, the bundle, a few dozen simulator seeds, and test/smoke
-//   npm run test:full   the suites in test/e2e and the long simulator runs
+//   npm run test:full   the suites in test/e2e and more simulator runs
+//   npm run soak        the same suites with ten times as many seeds, kills and random changes
 import { spawn } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
-import { kernelObjects } from './kernel-objects.ts';
+import { killNow } from '../src/os/index.ts';
+import { isSoak } from '../test/support/tier.ts';
 import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
+import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
 import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites } from './test-suites.ts';
 
 interface Step {
@@ -18,11 +20,18 @@ interface Step {
 }
 
 const USAGE = `Usage: npm test
-       npm run test:full -- [--list] [--resume] [SUITE...]
+       npm run test:full -- [--list] [--resume] [SUITE... | FILE...]
+       npm run soak -- [--list] [--resume] [SUITE... | FILE...]
 
   --list    list the suites and show which of them have passed
   --resume  skip the suites that passed the last time they ran
 `;
+
+/** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
+const STEP_DEADLINE_MINUTES = { fast: 20, full: 90, soak: 240 };
+const PARENT_CHECK_INTERVAL_MS = 500;
+/** The conventional exit status of an interrupted process. */
+const EXIT_INTERRUPTED = 130;
 
 const allSuites = [...e2eSuites, ...simulatorSuites.keys()];
 const options = readArguments();
@@ -32,9 +41,9 @@ if (options.list) {
 }
 
 const isRoot = process.getuid?.() === 0;
-const workDirectory = mkdtempSync(join(tmpdir(), 'ruche-test-'));
-// Some tests run a daemon as another user, who needs access to the files below this directory.
-chmodSync(workDirectory, 0o755);
+const deadlineMinutes = STEP_DEADLINE_MINUTES[options.full ? (isSoak ? 'soak' : 'full') : 'fast'];
+await removeAbandonedRuns();
+const workDirectory = await createRunDirectory();
 /** The TMPDIR of all steps. Anything named `ruche*` that remains in it at the end has leaked. */
 const scratch = join(workDirectory, 't');
 mkdirSync(scratch);
@@ -45,10 +54,27 @@ const failures: string[] = [];
 const skippedSuites: Array<{ readonly name: string; readonly reason: string }> = [];
 const skippedTests: Skip[] = [];
 
-const kernelBefore = isRoot ? kernelObjects() : new Set<string>();
-if (options.full) await runFullTier();
+/** The process group IDs of the running steps. */
+const runningSteps = new Set<number>();
+let isInterrupted = false;
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, interrupt);
+// npm cannot forward SIGKILL, so the runner also stops when its parent is gone.
+const parent = process.ppid;
+setInterval(() => process.ppid === parent || interrupt(), PARENT_CHECK_INTERVAL_MS).unref();
+
+if (options.files.length > 0) await runFiles();
+else if (options.full) await runFullTier();
 else await runFastTier();
 printSummary();
+
+async function interrupt(): Promise<void> {
+  if (isInterrupted) return;
+  isInterrupted = true;
+  for (const group of runningSteps) killNow(-group);
+  await removeRun(workDirectory);
+  process.stderr.write('\nThe test run was interrupted.\n');
+  process.exit(EXIT_INTERRUPTED);
+}
 
 async function runFastTier(): Promise<void> {
   const simulations = runInBackground([
@@ -60,9 +86,8 @@ async function runFastTier(): Promise<void> {
   await runInForeground(vitest('unit', 'vitest.config.ts', []));
   const hasBundle = await buildBundle();
   process.stdout.write(await simulations);
-  if (canRunOnKernel(['smoke'], hasBundle))
-    await runInForeground(vitest('smoke', 'vitest.e2e.config.ts', ['test/smoke/']));
-  checkForLeaks();
+  if (canRunOnKernel(['smoke'], hasBundle)) await runInForeground(endToEnd('smoke', ['test/smoke/']));
+  await checkForLeaks();
   process.stdout.write(`\nThe ${allSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
 }
 
@@ -82,11 +107,16 @@ async function runFullTier(): Promise<void> {
     await Promise.race(runners);
     // All suites share one vitest run, so that its workers stay busy from one suite to the next.
     const folders = e2e.map((suite) => `test/e2e/${suite}/`);
-    await runInForeground(vitest('e2e', 'vitest.e2e.config.ts', folders));
+    await runInForeground(endToEnd('e2e', folders));
   }
   for (const output of await Promise.all(runners)) process.stdout.write(output);
   // A leak cannot be attributed to one suite, so `--resume` has to repeat all of them.
-  if (!checkForLeaks()) clearPassed(e2e);
+  if (!(await checkForLeaks())) clearPassed(e2e);
+}
+
+async function runFiles(): Promise<void> {
+  if (canRunOnKernel(options.files, await buildBundle())) await runInForeground(endToEnd('e2e', options.files));
+  await checkForLeaks();
 }
 
 function buildBundle(): Promise<boolean> {
@@ -104,6 +134,10 @@ function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean 
 function vitest(name: string, config: string, folders: readonly string[]): Step {
   const reporters = ['--reporter=default', '--reporter=./tools/test-report.ts'];
   return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...folders] };
+}
+
+function endToEnd(name: string, folders: readonly string[]): Step {
+  return { name, command: sandboxed(workDirectory, vitest(name, 'vitest.e2e.config.ts', folders).command) };
 }
 
 /** Uses one thread, because every thread compiles the code again and the other CPUs are already busy. */
@@ -137,7 +171,7 @@ async function runInBackground(queue: Step[], onPassed?: (name: string) => void)
 async function runStep({ name, command }: Step, output: number | 'inherit'): Promise<{ ok: boolean; footer: string }> {
   const reportFile = join(workDirectory, `${name}.json`);
   const startedAt = performance.now();
-  const status = await spawnStep(command, reportFile, output);
+  const status = await spawnStep({ name, command }, reportFile, output);
   const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
   const ok = status === 0;
   const report: TestReport = existsSync(reportFile)
@@ -150,10 +184,12 @@ async function runStep({ name, command }: Step, output: number | 'inherit'): Pro
   return { ok, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
 }
 
-function spawnStep(command: readonly string[], reportFile: string, output: number | 'inherit'): Promise<number> {
-  const [program = '', ...args] = command;
+/** Resolves with the step's exit status. It never resolves after an interruption, so that no further step starts. */
+function spawnStep({ name, command }: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, {
+    // The kernel kills the step if the runner is killed.
+    const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
+      detached: true,
       stdio: ['ignore', output, output],
       env: {
         ...process.env,
@@ -168,17 +204,28 @@ function spawnStep(command: readonly string[], reportFile: string, output: numbe
       },
     });
     child.on('error', reject);
-    child.on('close', (code, signal) => resolve(code ?? (signal === null ? 1 : 128)));
+    const group = child.pid;
+    if (group === undefined) return;
+    runningSteps.add(group);
+    const deadline = setTimeout(() => {
+      failures.push(`${name}: killed, because it did not finish within ${deadlineMinutes} minutes`);
+      killNow(-group);
+    }, deadlineMinutes * 60_000);
+    child.on('close', (code, signal) => {
+      clearTimeout(deadline);
+      runningSteps.delete(group);
+      if (!isInterrupted) resolve(code ?? (signal === null ? 1 : 128));
+    });
   });
 }
 
 /** Records leaked files and kernel objects as failures. Returns true if nothing has leaked. */
-function checkForLeaks(): boolean {
+async function checkForLeaks(): Promise<boolean> {
+  const objects = leakedKernelObjects(workDirectory);
   const files = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
-  // Leaked files are kept for inspection. They may also still be in use.
+  // Leaked files are kept for inspection until the next run.
   if (files.length > 0) failures.push(`leaked files in ${scratch}: ${files.join(', ')}`);
-  else rmSync(workDirectory, { recursive: true });
-  const objects = isRoot ? [...kernelObjects().difference(kernelBefore)] : [];
+  else await removeRun(workDirectory);
   if (objects.length > 0) failures.push(`leaked kernel objects: ${objects.join(', ')}`);
   return files.length === 0 && objects.length === 0;
 }
@@ -220,9 +267,11 @@ function readArguments() {
     });
     if (!values.full && (values.list || values.resume || suites.length > 0))
       throw new Error('npm test takes no arguments');
+    if (suites.every((name) => name.endsWith('.test.ts') && existsSync(name)))
+      return { ...values, suites: [] as string[], files: suites };
     const unknown = suites.find((suite) => !allSuites.includes(suite));
     if (unknown !== undefined) throw new Error(`unknown suite "${unknown}"; the suites are ${allSuites.join(', ')}`);
-    return { ...values, suites };
+    return { ...values, suites, files: [] };
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n\n${USAGE}`);
     return process.exit(2);

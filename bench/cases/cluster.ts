@@ -5,9 +5,9 @@ import { overlayWorkload, plainWorkload } from '../cluster/workloads.ts';
 import type { Bench } from '../runner/bench.ts';
 
 /**
- * Drives three real managers and thousands of simulated workers with the docker CLI. It creates the tasks, rolls them,
+ * Drives three real managers and many simulated workers with the docker CLI. It creates the tasks, rolls them,
  * kills the leader in the middle of the roll, and drains a tenth of the nodes. `bench/cluster/size.ts` lists the
- * arguments, such as `nodes=500 replicas=7000`.
+ * arguments, such as `nodes=4700 replicas=70000`.
  */
 export const bench: Bench = {
   name: 'cluster',

@@ -1,8 +1,8 @@
-const FULL_SIZE = {
+const DEFAULT_SIZE = {
   /** The number of simulated workers. */
-  nodes: 4_700,
+  nodes: 300,
   /** The total number of tasks. */
-  replicas: 70_000,
+  replicas: 3_000,
   /** The heartbeat period in seconds. The default is Docker Swarm's, because all nodes share this machine's CPUs. */
   heartbeat: 5,
   /** The percentage of each service's tasks that is updated at the same time. */
@@ -13,17 +13,19 @@ const FULL_SIZE = {
   published: 1,
 };
 
-export type Size = Readonly<typeof FULL_SIZE>;
+export type Size = Readonly<typeof DEFAULT_SIZE>;
 
-const QUICK_SIZE: Size = { ...FULL_SIZE, nodes: 100, replicas: 1_500 };
+const QUICK_SIZE: Size = { ...DEFAULT_SIZE, nodes: 100, replicas: 1_500 };
 
 /** Parses arguments of the form `name=number`. */
 export function parseSize(args: readonly string[], isQuick: boolean): Size {
   const overrides = args.map((arg) => {
     const [name = '', text] = arg.split('=');
-    if (!Object.hasOwn(FULL_SIZE, name) || !(Number(text) > 0))
-      throw new Error(`invalid argument ${arg}: use NAME=NUMBER, where NAME is ${Object.keys(FULL_SIZE).join(', ')}`);
+    if (!Object.hasOwn(DEFAULT_SIZE, name) || !(Number(text) > 0))
+      throw new Error(
+        `invalid argument ${arg}: use NAME=NUMBER, where NAME is ${Object.keys(DEFAULT_SIZE).join(', ')}`,
+      );
     return [name, Number(text)];
   });
-  return { ...(isQuick ? QUICK_SIZE : FULL_SIZE), ...Object.fromEntries(overrides) };
+  return { ...(isQuick ? QUICK_SIZE : DEFAULT_SIZE), ...Object.fromEntries(overrides) };
 }

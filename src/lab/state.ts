@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorCode, replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
+import { LABS_DIRECTORY } from './directory.ts';
 import { labError } from './errors.ts';
 import { decodeLab, encodeLab, type Host, type Lab, type LabSpec, MAX_LABS } from './plan/lab.ts';
-import { LABS_DIRECTORY, labDirectory, labRecordFile } from './plan/names.ts';
+import { labDirectory, labRecordFile } from './plan/names.ts';
 
 /** Lists all labs on this machine, including partially built labs and labs whose daemons are not running. */
 export async function listLabs(): Promise<Lab[]> {

@@ -110,7 +110,12 @@ export async function sendSignal(identity: ProcessIdentity, signal: number): Pro
   return ifExists(() => process.kill(identity.pid, signal)) !== undefined;
 }
 
-/** Sends SIGKILL. It is not an error if the process has already exited. */
+/**
+ * Sends SIGKILL to a process, or to a process group if `pid` is negative. It is not an error if it has already exited.
+ *
+ * @throws {RangeError} If `pid` is 0 or -1, which would select the caller's process group or every process.
+ */
 export function killNow(pid: number): void {
+  if (pid === 0 || pid === -1) throw new RangeError(`${pid} is not the ID of a process or process group`);
   ifExists(() => process.kill(pid, 'SIGKILL'));
 }

@@ -8,6 +8,9 @@ export interface ApiResponse {
   readonly headers: Record<string, unknown>;
 }
 
+/** This is longer than the daemon's own request timeout, so it only ends a call that hangs. */
+const TIMEOUT_MS = 120_000;
+
 /**
  * Makes one Engine API request over a Unix socket. A buffer is sent as a tar archive, and any other body as JSON. This
  * costs about a tenth of a CLI call.
@@ -32,6 +35,11 @@ export function apiCall(socketPath: string, method: string, path: string, body?:
         });
       });
     });
+    const timer = setTimeout(() => {
+      reject(new Error(`${method} ${path} did not complete within ${TIMEOUT_MS} ms`));
+      call.destroy();
+    }, TIMEOUT_MS);
+    call.on('close', () => clearTimeout(timer));
     call.on('error', reject);
     call.end(isArchive || body === undefined ? body : JSON.stringify(body));
   });

@@ -79,6 +79,13 @@ export async function succeed(command: string, args: readonly string[], options:
   return stdout.trim();
 }
 
+/** Like `succeed`, but the command can download packages. The sandbox of the test runner has no outside network. */
+export function succeedOnline(command: string, args: readonly string[], options?: CommandOptions): Promise<string> {
+  const network = process.env.RUCHE_TEST_HOST_NETWORK;
+  if (network === undefined) return succeed(command, args, options);
+  return succeed('nsenter', [`--net=${network}`, command, ...args], options);
+}
+
 const MIN_POLL_DELAY_MS = 25;
 /**
  * The delay is at least this multiple of the probe's duration, so that polling through the CLI does not starve the
@@ -91,6 +98,8 @@ const PROBE_DURATION_FACTOR = 3;
  */
 const ELAPSED_FRACTION = 0.1;
 const MAX_BACKOFF_MS = 200;
+/** A probe that is still running at the deadline gets this much more time to finish. */
+const PROBE_GRACE_MS = 30_000;
 
 /**
  * Polls until `probe` returns something other than `undefined` or `false`. Use it for conditions that emit no event.
@@ -104,7 +113,17 @@ export async function waitFor<T>(
   const deadline = startedAt + timeoutMs;
   for (;;) {
     const probeStartedAt = performance.now();
-    const found = await probe();
+    const hung = Promise.withResolvers<never>();
+    const timer = setTimeout(
+      () => hung.reject(new Error(`the check of condition "${description}" did not return within ${timeoutMs} ms`)),
+      Math.max(0, deadline - probeStartedAt) + PROBE_GRACE_MS,
+    );
+    let found: T | undefined | false;
+    try {
+      found = await Promise.race([probe(), hung.promise]);
+    } finally {
+      clearTimeout(timer);
+    }
     if (found !== undefined && found !== false) return found;
     const now = performance.now();
     if (now > deadline) throw new Error(`condition "${description}" was not met within ${timeoutMs} ms`);

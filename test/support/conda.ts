@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { succeed } from './command.ts';
+import { succeedOnline } from './command.ts';
 import { skipUnless } from './skip.ts';
 
 const INSTALL_TIMEOUT_MS = 300_000;
@@ -30,6 +30,8 @@ export async function installFromConda(spec: string): Promise<string> {
   // installation from an interrupted one.
   const script =
     '[ -e "$1/.complete" ] || { rm -rf "$1" && micromamba create -qy -p "$1" -c conda-forge "$2" && touch "$1/.complete"; }';
-  await succeed('flock', [`${prefix}.lock`, 'sh', '-c', script, 'sh', prefix, spec], { timeoutMs: INSTALL_TIMEOUT_MS });
+  await succeedOnline('flock', [`${prefix}.lock`, 'sh', '-c', script, 'sh', prefix, spec], {
+    timeoutMs: INSTALL_TIMEOUT_MS,
+  });
   return prefix;
 }

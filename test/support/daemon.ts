@@ -73,7 +73,9 @@ export class Daemon {
   }
 
   get pid(): number {
-    return this.#process?.pid ?? 0;
+    const pid = this.#process?.pid;
+    if (pid === undefined) throw new Error('the daemon was never started');
+    return pid;
   }
 
   /** The daemon's log output so far. */

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'undici';
+import { killNow } from '../../src/os/index.ts';
 import { importBusybox } from './busybox.ts';
 import { waitForNoLeftovers } from './leftovers.ts';
 import type { NetworkNamespace } from './network-namespace.ts';
@@ -118,7 +119,7 @@ class DockerdProcess implements Dockerd {
     this.#process = undefined;
     // containerd dies with dockerd. If it is not reaped, its stale PID file makes the next dockerd wait for it.
     const containerdPid = join(this.directory, 'run/containerd/containerd.pid');
-    killIfExists(Number(await readFile(containerdPid, 'utf8')));
+    killNow(Number(await readFile(containerdPid, 'utf8')));
     await rm(containerdPid, { force: true });
     await rm(join(this.directory, 'docker.pid'), { force: true });
   }
@@ -158,11 +159,11 @@ class DockerdProcess implements Dockerd {
   async #clean(): Promise<void> {
     this.resume();
     // Kill the containers first, because dockerd would wait for their grace period.
-    for (const pid of await findProcesses(this.directory, this.#namespace, 'containers')) killIfExists(pid);
+    for (const pid of await findProcesses(this.directory, this.#namespace, 'containers')) killNow(pid);
     await terminate(this.#process, 'SIGTERM');
     // After a crash, containers, shims and containerd are still running. All of them were started from this engine's
     // directory.
-    for (const pid of await findProcesses(this.directory, this.#namespace)) killIfExists(pid);
+    for (const pid of await findProcesses(this.directory, this.#namespace)) killNow(pid);
     await waitForExit(() => findProcesses(this.directory, this.#namespace));
     await unmountBelow(this.directory);
     await removeCgroups(this.#namespace);
@@ -216,14 +217,6 @@ async function findProcesses(
     if ((isDaemon && which === 'all') || groups.includes(`/${cgroup}/`)) found.push(Number(name));
   }
   return found;
-}
-
-function killIfExists(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
 }
 
 async function waitForExit(list: () => Promise<readonly number[]>): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Lab } from '../../src/lab/index.ts';
 import { findLab, hostPaths } from '../../src/lab/index.ts';
+import { labDirectory } from '../../src/lab/plan/names.ts';
 import { ownerName } from '../../src/node/runtime/embedded/embedded.ts';
 import { type CommandOptions, type CommandResult, run, succeed } from './command.ts';
 
@@ -18,5 +19,5 @@ export async function labMarkers(name: string): Promise<readonly string[]> {
   const found: Lab = await findLab(name);
   const key = `ruche-lab${found.number}`;
   const owners = found.hosts.map((host) => ownerName(hostPaths(found, host).state));
-  return [`/var/lib/ruche-lab/${found.number}/`, `${key}-`, `${key}:`, `ruche_lab${found.number}`, ...owners];
+  return [`${labDirectory(found)}/`, `${key}-`, `${key}:`, `ruche_lab${found.number}`, ...owners];
 }

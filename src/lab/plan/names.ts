@@ -1,7 +1,5 @@
+import { LABS_DIRECTORY } from '../directory.ts';
 import type { Host, Lab } from './lab.ts';
-
-/** Contains one directory per lab, named by the lab's number, with that lab's files. */
-export const LABS_DIRECTORY = '/var/lib/ruche-lab';
 
 export type LabRef = Pick<Lab, 'number'>;
 

@@ -5,14 +5,15 @@ import { waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { startService, waitForReplicas } from '../../support/services.ts';
+import { repetitions } from '../../support/tier.ts';
 
 /**
- * 200 kills in total, mostly with the embedded engine, which dies with the daemon. Each kill costs almost a second of
- * CPU time.
+ * The soak tier makes 200 kills in total, mostly with the embedded engine, which dies with the daemon. Each kill costs
+ * almost a second of CPU time.
  */
 const KILLS: Readonly<Record<EngineKind, number>> = {
-  embedded: Number(process.env.KILLS ?? 180),
-  docker: Number(process.env.KILLS ?? 20),
+  embedded: Number(process.env.KILLS ?? repetitions(180)),
+  docker: Number(process.env.KILLS ?? Math.max(4, repetitions(20))),
 };
 /**
  * After every Nth kill, the daemon is also killed during startup, while it recovers the Raft log and its containers.

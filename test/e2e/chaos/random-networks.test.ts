@@ -8,9 +8,10 @@ import { ruleLines, tableName } from '../../../src/network/plan/rules.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { succeed } from '../../support/command.ts';
 import { nodeIdOf, RandomNetworks } from '../../support/random-networks.ts';
+import { repetitions } from '../../support/tier.ts';
 
 /** Set `CHANGES=500 SEED=7` to choose the number of changes and the random seed. */
-const CHANGES = Number(process.env.CHANGES ?? 500);
+const CHANGES = Number(process.env.CHANGES ?? repetitions(600));
 const SEED = Number(process.env.SEED ?? Date.now() % 100_000);
 /** The number of changes between checks of all hosts. A check takes longer than a change. */
 const CHANGES_PER_CHECK = 20;
@@ -170,5 +171,5 @@ test(
     await checkHosts();
     expect(await namespaces(`${key}-o`)).toEqual([]);
   },
-  Math.max(60_000, CHANGES * 2_000),
+  Math.max(300_000, CHANGES * 2_000),
 );

@@ -19,9 +19,10 @@ import { labMarkers } from '../../support/lab.ts';
 import { expectNoLabLeftovers } from '../../support/lab-leftovers.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { IMAGE, RandomSwarm } from '../../support/random-swarm.ts';
+import { repetitions } from '../../support/tier.ts';
 
 /** Set `CHANGES=100 SEED=7` to choose the number of changes and the random seed. */
-const CHANGES = Number(process.env.CHANGES ?? 500);
+const CHANGES = Number(process.env.CHANGES ?? repetitions(500));
 const SEED = Number(process.env.SEED ?? Date.now() % 100_000);
 /** The number of changes between checks of all hosts. Each check waits for the swarm to converge. */
 const CHANGES_PER_CHECK = 125;

@@ -5,6 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { findLab, hostPaths, labHostAddress, listLabs } from '../../../src/lab/index.ts';
+import { labRecordFile } from '../../../src/lab/plan/names.ts';
 import type { Node } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
@@ -239,7 +240,7 @@ describe('a partially created lab', () => {
     building.kill('SIGKILL');
     await once(building, 'exit');
     const { number } = await findLab(other);
-    await writeFile(`/var/lib/ruche-lab/${number}/lab.json`, '{');
+    await writeFile(labRecordFile({ number }), '{');
     await labOk(['down', '--lab', `damaged${number}`]);
     await expectNoLabLeftovers(markers);
   });

@@ -10,15 +10,18 @@ import { apiCallOk } from '../../support/api-call.ts';
 import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { repetitions } from '../../support/tier.ts';
 
-const SEED_COUNT = 200;
+const SEED_COUNT = repetitions(200);
+/** No further seed starts after this many differences, because they usually have one cause. */
+const MAX_FAILURES = 4;
 /** Seeds mostly wait for containers, so several run concurrently. */
 const CONCURRENT_SEEDS = 6;
 /** A comparison ends early if only one server accepts a change. This bound keeps that from hollowing out the test. */
 const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };
 const MAX_REFERENCE_RUNS = 3;
 const MAX_LOST_RACES = 20;
-const TIMEOUT_MS = 60 * 60_000;
+const TIMEOUT_MS = Math.max(15, repetitions(60)) * 60_000;
 
 const seeds = process.env.SEED
   ? process.env.SEED.split(',').map(Number)
@@ -127,11 +130,15 @@ describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeo
     const failures: string[] = [];
     const compared = { embedded: 0, docker: 0 };
     const work = async () => {
-      for (const sequence of queue)
+      for (const sequence of queue) {
         for (const result of await checkSeed(sequence)) {
           compared[result.engine] += result.compared;
-          if (result.failure !== undefined) failures.push(`[${result.engine} engine] ${result.failure}`);
+          if (result.failure === undefined) continue;
+          failures.push(`[${result.engine} engine] ${result.failure}`);
+          console.error(failures.at(-1));
         }
+        if (failures.length >= MAX_FAILURES) return;
+      }
     };
     await Promise.all(Array.from({ length: CONCURRENT_SEEDS }, work));
     if (failures.length > 0) expect.fail(failures.join('\n\n'));

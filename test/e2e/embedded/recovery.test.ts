@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
+import { killNow } from '../../../src/os/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import {
   busyboxImages,
@@ -159,11 +160,11 @@ test('stops a container whose monitor was killed and reports exit code 255 with 
   const [whileOpen, whileClosed] = [await startLongRunning(engine), await startLongRunning(engine)];
   const readMonitorPid = (id: ContainerId): number =>
     Number(readFileSync(join(directories.root, 'state/containers', id, 'conmon.pid'), 'utf8'));
-  process.kill(readMonitorPid(whileOpen), 'SIGKILL');
+  killNow(readMonitorPid(whileOpen));
   expect(await engine.waitContainer(whileOpen, 'not-running', stepTimeout())).toBe(255);
   await engine.close();
   const monitor = readMonitorPid(whileClosed);
-  process.kill(monitor, 'SIGKILL');
+  killNow(monitor);
   while (findLeftovers([directories.root]).processes.some((line) => line.startsWith(`${monitor} `)))
     await new Promise((resolve) => setTimeout(resolve, 5));
   engine = await openEngine(directories);
@@ -280,6 +281,7 @@ test('recovers the exit code of a container that exited before its start was rec
   await engine.close();
   // Simulate a daemon crash between starting the container and recording the start. The container exits while its
   // monitor is stopped, so the exit is not reported yet.
+  expect(monitor).toBeGreaterThan(0);
   process.kill(monitor, 'SIGSTOP');
   try {
     writeFileSync(join(markerDirectory, 'end'), '');

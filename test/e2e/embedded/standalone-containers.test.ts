@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { killNow } from '../../../src/os/index.ts';
 import { waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
@@ -122,7 +123,7 @@ describe('docker run --rm', () => {
     await ok('run', '-d', '--rm', '--name', 'ends', '-v', '/data', 'busybox', 'sleep', '1000');
     const pid = Number(await ok('inspect', '--format', '{{.State.Pid}}', 'ends'));
     await daemon.kill();
-    process.kill(pid, 'SIGKILL');
+    killNow(pid);
     await daemon.launch();
     expect(
       await waitFor('the exited container is removed', async () => (await listNames()) === 'stays' && 'stays'),

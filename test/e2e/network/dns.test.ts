@@ -160,7 +160,8 @@ test("forwards external names to the host's DNS server, even a local one, or to 
 });
 
 test('restarts netd immediately when it dies, and stops it when the node leaves the swarm', async () => {
-  const [pid = 0] = await findNetdPids();
+  const [pid] = await findNetdPids();
+  if (pid === undefined) throw new Error('netd is not running');
   process.kill(pid, 'SIGKILL');
   await waitForNewNetd(pid);
   const clientNamespace = await taskNamespace('asker');

@@ -14,7 +14,7 @@ export interface Arguments {
   readonly bugs: readonly string[];
   readonly shouldShrink: boolean;
   readonly requireCoverage: boolean;
-  /** Path of the progress file for `npm run soak`. Undefined for `npm run sim`. */
+  /** Path of the progress file with `--soak`, and undefined otherwise. */
   readonly soak: string | undefined;
   readonly json: boolean;
   readonly help: boolean;
@@ -24,7 +24,7 @@ export interface Arguments {
 
 export const usage = `npm run sim -- [--seed N | --seeds N | --seeds FROM-TO] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--trace] [--no-shrink]
                [--require-coverage] [--json] [--threads N] | --self-test [--bug NAME …] [--threads N]
-npm run soak -- [--seeds N] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--progress FILE] [--threads N]
+npm run sim -- --soak [--seeds N] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--progress FILE] [--threads N]
 Named plans: ${namedPlans.map(({ name }) => name).join(', ')}.
 Exit codes: 0 success; 1 an invariant failed or coverage is incomplete; 2 invalid arguments or plan; 130 interrupted.
 `;

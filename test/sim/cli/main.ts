@@ -1,4 +1,4 @@
-// Entry point of `npm run sim` and `npm run soak`.
+// Entry point of `npm run sim`.
 import { existsSync, readFileSync } from 'node:fs';
 import { messageOf } from '../../../src/base/index.ts';
 import { checkFaults } from '../faults/draw.ts';

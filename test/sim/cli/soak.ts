@@ -31,7 +31,7 @@ interface Progress {
 }
 
 /**
- * Implements `npm run soak`: runs many seeds and saves its progress after each one, so that it can resume after an
+ * Implements `--soak`: runs many seeds and saves its progress after each one, so that it can resume after an
  * interruption.
  *
  * @returns The exit code: 0 if no seed failed, 1 if any failed, and 2 if the progress file is unusable.

@@ -28,3 +28,8 @@ test('yields the same results in job order for any number of threads', async () 
 test('yields nothing when the signal is aborted', async () => {
   expect(await collectResults([{ kind: 'seed', seed: 1 }], AbortSignal.abort())).toEqual([]);
 });
+
+test('names a seed that does not finish in time', async () => {
+  const options = { plan: defaultPlan, threads: 1, signal: new AbortController().signal, jobTimeoutMs: 1 };
+  await expect(runJobs([{ kind: 'seed', seed: 7 }], options).next()).rejects.toThrow('seed 7 did not finish within');
+});

@@ -19,6 +19,12 @@ const SEMI_SPACE_MB = 32;
 /** Initial V8 old-space size in MB. A run leaves about 20 MB, all of which is garbage when the run ends. */
 const OLD_SPACE_MB = 300;
 
+/**
+ * The real time that one job may take, in addition to the simulated duration of its fault phase. A run detects a
+ * livelock between events by itself, but not a loop that never yields.
+ */
+const JOB_TIMEOUT_MS = 10 * 60_000;
+
 /** The worker script is next to this file, both in the source tree and in the bundle. */
 const WORKER_URL = new URL(`./worker${extname(import.meta.url)}`, import.meta.url);
 
@@ -27,6 +33,8 @@ export interface PoolOptions {
   /** Number of worker threads. Defaults to one per CPU. */
   readonly threads?: number | undefined;
   readonly signal: AbortSignal;
+  /** The iteration throws if one job takes longer than this. */
+  readonly jobTimeoutMs?: number;
 }
 
 /**
@@ -34,7 +42,7 @@ export interface PoolOptions {
  * timing. Aborting the signal terminates the threads and ends the iteration.
  */
 export async function* runJobs(jobs: Iterable<Job>, options: PoolOptions): AsyncGenerator<JobResult> {
-  const { plan, threads = availableParallelism(), signal } = options;
+  const { plan, threads = availableParallelism(), signal, jobTimeoutMs = JOB_TIMEOUT_MS + plan.faultPhaseMs } = options;
   // V8 reads these flags when a thread starts. Letting the heap grow to these sizes by itself is 10-20% slower.
   setFlagsFromString(`--min-semi-space-size=${SEMI_SPACE_MB}`);
   setFlagsFromString(`--initial-old-space-size=${OLD_SPACE_MB}`);
@@ -44,7 +52,7 @@ export async function* runJobs(jobs: Iterable<Job>, options: PoolOptions): Async
   const dispatch = async (job: Job): Promise<JobResult | undefined> => {
     const worker = idle.pop() ?? (await new Promise<PoolWorker>((resolve) => waiters.push(resolve)));
     try {
-      return await worker.run(job);
+      return await worker.run(job, jobTimeoutMs);
     } finally {
       const next = waiters.shift();
       if (next === undefined) idle.push(worker);
@@ -97,13 +105,18 @@ class PoolWorker {
     });
   }
 
-  /** Resolves to `undefined` if the thread was terminated. */
-  run(job: Job): Promise<JobResult | undefined> {
+  /** Resolves to `undefined` if the thread was terminated. After the timeout, it terminates the thread and rejects. */
+  run(job: Job, timeoutMs: number): Promise<JobResult | undefined> {
     if (this.#hasExited) return Promise.resolve(undefined);
-    return new Promise((resolve, reject) => {
-      this.#inFlight = { resolve, reject };
-      this.#worker.postMessage(job);
-    });
+    const result = Promise.withResolvers<JobResult | undefined>();
+    const timer = setTimeout(() => {
+      const name = job.kind === 'seed' ? `seed ${job.seed}` : `the search for bug ${job.name}`;
+      result.reject(new Error(`${name} did not finish within ${timeoutMs} ms`));
+      void this.terminate();
+    }, timeoutMs);
+    this.#inFlight = result;
+    this.#worker.postMessage(job);
+    return result.promise.finally(() => clearTimeout(timer));
   }
 
   async terminate(): Promise<void> {

@@ -120,6 +120,7 @@ describe('a supervised program', () => {
     const line = await launcher.supervise(supervised(script), 5_000);
     const [envValue, pid, cwd] = line.trim().split(' ');
     expect([envValue, cwd]).toEqual(['yes', directory]);
+    expect(Number(pid)).toBeGreaterThan(1);
     process.kill(-Number(pid), 'SIGKILL');
   });
 

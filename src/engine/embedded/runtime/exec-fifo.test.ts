@@ -20,7 +20,8 @@ afterEach(() => rm(directory, { recursive: true }));
 /** Spawns a script that mimics runc init, which blocks on the FIFO and then continues. */
 function spawnInit(script: string) {
   const child = spawn('sh', ['-c', script, 'sh', fifo], { stdio: ['ignore', 'pipe', 'inherit'] });
-  return { pid: child.pid ?? 0, exited: once(child, 'close'), output: once(child.stdout, 'data') };
+  if (child.pid === undefined) throw new Error('the process failed to start');
+  return { pid: child.pid, exited: once(child, 'close'), output: once(child.stdout, 'data') };
 }
 
 test.each([
