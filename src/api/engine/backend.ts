@@ -20,7 +20,6 @@ const unsupported = (what: string) => failWith(() => apiError('embedded-engine-u
 const unsupportedHandlers: EngineHandlers = {
   'GET /containers/{id}/changes': unsupported('listing container file system changes (docker diff)'),
   'GET /containers/{id}/attach/ws': unsupported('attaching to containers over WebSocket'),
-  'POST /containers/{id}/update': unsupported('updating container resource limits (docker update)'),
   'GET /images/search': unsupported('searching registries (docker search)'),
   'POST /images/{name:.*}/push': unsupported('pushing images (docker push)'),
   'PUT /volumes/{name:.*}': unsupported('updating cluster volumes'),

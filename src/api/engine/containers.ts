@@ -4,6 +4,7 @@ import {
   type ContainerId,
   containerCreateSchema,
   encodeJson,
+  hostConfigSchema,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
 } from '../../model/index.ts';
@@ -47,6 +48,11 @@ export function containerHandlers(engine: LocalEngine, images: LocalImages): Eng
     'POST /containers/{id}/rename': async (exchange) => {
       await engine.renameContainer(resolveId(engine, exchange), exchange.query.get('name') ?? '');
       return empty(204);
+    },
+    'POST /containers/{id}/update': async (exchange) => {
+      const update = await readDocument(exchange, hostConfigSchema, MAX_SPEC_BYTES);
+      await engine.updateContainer(resolveId(engine, exchange), update);
+      return json({ Warnings: null });
     },
     'DELETE /containers/{id}': (exchange) => remove(engine, exchange),
     'POST /containers/{id}/wait': (exchange) => wait(engine, exchange),

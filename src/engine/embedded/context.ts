@@ -2,6 +2,7 @@ import type { Clock, Random, Semaphore } from '../../base/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import type { AutoRemover } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
+import type { Restarter } from './containers/restarter.ts';
 import type { ContainerTable } from './containers/table.ts';
 import type { EventHub } from './events/event-hub.ts';
 import type { FileWorker } from './host/file-worker.ts';
@@ -41,6 +42,7 @@ export interface EngineContext {
   readonly events: EventHub;
   readonly startLimiter: Semaphore;
   readonly autoRemover: AutoRemover;
+  readonly restarter: Restarter;
   /** A cache of `/etc/passwd` and `/etc/group` by image ID. Entries stay valid because images are immutable. */
   readonly accounts: Map<string, AccountFiles>;
 }

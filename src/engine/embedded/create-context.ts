@@ -4,6 +4,7 @@ import { type Clock, type Random, Semaphore } from '../../base/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import { AutoRemover } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
+import { Restarter } from './containers/restarter.ts';
 import { ContainerTable } from './containers/table.ts';
 import type { EngineContext, EngineLogger } from './context.ts';
 import { EventHub } from './events/event-hub.ts';
@@ -96,6 +97,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     events: new EventHub(clock, options.log),
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
     autoRemover: new AutoRemover(),
+    restarter: new Restarter(),
     accounts: new Map(),
   };
 }

@@ -8,6 +8,7 @@ import type {
   ContainerInspect,
   ContainerLogBatch,
   ContainerLogOptions,
+  HostConfig,
 } from '../interface/container.ts';
 import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../interface/engine.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
@@ -42,6 +43,7 @@ import {
 } from './containers/stop.ts';
 import { listSummaries } from './containers/summary.ts';
 import { containerTop } from './containers/top.ts';
+import { updateContainer } from './containers/update.ts';
 import type { EngineContext } from './context.ts';
 import { createContext, type EmbeddedEngineOptions, maxConcurrentStarts } from './create-context.ts';
 import { embeddedError } from './errors.ts';
@@ -130,6 +132,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     // Catch containers that exited between recovery and the start of the watch.
     await sweep(this.#context);
     this.#health.open();
+    await this.#context.restarter.open(this.#context);
     this.#scheduleSweep();
   }
 
@@ -256,6 +259,10 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return renameContainer(this.#context, this.#require(id), name);
   }
 
+  async updateContainer(id: ContainerId, update: HostConfig): Promise<void> {
+    return updateContainer(this.#context, this.#require(id), update);
+  }
+
   exportContainer(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array> {
     return exportFiles(this.#context, this.#require(id), signal);
   }
@@ -353,6 +360,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     this.#cancelSweep();
     this.#context.exits.close();
     this.#health.close();
+    this.#context.restarter.close();
     const containers = this.#context.containers.all();
     for (const container of containers) container.logRotator?.stop();
     await this.#execs.close();

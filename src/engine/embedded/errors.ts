@@ -91,6 +91,11 @@ export const embeddedError = defineErrors({
     message: ({ bind }: { bind: string }) => `invalid volume specification: '${bind}'`,
   },
   'container-resources-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'container-option-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'container-restart-policy-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `invalid restart policy: ${reason}`,
+  },
   'container-sysctl-invalid': {
     kind: 'invalid',
     message: ({ name }: { name: string }) => `sysctl "${name}" is not in a separate kernel namespace of the container`,

@@ -43,7 +43,14 @@ export interface HostConfig {
   readonly Memory?: Integer;
   readonly MemorySwap?: Integer;
   readonly MemorySwappiness?: Integer;
+  readonly MemoryReservation?: Integer;
   readonly NanoCpus?: Integer;
+  /** The period and the quota are in microseconds. */
+  readonly CpuPeriod?: Integer;
+  readonly CpuQuota?: Integer;
+  readonly CpuShares?: Integer;
+  readonly CpusetCpus?: string;
+  readonly CpusetMems?: string;
   readonly PidsLimit?: Integer;
   readonly Ulimits?: ReadonlyArray<{ readonly Name?: string; readonly Soft?: Integer; readonly Hard?: Integer }>;
   readonly CapAdd?: readonly string[];
@@ -66,6 +73,18 @@ export interface HostConfig {
   readonly RestartPolicy?: { readonly Name?: string; readonly MaximumRetryCount?: Integer };
   readonly AutoRemove?: boolean;
   readonly Privileged?: boolean;
+  readonly Devices?: ReadonlyArray<{
+    readonly PathOnHost?: string;
+    readonly PathInContainer?: string;
+    readonly CgroupPermissions?: string;
+  }>;
+  /** `host` or `container:NAME`. */
+  readonly PidMode?: string;
+  readonly UTSMode?: string;
+  /** Each entry is `container[:ro|:rw]`. */
+  readonly VolumesFrom?: readonly string[];
+  /** In bytes. */
+  readonly ShmSize?: Integer;
   readonly Isolation?: string;
 }
 

@@ -1,4 +1,5 @@
 import type { ContainerId } from '../../model/index.ts';
+import type { HostConfig } from './container.ts';
 import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from './volumes.ts';
@@ -91,6 +92,8 @@ export interface LocalEngine extends Engine, ExecEngine {
   pauseContainer(id: ContainerId): Promise<void>;
   unpauseContainer(id: ContainerId): Promise<void>;
   renameContainer(id: ContainerId, name: string): Promise<void>;
+  /** Changes resource limits and the restart policy. Fields with a zero value are unchanged. */
+  updateContainer(id: ContainerId, update: HostConfig): Promise<void>;
   /**
    * Streams a tar archive of the container's file system, excluding volumes. The caller must read it to the end or call
    * `return` on the iterator.

@@ -19,7 +19,7 @@ const throttleDevice = struct('blkiodev.ThrottleDevice', { Path: string(), Rate:
 const portBinding = struct('nat.PortBinding', { HostIp: string(), HostPort: string() });
 
 /** Includes the fields that Ruche does not support, so that they are rejected by name instead of being dropped. */
-const hostConfigSchema = struct('container.HostConfig', {
+export const hostConfigSchema = struct('container.HostConfig', {
   Binds: list(string()),
   ContainerIDFile: string(),
   LogConfig: struct('container.LogConfig', { Type: string(), Config: map(string()) }),

@@ -149,10 +149,10 @@ describe('container lifecycle', () => {
       engine.createContainer('n2', { Image: 'busybox', Entrypoint: [''], Cmd: [] }, options),
     ).rejects.toMatchObject({ code: 'container-no-command' });
     await expect(
-      engine.createContainer('n3', { Image: 'busybox', HostConfig: { Privileged: true } }, options),
+      engine.createContainer('n3', { Image: 'busybox', HostConfig: { Isolation: 'hyperv' } }, options),
     ).rejects.toMatchObject({
       code: 'container-field-unsupported',
-      message: expect.stringContaining('HostConfig.Privileged'),
+      message: expect.stringContaining('HostConfig.Isolation'),
     });
     expect(engine.listContainerSummaries({ all: true, filters: {} })).toHaveLength(before);
   });

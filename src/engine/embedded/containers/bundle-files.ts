@@ -13,6 +13,7 @@ import { networkFiles } from '../spec/network-files.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { isSharedMount } from '../spec/propagation.ts';
 import { resolveResources, resolveSysctls } from '../spec/resources.ts';
+import { resolveHostAccess } from './host-access.ts';
 import type { ContainerRecord } from './record.ts';
 
 /**
@@ -39,6 +40,8 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
     user: record.user,
     hostname: record.hostname,
     ...securityPlan(host, create),
+    ...(record.state.kind === 'starting' && { hostAccess: await resolveHostAccess(context, create.HostConfig ?? {}) }),
+    shmBytes: Number(create.HostConfig?.ShmSize ?? 0),
     resources: resolveResources(create.HostConfig ?? {}, host),
     cgroupVersion: host.cgroupVersion,
     hasRecursiveReadOnly: hasRecursiveReadOnly(host.kernel),

@@ -109,12 +109,12 @@ export class Container {
     this.#isSaved = true;
   }
 
-  /** Resolves when the new name is durable. */
-  async rename(name: string): Promise<void> {
-    const next = { ...this.#record, name };
+  /** Changes fields of the record, and resolves when they are durable. The caller must hold the lock. */
+  async amend(changes: Partial<ContainerRecord>): Promise<void> {
+    const next = { ...this.#record, ...changes };
     await this.#journal.write(next);
     this.#isSaved = true;
-    this.#record = next;
+    this.#apply(next);
   }
 
   #apply(record: ContainerRecord, announce?: () => void): void {

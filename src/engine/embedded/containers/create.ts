@@ -17,8 +17,10 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
-import { resolveMounts } from './mounts.ts';
+import { checkHostAccess } from './host-access.ts';
+import { inheritedMounts, resolveMounts } from './mounts.ts';
 import { type ContainerRecord, RECORD_VERSION } from './record.ts';
+import { validateRestartPolicy } from './restart-policy.ts';
 
 /** Merges entrypoint and command as Docker does. Overriding the image's entrypoint also discards its command. */
 export function commandLine(create: ContainerCreate, image: ImageRunConfig): string[] {
@@ -55,6 +57,7 @@ function validateRequest(
 ): void {
   rejectUnsupported(create, options.networkNamespace !== undefined);
   validateRecursiveReadOnly(create, context.host.kernel);
+  validateRestartPolicy(create.HostConfig ?? {});
   checkEnvironment(create.Env ?? []);
   parseSignal(create.StopSignal ?? image.config.StopSignal ?? '');
 }
@@ -67,8 +70,8 @@ async function newRecord(
   image: ResolvedImage,
 ): Promise<ContainerRecord> {
   const { config, layers } = image;
-  const usesHostNetwork = create.HostConfig?.NetworkMode === 'host';
-  const hostname = create.Hostname || (usesHostNetwork ? context.host.hostname : id.slice(0, 12));
+  const usesHostName = create.HostConfig?.NetworkMode === 'host' || create.HostConfig?.UTSMode === 'host';
+  const hostname = create.Hostname || (usesHostName ? context.host.hostname : id.slice(0, 12));
   const accounts = await imageAccounts(context, image.id, layers);
   const user = resolveUser(create.User || config.User || '', create.HostConfig?.GroupAdd ?? [], accounts);
   return {
@@ -109,7 +112,11 @@ async function createBundle(
 ): Promise<ContainerRecord> {
   const { record, bundle } = container;
   const { create, image } = record;
-  const requests = mountRequests(create, Object.keys(image.config.Volumes ?? {}));
+  const requests = mountRequests(
+    create,
+    Object.keys(image.config.Volumes ?? {}),
+    inheritedMounts(context, create.HostConfig?.VolumesFrom ?? []),
+  );
   let steps: readonly FileStep[] = skeletonSteps(bundle, image.layers);
   if (requests.length > 0) {
     // Populating a volume uses the bundle's mount point, so the directories must exist first.
@@ -152,7 +159,10 @@ export async function createContainer(
   try {
     context.containers.reserveName(name, id);
     validateRequest(context, create, options, image);
-    container = new Container(await newRecord(context, id, name, create, image), context.journal);
+    container = new Container(
+      await newRecord(context, id, name, checkHostAccess(context, create), image),
+      context.journal,
+    );
     const created = await createBundle(context, container, options, mounts);
     context.containers.add(new Container(created, context.journal));
     context.events.emit(created, 'create');
@@ -193,7 +203,7 @@ export function renameContainer(context: EngineContext, container: Container, na
     if (name === oldName) throw embeddedError('container-name-same', { name });
     containers.reserveName(name, id);
     try {
-      await container.rename(name);
+      await container.amend({ name });
     } catch (cause) {
       containers.releaseName(name, id);
       throw cause;

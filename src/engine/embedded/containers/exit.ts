@@ -30,6 +30,7 @@ async function finishRun(context: EngineContext, container: Container, exit: Exi
   const phase = exitedPhase(state.startedAt, exit, await wasOomKilled(container));
   stopLogRotation(container);
   await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
+  context.restarter.restartIfDue(context, container);
   // Waiters have already been notified. A following start or removal waits for the lock until this cleanup is done.
   container.needsCleanup = true;
   await context.cgroups.removeContainer(id);
@@ -121,5 +122,6 @@ async function handleLostMonitor(context: EngineContext, container: Container): 
     error: MONITOR_LOST,
   };
   await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
+  context.restarter.restartIfDue(context, container);
   context.autoRemover.removeIfDue(context, container);
 }

@@ -15,6 +15,7 @@ import { Journal } from './journal.ts';
 import { pruneContainers } from './prune.ts';
 import type { ContainerPhase } from './record.ts';
 import { recover } from './recover.ts';
+import { Restarter } from './restarter.ts';
 import { removeContainer } from './stop.ts';
 import { ContainerTable } from './table.ts';
 
@@ -80,6 +81,7 @@ describe('cleanup failures', () => {
       exits: new ExitDirectory(join(directory, 'exit'), runc.root),
       events: { emit: noop },
       autoRemover: { removeIfDue: noop },
+      restarter: new Restarter(),
     } as unknown as EngineContext;
   });
   afterEach(async () => {

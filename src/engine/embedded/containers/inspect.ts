@@ -8,10 +8,15 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { Container } from './container.ts';
 import { effectiveNetworkMode, inspectedPorts, toApiNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
+import { isRestarting, restartPolicyName } from './restart-policy.ts';
 
 /** Returns the container's `State` in the Engine API format. */
 export function toContainerState(record: ContainerRecord): ContainerState {
-  const { state } = record;
+  const restarting = { Status: 'restarting', Running: true, Restarting: true } as const;
+  return { ...phaseState(record), ...(isRestarting(record) && restarting) };
+}
+
+function phaseState({ state }: ContainerRecord): ContainerState {
   const base = {
     Status: 'created',
     Running: false,
@@ -183,11 +188,11 @@ function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     MemoryReservation: 0,
     OomKillDisable: false,
     Ulimits: [],
-    MaskedPaths: maskedPaths,
-    ReadonlyPaths: readonlyPaths,
+    MaskedPaths: config.Privileged ? null : maskedPaths,
+    ReadonlyPaths: config.Privileged ? null : readonlyPaths,
     ...requested,
     NetworkMode: effectiveNetworkMode(record),
-    RestartPolicy: { Name: 'no', MaximumRetryCount: 0 },
+    RestartPolicy: { Name: restartPolicyName(config), MaximumRetryCount: config.RestartPolicy?.MaximumRetryCount ?? 0 },
     LogConfig: { Type: record.log.driver, Config: config.LogConfig?.Config ?? {} },
   };
 }
@@ -213,7 +218,7 @@ export function toContainerInspect(
     HostsPath: join(files, 'hosts'),
     LogPath: record.log.driver === 'none' ? '' : join(container.logDirectory, 'log'),
     Name: `/${record.name}`,
-    RestartCount: 0,
+    RestartCount: record.restartCount ?? 0,
     Driver: 'overlay2',
     Platform: 'linux',
     MountLabel: '',

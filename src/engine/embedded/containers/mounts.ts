@@ -13,6 +13,29 @@ export interface MountOwner {
   readonly layers: readonly string[];
 }
 
+/**
+ * Returns the volumes and bind mounts of other containers.
+ *
+ * @param volumesFrom The values of `--volumes-from`, each `CONTAINER[:ro|:rw]`. A read-only mount stays read-only.
+ * @throws {RucheError} If a container or a mode is unknown.
+ */
+export function inheritedMounts(context: EngineContext, volumesFrom: readonly string[]): MountRequest[] {
+  return volumesFrom.flatMap((entry) => {
+    const [container = '', mode = 'rw'] = entry.split(':');
+    if (mode !== 'ro' && mode !== 'rw')
+      throw embeddedError('container-option-invalid', {
+        reason: `invalid mode for --volumes-from: ${mode}; use ro or rw`,
+      });
+    return context.containers.require(container).record.mounts.flatMap((mount): MountRequest[] => {
+      if (mount.kind === 'tmpfs') return [];
+      const { volumeName: name, target } = mount;
+      const readOnly = mount.readOnly || mode === 'ro';
+      if (name === undefined) return [{ ...mount, kind: 'bind', readOnly, createSource: false }];
+      return [{ kind: 'volume', name, target, readOnly, copy: false, labels: {}, options: {} }];
+    });
+  });
+}
+
 async function resolveVolume(
   context: EngineContext,
   request: MountRequest & { readonly kind: 'volume' },

@@ -7,6 +7,7 @@ import { treeSizes } from '../host/tree-size.ts';
 import type { Container } from './container.ts';
 import { toUnixSeconds } from './inspect.ts';
 import { isTaskContainer } from './record.ts';
+import { isRestarting } from './restart-policy.ts';
 import { removeContainer } from './stop.ts';
 
 const FILTERS = ['label', 'label!', 'until'];
@@ -47,7 +48,7 @@ export async function pruneContainers(
 }
 
 function isPrunable({ record, isBeingRemoved }: Container): boolean {
-  if (isBeingRemoved) return false;
+  if (isBeingRemoved || isRestarting(record)) return false;
   // A task container that has been created but has not run is about to be started.
   return record.state.kind === 'exited' || (record.state.kind === 'created' && !isTaskContainer(record));
 }

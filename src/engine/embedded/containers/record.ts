@@ -37,6 +37,10 @@ export interface ContainerRecord {
   /** The networks that the container's network namespace is attached to. */
   readonly networks?: readonly JoinedNetwork[];
   readonly log: LogSettings;
+  /** The number of restarts by the restart policy since a user last started the container. */
+  readonly restartCount?: number;
+  /** Whether a user stopped the container. This suspends its restart policy until the next start. */
+  readonly isStopped?: boolean;
   readonly state: ContainerPhase;
 }
 

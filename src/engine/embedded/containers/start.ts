@@ -10,8 +10,10 @@ import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
 import { isHelperProcess } from '../runtime/runc.ts';
 import { checkSourcePropagation } from '../spec/propagation.ts';
+import { bundleFileSteps } from './bundle-files.ts';
 import type { Container } from './container.ts';
-import type { ContainerPhase, ContainerRecord, RunningPhase } from './record.ts';
+import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
+import { isRestarting } from './restart-policy.ts';
 
 /** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
@@ -128,6 +130,8 @@ async function run(
 ): Promise<RunningPhase> {
   // A sysctl may refer to a network interface, so the interfaces must exist first.
   if (Object.keys(container.record.create.HostConfig?.Sysctls ?? {}).length > 0) await linked;
+  // The limits, devices and shared namespaces of a standalone container can change between its runs.
+  if (!isTaskContainer(container.record)) await context.files.perform(await bundleFileSteps(context, container.record));
   await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
   const outcome = await launchMonitor(context, container);
@@ -177,7 +181,12 @@ async function rollBackStart(
   return error;
 }
 
-async function startLocked(context: EngineContext, container: Container, linked: Promise<void>): Promise<void> {
+async function startLocked(
+  context: EngineContext,
+  container: Container,
+  linked: Promise<void>,
+  restartCount?: number,
+): Promise<void> {
   const { record } = container;
   if (container.isBeingRemoved) throw embeddedError('container-being-removed', { id: record.id });
   const before = record.state;
@@ -190,7 +199,8 @@ async function startLocked(context: EngineContext, container: Container, linked:
     await cleanUpRun(context, container, before.kind === 'starting');
   else if (before.kind === 'exited') await removeRunFiles(context, container);
   const { bootId } = context.host;
-  await container.transition({ kind: 'starting', bootId, at: timestamp(context.clock.now()) });
+  const state = { kind: 'starting', bootId, at: timestamp(context.clock.now()) } as const;
+  await container.amend({ state, ...(restartCount !== undefined && { restartCount }) });
   try {
     const phase = await run(context, container, bootId, linked);
     container.hasFailedToStart = false;
@@ -221,5 +231,18 @@ export function startContainer(
       signal.throwIfAborted();
       await startLocked(context, container, linked);
     });
+    const { restartCount, isStopped } = container.record;
+    if (restartCount || isStopped) await container.amend({ restartCount: 0, isStopped: false });
   });
+}
+
+/** Counts a restart and starts a container, if its restart policy still asks for that. Rejects if the start fails. */
+export function startByPolicy(context: EngineContext, container: Container, signal: AbortSignal): Promise<void> {
+  return container.lock.run(() =>
+    context.startLimiter.run(async () => {
+      signal.throwIfAborted();
+      if (container.isBeingRemoved || !isRestarting(container.record)) return;
+      await startLocked(context, container, Promise.resolve(), (container.record.restartCount ?? 0) + 1);
+    }),
+  );
 }

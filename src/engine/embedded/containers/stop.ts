@@ -4,6 +4,7 @@ import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { parseSignal } from '../spec/signals.ts';
 import type { Container } from './container.ts';
+import { isRestarting, restartPolicyName } from './restart-policy.ts';
 import { cleanUpRun, startContainer } from './start.ts';
 
 const SIGKILL = 9;
@@ -12,7 +13,22 @@ const SIGKILL = 9;
 export async function killContainer(context: EngineContext, container: Container, signal: string): Promise<void> {
   const { id } = container.record;
   const signalNumber = parseSignal(signal === '' ? 'SIGKILL' : signal);
+  if (isTerminating(container, signalNumber) && (await suspendRestarts(container))) return;
   if (!(await signalContainer(context, container, signalNumber))) throw embeddedError('container-not-running', { id });
+}
+
+function isTerminating({ record }: Container, signalNumber: number): boolean {
+  return signalNumber === SIGKILL || signalNumber === parseSignal(record.stopSignal);
+}
+
+/** Waits for any start in flight and suspends the restart policy. Returns true if that canceled a pending restart. */
+function suspendRestarts(container: Container): Promise<boolean> {
+  return container.lock.run(async () => {
+    const wasRestarting = isRestarting(container.record);
+    const hasPolicy = restartPolicyName(container.record.create.HostConfig) !== 'no';
+    if (wasRestarting || (hasPolicy && container.isRunning)) await container.amend({ isStopped: true });
+    return wasRestarting;
+  });
 }
 
 /** Sends a signal, or returns false if the container is not running. The lock orders the `kill` event before `die`. */
@@ -20,8 +36,7 @@ function signalContainer(context: EngineContext, container: Container, signalNum
   return container.lock.run(async () => {
     if (!(await signalInit(context, container, signalNumber))) return false;
     // A paused container must be thawed before it can exit.
-    const isTerminating = signalNumber === SIGKILL || signalNumber === parseSignal(container.record.stopSignal);
-    if (isTerminating && container.isPaused) await unfreeze(context, container);
+    if (isTerminating(container, signalNumber) && container.isPaused) await unfreeze(context, container);
     context.events.emit(container.record, 'kill', { signal: String(signalNumber) });
     return true;
   });
@@ -65,8 +80,7 @@ export async function stopContainer(
   graceMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  // Wait for any start in flight.
-  await container.lock.run(async () => undefined);
+  if (await suspendRestarts(container)) context.events.emit(container.record, 'stop');
   if (!container.isRunning) return;
   const { record } = container;
   const signalNumber = parseSignal(record.stopSignal);

@@ -5,6 +5,7 @@ import type { Container } from './container.ts';
 import { containerFilter } from './filters.ts';
 import { mountPoints, toContainerState, toUnixSeconds } from './inspect.ts';
 import { effectiveNetworkMode, listedPorts, toApiNetworks } from './networks.ts';
+import { isRestarting } from './restart-policy.ts';
 import type { ContainerTable } from './table.ts';
 
 const MINUTE = 60;
@@ -38,6 +39,8 @@ export function statusText(container: Container, now: Instant): string {
   const since = (timestamp: string): string => humanDuration(now / 1000 - toUnixSeconds(timestamp));
   if (state.kind === 'running')
     return `Up ${since(state.startedAt)}${state.isPaused ? ' (Paused)' : healthText(container)}`;
+  if (isRestarting(container.record))
+    return `Restarting (${container.lastExitCode}) ${state.kind === 'exited' ? since(state.finishedAt) : humanDuration(0)} ago`;
   if (state.kind === 'exited') return `Exited (${state.exitCode}) ${since(state.finishedAt)} ago`;
   return state.kind === 'removing' ? 'Removal In Progress' : 'Created';
 }
@@ -76,7 +79,10 @@ export function listSummaries(
   const includesStopped = options.all || (options.limit ?? 0) > 0 || (options.filters.status ?? []).length > 0;
   const selected = table
     .all()
-    .filter((container) => (includesStopped || container.isRunning) && matchesFilters(container))
+    .filter(
+      (container) =>
+        (includesStopped || container.isRunning || isRestarting(container.record)) && matchesFilters(container),
+    )
     .sort((a, b) => compareTimestamps(b.record.createdAt, a.record.createdAt));
   return (options.limit ? selected.slice(0, options.limit) : selected).map((container) =>
     toContainerSummary(container, now),

@@ -65,6 +65,13 @@ export class Runc {
     throw embeddedError('engine-tool-failed', { tool: 'runc kill', reason });
   }
 
+  /** Changes the limits of a running container. `resources` has the OCI format, and omitted limits are unchanged. */
+  async update(id: string, resources: object): Promise<void> {
+    const args = ['--root', this.root, 'update', '--resources', '-', id];
+    const { code, stderr } = await this.#launcher.run(this.path, args, undefined, { input: JSON.stringify(resources) });
+    if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'runc update', reason: runcMessage(stderr) });
+  }
+
   /** Deletes a container's process, cgroup and state. Succeeds if runc does not know the container. */
   async delete(id: string): Promise<void> {
     const { code, stderr } = await this.#run(['delete', '--force', id]);

@@ -1,5 +1,5 @@
 import { engineError } from '../../errors.ts';
-import type { ContainerCreate } from '../../interface/container.ts';
+import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import type { HostInfo } from '../host/host-info.ts';
 import type { ContainerPlan } from '../spec/build.ts';
@@ -12,11 +12,13 @@ export type ProcessPrivileges = Pick<ContainerPlan, 'capabilities' | 'noNewPrivi
 /** Resolves the privileges of a container's processes. They apply to both the init process and `exec` processes. */
 export function resolveProcessPrivileges(host: HostInfo, create: ContainerCreate): ProcessPrivileges {
   const config = create.HostConfig ?? {};
-  const options = parseSecurityOptions(config.SecurityOpt ?? []);
+  const options = securityOptionsOf(config);
   const appArmorProfile =
     host.appArmorProfile === undefined ? undefined : (options.appArmorProfile ?? host.appArmorProfile);
   return {
-    capabilities: resolveCapabilities(config.CapAdd ?? [], config.CapDrop ?? [], host.capabilities),
+    capabilities: config.Privileged
+      ? resolveCapabilities(['ALL'], [], host.capabilities)
+      : resolveCapabilities(config.CapAdd ?? [], config.CapDrop ?? [], host.capabilities),
     noNewPrivileges: options.noNewPrivileges,
     ...(appArmorProfile === undefined ? {} : { appArmorProfile }),
     rlimits: resolveUlimits(config.Ulimits ?? [], host.limitCeilings),
@@ -30,7 +32,7 @@ export function securityPlan(
 ): ProcessPrivileges & Pick<ContainerPlan, 'seccomp' | 'oomScoreAdj'> {
   const config = create.HostConfig ?? {};
   const privileges = resolveProcessPrivileges(host, create);
-  const requested = parseSecurityOptions(config.SecurityOpt ?? []).seccomp;
+  const requested = securityOptionsOf(config).seccomp;
   const target = { capabilities: privileges.capabilities, architecture: host.architecture, kernel: host.kernel };
   const seccomp =
     requested.kind === 'default'
@@ -54,6 +56,11 @@ export function securityPlan(
     ...(seccomp === undefined ? {} : { seccomp }),
     oomScoreAdj: Math.max(oomScoreAdj, minScore),
   };
+}
+
+/** A privileged container is unconfined, unless it names a profile. */
+function securityOptionsOf({ Privileged, SecurityOpt = [] }: HostConfig): SecurityOptions {
+  return parseSecurityOptions([...(Privileged ? ['seccomp=unconfined', 'apparmor=unconfined'] : []), ...SecurityOpt]);
 }
 
 /** The parsed form of `HostConfig.SecurityOpt`. */

@@ -1,9 +1,24 @@
 import type { Capability } from '../security/capabilities.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
-import type { OciConfig, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
+import type { OciConfig, OciDevice, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
 import { isSharedMount } from './propagation.ts';
 import type { ResolvedUser } from './user.ts';
+
+/** A new namespace, the host's namespace, or the existing namespace at a path. */
+type Namespace = { readonly kind: 'own' | 'host' } | { readonly kind: 'joined'; readonly path: string };
+
+/** What a container shares with the host or with another container, apart from its network and mounts. */
+export interface HostAccess {
+  readonly isPrivileged: boolean;
+  /** `access` is a combination of `r`, `w` and `m` (mknod). */
+  readonly devices: ReadonlyArray<OciDevice & { readonly access: string }>;
+  readonly pid: Namespace;
+  readonly uts: Namespace;
+}
+
+const OWN: Namespace = { kind: 'own' };
+const ISOLATED: HostAccess = { isPrivileged: false, devices: [], pid: OWN, uts: OWN };
 
 /** The resolved inputs for a container's `config.json`. `containers/bundle-files.ts` fills in the fields. */
 export interface ContainerPlan {
@@ -29,7 +44,10 @@ export interface ContainerPlan {
   /** Whether the kernel supports recursive read-only mounts. */
   readonly hasRecursiveReadOnly: boolean;
   readonly cgroupsPath: string;
-  readonly network: { readonly kind: 'own' | 'host' } | { readonly kind: 'joined'; readonly path: string };
+  readonly network: Namespace;
+  readonly hostAccess?: HostAccess;
+  /** The size of /dev/shm. Zero selects the default. */
+  readonly shmBytes?: number;
   readonly sysctls: Readonly<Record<string, string>>;
   readonly mounts: readonly ResolvedMount[];
   /** Host paths of the files that the engine generated. */
@@ -42,7 +60,7 @@ const INIT_TARGET = '/sbin/docker-init';
 /** Docker's default size for /dev/shm. */
 const SHM_BYTES = 67_108_864;
 
-const systemMounts: readonly OciMount[] = [
+const systemMounts = (kernelAccess: 'ro' | 'rw', shmBytes: number): readonly OciMount[] => [
   { destination: '/proc', type: 'proc', source: 'proc', options: ['nosuid', 'noexec', 'nodev'] },
   {
     destination: '/dev',
@@ -56,14 +74,19 @@ const systemMounts: readonly OciMount[] = [
     source: 'devpts',
     options: ['nosuid', 'noexec', 'newinstance', 'ptmxmode=0666', 'mode=0620', 'gid=5'],
   },
-  { destination: '/sys', type: 'sysfs', source: 'sysfs', options: ['nosuid', 'noexec', 'nodev', 'ro'] },
-  { destination: '/sys/fs/cgroup', type: 'cgroup', source: 'cgroup', options: ['ro', 'nosuid', 'noexec', 'nodev'] },
+  { destination: '/sys', type: 'sysfs', source: 'sysfs', options: ['nosuid', 'noexec', 'nodev', kernelAccess] },
+  {
+    destination: '/sys/fs/cgroup',
+    type: 'cgroup',
+    source: 'cgroup',
+    options: [kernelAccess, 'nosuid', 'noexec', 'nodev'],
+  },
   { destination: '/dev/mqueue', type: 'mqueue', source: 'mqueue', options: ['nosuid', 'noexec', 'nodev'] },
   {
     destination: '/dev/shm',
     type: 'tmpfs',
     source: 'shm',
-    options: ['nosuid', 'noexec', 'nodev', 'mode=1777', `size=${SHM_BYTES}`],
+    options: ['nosuid', 'noexec', 'nodev', 'mode=1777', `size=${shmBytes}`],
   },
 ];
 
@@ -137,11 +160,17 @@ export function buildProcess(
 
 /** Builds a container's OCI config with Docker's security defaults. The result depends only on the plan. */
 export function buildConfig(plan: ContainerPlan): OciConfig {
-  const network =
-    plan.network.kind === 'host'
-      ? []
-      : [{ type: 'network', ...(plan.network.kind === 'joined' ? { path: plan.network.path } : {}) }];
-  const namespaceTypes = ['pid', 'ipc', 'uts', 'mount', ...(plan.cgroupVersion === 2 ? ['cgroup'] : [])];
+  const { isPrivileged, devices, pid, uts } = plan.hostAccess ?? ISOLATED;
+  const cgroup: Namespace = plan.cgroupVersion === 2 ? OWN : { kind: 'host' };
+  const namespaces = Object.entries({ pid, ipc: OWN, uts, mount: OWN, cgroup, network: plan.network })
+    .filter(([, { kind }]) => kind !== 'host')
+    .map(([type, namespace]) => ({ type, ...(namespace.kind === 'joined' && { path: namespace.path }) }));
+  const deviceRules = isPrivileged
+    ? [{ allow: true, access: 'rwm' }]
+    : [
+        ...plan.resources.devices,
+        ...devices.map(({ type, major, minor, access }) => ({ allow: true, type, major, minor, access })),
+      ];
   const args = plan.initPath === undefined ? plan.args : [INIT_TARGET, '--', ...plan.args];
   const overridden = new Set(plan.mounts.map((mount) => mount.target));
   const withoutOverridden = (mounts: readonly OciMount[]) =>
@@ -153,18 +182,19 @@ export function buildConfig(plan: ContainerPlan): OciConfig {
     ociVersion: '1.0.2',
     process: buildProcess({ ...plan, args }),
     root: { path: plan.rootPath, readonly: plan.readOnlyRoot },
-    hostname: plan.hostname,
-    mounts: [...withoutOverridden(systemMounts), ...mounts],
+    hostname: uts.kind === 'own' ? plan.hostname : '',
+    mounts: [...withoutOverridden(systemMounts(isPrivileged ? 'rw' : 'ro', plan.shmBytes || SHM_BYTES)), ...mounts],
     linux: {
-      resources: plan.resources,
+      resources: { ...plan.resources, devices: deviceRules },
+      ...(devices.length > 0 && { devices: devices.map(({ access: _access, ...device }) => device) }),
       cgroupsPath: plan.cgroupsPath,
-      namespaces: [...namespaceTypes.map((type) => ({ type })), ...network],
+      namespaces,
       ...(plan.seccomp === undefined ? {} : { seccomp: plan.seccomp }),
       sysctl: plan.sysctls,
       // By default, runc turns all mounts into slaves before it binds the sources.
       ...(plan.mounts.some(isSharedMount) && { rootfsPropagation: 'shared' }),
-      maskedPaths,
-      readonlyPaths,
+      maskedPaths: isPrivileged ? [] : maskedPaths,
+      readonlyPaths: isPrivileged ? [] : readonlyPaths,
     },
   };
 }

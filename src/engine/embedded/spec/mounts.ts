@@ -148,10 +148,14 @@ function fromBind(bind: string): MountRequest {
 }
 
 /**
- * Returns all mounts of a container: the explicit ones, then an anonymous volume for each remaining volume path that
- * the container or its image declares. Rejects two mounts with the same target.
+ * Returns all mounts of a container: the explicit ones, then those of `--volumes-from`, then an anonymous volume for each
+ * remaining volume path that the container or its image declares. Rejects two explicit mounts with the same target.
  */
-export function mountRequests(create: ContainerCreate, imageVolumes: readonly string[]): MountRequest[] {
+export function mountRequests(
+  create: ContainerCreate,
+  imageVolumes: readonly string[],
+  inherited: readonly MountRequest[] = [],
+): MountRequest[] {
   const host = create.HostConfig ?? {};
   const requests: MountRequest[] = [
     ...(host.Binds ?? []).map(fromBind),
@@ -168,6 +172,11 @@ export function mountRequests(create: ContainerCreate, imageVolumes: readonly st
   for (const { target } of requests) {
     if (targets.has(target)) throw embeddedError('container-mount-duplicate', { target });
     targets.add(target);
+  }
+  // If several containers provide a target, the last one wins.
+  for (const request of inherited.toReversed()) {
+    if (!targets.has(request.target)) requests.push(request);
+    targets.add(request.target);
   }
   for (const declared of [...Object.keys(create.Volumes ?? {}), ...imageVolumes]) {
     const target = cleanTarget('volume', declared);

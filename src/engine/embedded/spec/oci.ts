@@ -7,6 +7,7 @@ export interface OciConfig {
   readonly mounts: readonly OciMount[];
   readonly linux: {
     readonly resources: OciResources;
+    readonly devices?: readonly OciDevice[];
     readonly cgroupsPath: string;
     readonly namespaces: ReadonlyArray<{ readonly type: string; readonly path?: string }>;
     readonly seccomp?: OciSeccomp;
@@ -46,14 +47,31 @@ export interface OciMount {
   readonly options: readonly string[];
 }
 
+export interface OciDevice {
+  readonly path: string;
+  readonly type: 'b' | 'c';
+  readonly major: number;
+  readonly minor: number;
+  readonly fileMode: number;
+  readonly uid: number;
+  readonly gid: number;
+}
+
 export interface OciResources {
   readonly devices: readonly unknown[];
   readonly memory?: {
     readonly limit?: number;
+    readonly reservation?: number;
     readonly swap?: number;
     readonly swappiness?: number;
   };
-  readonly cpu?: { readonly quota: number; readonly period: number };
+  readonly cpu?: {
+    readonly quota?: number;
+    readonly period?: number;
+    readonly shares?: number;
+    readonly cpus?: string;
+    readonly mems?: string;
+  };
   readonly pids?: { readonly limit: number };
 }
 

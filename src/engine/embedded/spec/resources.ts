@@ -11,6 +11,10 @@ const CPU_PERIOD_US = 100_000;
 const NANO = 1_000_000_000;
 /** The smallest CPU quota that the kernel accepts. */
 const MIN_CPU_QUOTA_US = 1_000;
+const MAX_CPU_PERIOD_US = 1_000_000;
+/** The range of `cpu.shares` in the kernel. */
+const MIN_CPU_SHARES = 2;
+const MAX_CPU_SHARES = 262_144;
 
 export interface ResourceHost {
   readonly cpus: number;
@@ -18,25 +22,62 @@ export interface ResourceHost {
   readonly canLimitSwap: boolean;
 }
 
+function reject(reason: string): never {
+  throw embeddedError('container-resources-invalid', { reason });
+}
+
+function resolveCpu(config: HostConfig, host: ResourceHost): NonNullable<OciResources['cpu']> {
+  const nanoCpus = Number(config.NanoCpus ?? 0);
+  const period = Number(config.CpuPeriod ?? 0);
+  const quota = Number(config.CpuQuota ?? 0);
+  const shares = Number(config.CpuShares ?? 0);
+  const { CpusetCpus: cpus = '', CpusetMems: mems = '' } = config;
+  if (nanoCpus < 0 || nanoCpus > host.cpus * NANO)
+    reject(`range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`);
+  if (nanoCpus > 0 && (period !== 0 || quota !== 0))
+    reject('conflicting options: --cpus cannot be combined with --cpu-period or --cpu-quota');
+  if (period !== 0 && (period < MIN_CPU_QUOTA_US || period > MAX_CPU_PERIOD_US))
+    reject(`the CPU period must be between ${MIN_CPU_QUOTA_US} and ${MAX_CPU_PERIOD_US} microseconds`);
+  if (quota !== 0 && quota !== -1 && quota < MIN_CPU_QUOTA_US)
+    reject(`the CPU quota must be at least ${MIN_CPU_QUOTA_US} microseconds, or -1 for no limit`);
+  if (shares !== 0 && (shares < MIN_CPU_SHARES || shares > MAX_CPU_SHARES))
+    reject(`CPU shares must be between ${MIN_CPU_SHARES} and ${MAX_CPU_SHARES}`);
+  for (const [name, list] of Object.entries({ cpus, mems }))
+    if (list !== '' && !/^\d+(-\d+)?(,\d+(-\d+)?)*$/.test(list))
+      reject(`Invalid value ${list} for cpuset ${name}: use a list such as 0-2,4`);
+  return {
+    ...(nanoCpus > 0 && {
+      period: CPU_PERIOD_US,
+      quota: Math.max(MIN_CPU_QUOTA_US, Math.round((nanoCpus / NANO) * CPU_PERIOD_US)),
+    }),
+    ...(period !== 0 && { period }),
+    ...(quota !== 0 && { quota }),
+    ...(shares !== 0 && { shares }),
+    ...(cpus !== '' && { cpus }),
+    ...(mems !== '' && { mems }),
+  };
+}
+
 /** Converts resource limits to the OCI format. As in Docker, the default swap allowance equals the memory limit. */
 export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
   const limit = Number(config.Memory ?? 0);
   const swap = Number(config.MemorySwap ?? 0);
   const swappiness = config.MemorySwappiness === undefined ? -1 : Number(config.MemorySwappiness);
-  const nanoCpus = Number(config.NanoCpus ?? 0);
+  const reservation = Number(config.MemoryReservation ?? 0);
   const pids = Number(config.PidsLimit ?? 0);
-  const reject = (reason: string): never => {
-    throw embeddedError('container-resources-invalid', { reason });
-  };
   if (limit !== 0 && limit < MIN_MEMORY_BYTES) reject('Minimum memory limit allowed is 6MB');
   if (swap > 0 && limit === 0) reject('You should always set the Memory limit when using Memoryswap limit, see usage');
   if (swap > 0 && swap < limit) reject('Minimum memoryswap limit should be larger than memory limit, see usage');
   if (swappiness < -1 || swappiness > 100)
     reject(`Invalid value: ${swappiness}, valid memory swappiness range is 0-100`);
-  if (nanoCpus < 0 || nanoCpus > host.cpus * NANO)
-    reject(`range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`);
+  if (reservation !== 0 && reservation < MIN_MEMORY_BYTES) reject('Minimum memory reservation allowed is 6MB');
+  if (limit > 0 && limit < reservation)
+    reject('Minimum memory limit can not be less than memory reservation limit, see usage');
+  if (Number(config.ShmSize ?? 0) < 0) reject('SHM size can not be less than 0');
+  const cpu = resolveCpu(config, host);
   const memory = {
     ...(limit > 0 ? { limit } : {}),
+    ...(reservation > 0 ? { reservation } : {}),
     ...(limit > 0 && host.canLimitSwap ? { swap: swap === 0 ? limit * 2 : swap } : {}),
     // cgroup v2 has no per-cgroup swappiness, so the host's setting applies.
     ...(swappiness >= 0 && host.cgroupVersion === 1 ? { swappiness } : {}),
@@ -44,14 +85,7 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
   return {
     devices: deviceRules,
     ...(Object.keys(memory).length > 0 ? { memory } : {}),
-    ...(nanoCpus > 0
-      ? {
-          cpu: {
-            period: CPU_PERIOD_US,
-            quota: Math.max(MIN_CPU_QUOTA_US, Math.round((nanoCpus / NANO) * CPU_PERIOD_US)),
-          },
-        }
-      : {}),
+    ...(Object.keys(cpu).length > 0 ? { cpu } : {}),
     ...(pids > 0 ? { pids: { limit: pids } } : {}),
   };
 }

@@ -229,7 +229,7 @@ describe('unsupported fields are rejected with their CLI flag name', () => {
       { HostConfig: { PortBindings: { '80/tcp': [{ HostPort: '80' }] } } },
       '--publish (HostConfig.PortBindings) is not',
     ],
-    [{ HostConfig: { RestartPolicy: { Name: 'always' } } }, '--restart always (HostConfig.RestartPolicy) is not'],
+    [{ HostConfig: { Runtime: 'kata' } }, '--runtime kata (HostConfig.Runtime) is not'],
     [{ HostConfig: { NetworkMode: 'bridge' } }, '--network bridge (HostConfig.NetworkMode) is not'],
     [{ HostConfig: { LogConfig: { Type: 'syslog' } } }, '--log-driver syslog (HostConfig.LogConfig.Type) is not'],
     [{ HostConfig: { UnknownField: [1] } }, 'HostConfig.UnknownField is not'],
@@ -350,9 +350,8 @@ test('rejects unsupported fields by name unless they have zero values', () => {
   };
   expect(() => rejectUnsupported({ Image: 'i', HostConfig: zero }, false)).not.toThrow();
   for (const [field, value] of Object.entries({
-    Privileged: true,
-    CpuShares: 5,
-    RestartPolicy: { Name: 'always' },
+    OomKillDisable: true,
+    BlkioWeight: 50,
     PortBindings: { '80/tcp': [{ HostPort: '80' }] },
     NetworkMode: 'container:x',
     // The CLI sends these for `--security-opt systempaths=unconfined`.

@@ -28,6 +28,19 @@ const supportedFields = new Set([
   'OomScoreAdj',
   'LogConfig',
   'AutoRemove',
+  'CpuPeriod',
+  'CpuQuota',
+  'CpuShares',
+  'CpusetCpus',
+  'CpusetMems',
+  'MemoryReservation',
+  'ShmSize',
+  'Devices',
+  'Privileged',
+  'PidMode',
+  'UTSMode',
+  'VolumesFrom',
+  'RestartPolicy',
   // These concern only the client: its initial terminal size and the file to which it writes the container ID.
   'ConsoleSize',
   'ContainerIDFile',
@@ -39,7 +52,6 @@ const noopValues: Readonly<Record<string, readonly unknown[]>> = {
   CgroupnsMode: ['host', 'private'],
   Runtime: ['runc'],
   Isolation: ['default', 'process'],
-  RestartPolicy: ['no'],
   VolumeDriver: ['local'],
 };
 
@@ -54,37 +66,24 @@ const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.BlkioWeightDevice': '--blkio-weight-device',
   'HostConfig.CgroupParent': '--cgroup-parent',
   'HostConfig.CgroupnsMode': '--cgroupns',
-  'HostConfig.CpuPeriod': '--cpu-period',
-  'HostConfig.CpuQuota': '--cpu-quota',
   'HostConfig.CpuRealtimePeriod': '--cpu-rt-period',
   'HostConfig.CpuRealtimeRuntime': '--cpu-rt-runtime',
-  'HostConfig.CpuShares': '--cpu-shares',
-  'HostConfig.CpusetCpus': '--cpuset-cpus',
-  'HostConfig.CpusetMems': '--cpuset-mems',
   'HostConfig.DeviceCgroupRules': '--device-cgroup-rule',
   'HostConfig.DeviceRequests': '--gpus',
-  'HostConfig.Devices': '--device',
   'HostConfig.IpcMode': '--ipc',
   'HostConfig.Isolation': '--isolation',
   'HostConfig.Links': '--link',
   'HostConfig.LogConfig.Type': '--log-driver',
   'HostConfig.MaskedPaths': '--security-opt systempaths',
-  'HostConfig.MemoryReservation': '--memory-reservation',
   'HostConfig.NetworkMode': '--network',
   'HostConfig.OomKillDisable': '--oom-kill-disable',
-  'HostConfig.PidMode': '--pid',
   'HostConfig.PortBindings': '--publish',
-  'HostConfig.Privileged': '--privileged',
   'HostConfig.PublishAllPorts': '--publish-all',
   'HostConfig.ReadonlyPaths': '--security-opt systempaths',
-  'HostConfig.RestartPolicy': '--restart',
   'HostConfig.Runtime': '--runtime',
-  'HostConfig.ShmSize': '--shm-size',
   'HostConfig.StorageOpt': '--storage-opt',
-  'HostConfig.UTSMode': '--uts',
   'HostConfig.UsernsMode': '--userns',
   'HostConfig.VolumeDriver': '--volume-driver',
-  'HostConfig.VolumesFrom': '--volumes-from',
   'NetworkingConfig.Aliases': '--network-alias',
   'NetworkingConfig.DriverOpts': '--network driver-opt',
   'NetworkingConfig.IPAMConfig': '--ip',
@@ -96,7 +95,8 @@ const cliFlags: Readonly<Record<string, string>> = {
 /** For these fields, an empty list removes Docker's defaults, as with `--security-opt systempaths=unconfined`. */
 const pathListFields: readonly string[] = ['MaskedPaths', 'ReadonlyPaths'];
 
-function isZeroValue(value: unknown): boolean {
+/** Reports whether a request field is missing or has Go's zero value, which clients send for unset options. */
+export function isZeroValue(value: unknown): boolean {
   if (value === undefined || value === null || value === '' || value === 0 || value === false) return true;
   if (Array.isArray(value)) return value.length === 0;
   return typeof value === 'object' && Object.values(value).every(isZeroValue);
@@ -122,13 +122,9 @@ export function rejectUnsupported(create: ContainerCreate, hasNamespace: boolean
 }
 
 function rejectUnsupportedHostConfig(config: HostConfig, hasNamespace: boolean): void {
-  const restart = config.RestartPolicy?.Name ?? '';
-  if (config.AutoRemove === true && !['', 'no'].includes(restart))
-    throw embeddedError('container-auto-remove-restarts');
-  for (const [field, value] of Object.entries(config)) {
+  for (const [field, requested] of Object.entries(config)) {
     // The creator of the network namespace is responsible for publishing its ports.
     if (hasNamespace && field === 'PortBindings') continue;
-    const requested: unknown = field === 'RestartPolicy' ? config.RestartPolicy?.Name : value;
     const isUnset = pathListFields.includes(field)
       ? requested === null || requested === undefined
       : isZeroValue(requested);
