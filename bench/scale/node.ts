@@ -48,6 +48,7 @@ const api = createApi({
   swarm,
   logs: swarm,
   backup,
+  usage: swarm,
   engineInfo,
   engine: node.apiBackend,
   timeRequest,

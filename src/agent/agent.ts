@@ -1,10 +1,12 @@
 import { type Clock, messageOf, type Random } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, Engine } from '../engine/index.ts';
 import {
+  type ContainerId,
   isTerminal,
   NODE_ID_LABEL,
   type NodeDescription,
   type NodeId,
+  type ServiceId,
   type TaskId,
   type TaskStatus,
   taskIdOf,
@@ -85,6 +87,16 @@ export interface Agent {
   /** Sends a changed node description before the next poll. Call it when the result of `extendDescription` changes. */
   checkDescription(): void;
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
+  /** Lists the running containers of the node's tasks, without contacting the engine. */
+  runningContainers(): readonly TaskContainer[];
+}
+
+export interface TaskContainer {
+  readonly taskId: TaskId;
+  readonly serviceId: ServiceId;
+  readonly containerId: ContainerId;
+  /** The ID of the container's main process on the host. */
+  readonly pid: number;
 }
 
 /** Creates an agent. Call `start` to run it. */
@@ -246,6 +258,21 @@ class NodeAgent implements Agent {
 
   statuses(): ReadonlyMap<TaskId, TaskStatus> {
     return new Map([...this.#taskManager.tasks].map(([id, { machine }]) => [id, machine.status]));
+  }
+
+  runningContainers(): readonly TaskContainer[] {
+    return [...this.#taskManager.tasks].flatMap(
+      ([
+        taskId,
+        {
+          task,
+          machine: { container },
+        },
+      ]) =>
+        container?.phase === 'running'
+          ? { taskId, serviceId: task.ServiceID, containerId: container.id, pid: container.pid }
+          : [],
+    );
   }
 
   #openSessions(): Promise<void> {

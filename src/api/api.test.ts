@@ -52,6 +52,7 @@ function ports(): ApiPorts {
     },
     logs: { taskLogs: unused },
     backup: unused,
+    usage: { queryUsage: () => Promise.reject(new Error('unexpected usage query')) },
     engineInfo: {
       info: async () => ({ Name: 'hive-1', Warnings: ['mind the gap'] }),
       version: () => ({ ...version, components: [] }),

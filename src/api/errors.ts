@@ -411,6 +411,21 @@ export const apiError = defineErrors({
     kind: 'invalid',
     message: () => 'tasks with and without a TTY have different log formats: request their logs separately',
   },
+  'query-invalid': {
+    kind: 'invalid',
+    message: ({ name, value, expected }: { name: string; value: string; expected: string }) =>
+      `invalid ${name} ${JSON.stringify(value)}: expected ${expected}`,
+  },
+  'cursor-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) =>
+      `invalid cursor ${JSON.stringify(value)}: pass a cursor exactly as it was received`,
+  },
+  'cursor-expired': {
+    kind: 'conflict',
+    message: () =>
+      'this manager does not have the events after the cursor: reconnect with an empty cursor, and list the objects again',
+  },
   'events-bad-time': {
     kind: 'internal',
     message: ({ value }: { value: string }) => `strconv.ParseInt: parsing ${JSON.stringify(value)}: invalid syntax`,

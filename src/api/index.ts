@@ -3,6 +3,7 @@
  * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
+ * - `v1/` is Ruche's own API, under `/ruche/v1`.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
 export { createApi } from './api.ts';
@@ -27,3 +28,15 @@ export type {
   TunnelsPort,
 } from './ports.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
+export type {
+  ClusterStatus,
+  ClusterUsage,
+  Explanation,
+  FeedMessage,
+  FeedObject,
+  NodePlacement,
+  NodeUsage,
+  Problem,
+  ServiceSummary,
+  WorkloadUsage,
+} from './v1/schemas.ts';

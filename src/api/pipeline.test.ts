@@ -112,6 +112,7 @@ function start(engine: EngineBackend, ...middleware: Middleware[]): void {
     swarm: recording('swarm'),
     logs: recording('logs'),
     backup: () => Promise.reject(new Error('unexpected backup')),
+    usage: recording('usage'),
     engineInfo: {
       info: recorded('info', async () => ({ Name: 'node' })),
       version: () => ({ version: '0.0.0' }) as never,

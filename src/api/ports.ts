@@ -11,6 +11,8 @@ import type {
   SwarmJoinRequest,
   SwarmSpec,
   Task,
+  UsageQuery,
+  UsageReport,
 } from '../model/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
 import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
@@ -38,6 +40,13 @@ export interface ManagerPort {
   unreachableManagers(signal: AbortSignal): Promise<readonly Node[]>;
   /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
+  /** Returns the end of the Raft log and, on the leader, the index up to which each follower has it. */
+  stats?(): {
+    readonly log: {
+      readonly lastIndex: number;
+      readonly others: ReadonlyArray<{ readonly id: string; readonly match: number }>;
+    };
+  };
 }
 
 /** This node's swarm membership state. */
@@ -142,6 +151,12 @@ export interface LogsPort {
   taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
 }
 
+/** Access to the resource usage that each node samples. */
+export interface UsagePort {
+  /** Rejects with a user-facing error within seconds if the node is unreachable. */
+  queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport>;
+}
+
 /** Information about this host and its container engine. */
 export interface EngineInfoPort {
   /** Returns the fields of `GET /info` except `Swarm`. `Name`, the hostname, is always present. */
@@ -186,6 +201,8 @@ export interface ApiEvent {
   readonly status?: string;
   readonly id?: string;
   readonly from?: string;
+  /** The position after this cluster event. Only clients that request resumable events receive it. */
+  readonly cursor?: string;
 }
 
 /** API connections between nodes, over the cluster's mutual TLS. */
@@ -246,6 +263,7 @@ export interface ApiPorts {
   readonly swarm: SwarmControl;
   readonly logs: LogsPort;
   readonly backup: BackupPort;
+  readonly usage: UsagePort;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;

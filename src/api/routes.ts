@@ -8,12 +8,12 @@ import { eventRoutes } from './swarm/events/routes.ts';
 import { logRoutes } from './swarm/logs/routes.ts';
 import { networkRoutes } from './swarm/networks/routes.ts';
 import { nodeRoutes } from './swarm/nodes.ts';
-import { placementRoutes } from './swarm/placement.ts';
 import { pluginRoutes } from './swarm/plugins.ts';
 import { secretAndConfigRoutes } from './swarm/secrets-and-configs.ts';
 import { serviceRoutes } from './swarm/services/routes.ts';
 import { systemRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
+import { v1Routes } from './v1/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Route[] {
@@ -24,7 +24,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Rou
     ...nodeRoutes(ports),
     ...serviceRoutes(ports),
     ...taskRoutes(ports),
-    ...placementRoutes(ports),
+    ...v1Routes(ports, journal.changes),
     ...logRoutes(ports),
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),

@@ -28,6 +28,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
   'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
   'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],
+  'ruche status': ['ruche status', 'ruche status --json | jq .Quorum'],
+  'ruche explain': ['ruche explain web', 'ruche explain web.2', 'ruche explain --json web | jq .Problems'],
   'ruche doctor': ['ruche doctor --json'],
   'ruche network doctor': ['sudo ruche network doctor'],
   'ruche lab up': ['ruche lab up --managers 1 --workers 2', 'ruche lab up --lab large --simulated-workers 1000'],

@@ -4,16 +4,16 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { fetchPlacement, formatPlacement } from './explain.ts';
+import { fetchExplanation, formatExplanation, formatPlacement } from './explain.ts';
 
-/** Calls `fetchPlacement` against a server with the given handler. */
+/** Calls `fetchExplanation` against a server with the given handler. */
 async function fetchFrom(name: string, handler: RequestListener): Promise<unknown> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-explain-'));
   const socket = join(directory, 's');
   const server = createServer(handler).listen(socket);
   await once(server, 'listening');
   try {
-    return await fetchPlacement(socket, name);
+    return await fetchExplanation(socket, name);
   } finally {
     server.close();
     await rm(directory, { recursive: true });
@@ -22,32 +22,26 @@ async function fetchFrom(name: string, handler: RequestListener): Promise<unknow
 
 test('falls back to a task lookup and escapes the name', async () => {
   const paths: (string | undefined)[] = [];
-  const result = await fetchFrom('a/../b?c', ({ url }, response) => {
+  const result = fetchFrom('a/../b?c', ({ url }, response) => {
     paths.push(url);
     response.writeHead(404).end(JSON.stringify({ message: `${paths.length}` }));
   });
-  expect(result).toEqual({
-    ok: false,
-    status: 404,
-    message: expect.stringContaining('no service or task matches "a/../b?c"'),
-  });
-  expect(paths).toEqual(['services', 'tasks'].map((kind) => `/ruche/${kind}/a%2F..%2Fb%3Fc/placement`));
+  await expect(result).rejects.toThrow('no service or task matches "a/../b?c"');
+  expect(paths).toEqual(['services', 'tasks'].map((kind) => `/ruche/v1/${kind}/a%2F..%2Fb%3Fc/explanation`));
 });
 
 test.each(['', '.', '..'])('rejects the name %j, which would change the request path', async (name) => {
-  await expect(fetchPlacement('/nowhere', name)).rejects.toThrow('is not a valid service name');
+  await expect(fetchExplanation('/nowhere', name)).rejects.toThrow('is not a valid service name');
 });
 
 test('treats redirects and non-API responses as failures', async () => {
-  expect(await fetchFrom('a', (_, response) => response.writeHead(301).end())).toMatchObject({
-    ok: false,
-    status: 301,
-  });
+  await expect(fetchFrom('a', (_, response) => response.writeHead(301).end())).rejects.toThrow('301');
   await expect(fetchFrom('a', (_, response) => response.end('<html>'))).rejects.toThrow('cannot reach the daemon at');
 });
 
 test('lists nodes that fit first, then the others with their reasons', () => {
   const node = (Hostname: string, ...Reasons: { Filter: string; Text: string }[]) => ({
+    ID: Hostname,
     Hostname,
     Fits: Reasons.length === 0,
     Reasons,
@@ -71,4 +65,10 @@ test('lists nodes that fit first, then the others with their reasons', () => {
   expect(formatPlacement([{ ...node('host2'), Failures: 6, Avoided: true }]).split('\n')[1]).toBe(
     '             deprioritized: 6 tasks with this spec failed here in the last 5 minutes',
   );
+});
+
+test('removes terminal escape sequences from the output of containers', () => {
+  const Logs = ['\u001b]0;title\u0007\u001b[2Jfatal\rerror'];
+  const Problems = [{ Reason: 'crash' as const, Message: 'exit', Current: true, Count: 1, Logs }];
+  expect(formatExplanation({ Problems, OmittedProblems: 0, Nodes: [] })).toContain('\n  | fatal error\n');
 });

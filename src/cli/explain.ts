@@ -1,48 +1,98 @@
 import type { Command } from 'commander';
-import { type ApiResponse, callApi, type DaemonAddress } from '../client/index.ts';
+import type { Explanation, NodePlacement, Problem } from '../api/index.ts';
+import { callApi, type DaemonAddress } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { paint, plural, printable } from './output.ts';
 
-/** One node's entry in the response of `GET /ruche/services/{id}/placement`. */
-interface NodePlacement {
-  readonly Hostname: string;
-  readonly Fits: boolean;
-  readonly Reasons: ReadonlyArray<{ readonly Filter: string; readonly Text: string }>;
-  readonly Tasks: number;
-  readonly TasksOfService: number;
-  readonly Failures: number;
-  readonly Avoided: boolean;
-  readonly Volumes?: ReadonlyArray<{ readonly Slot: number; readonly Text: string }>;
-}
+export type FullExplanation = Explanation & { readonly Nodes: readonly NodePlacement[] };
 
-/** Registers `ruche explain`, which shows which nodes could run another task and why the others cannot. */
+const MAX_NODES = 10;
+
+const TITLES: Readonly<Record<Problem['Reason'], string>> = {
+  placement: 'Cannot be placed',
+  network: 'Waiting for a network address or port',
+  image: 'Cannot pull the image',
+  crash: 'Crashed',
+  health: 'Unhealthy',
+  start: 'Cannot start',
+  node: 'Node lost',
+  exited: 'Exited',
+  stopped: 'Stopped',
+  waiting: 'Starting',
+};
+
 export function registerExplain(program: Command): void {
   withConnection(program.command('explain <service-or-task>'))
-    .description("Show which nodes can run a service's tasks, and why the others cannot")
-    .option('--json', 'Print the API response as JSON')
-    .action(async (name: string, options: ConnectionOptions & { json?: true }) => {
-      const response = await fetchPlacement(await resolveDaemon(options), name);
-      if (!response.ok) throw new Error(response.message);
-      // The cast follows the documented response format.
-      const nodes = response.body as readonly NodePlacement[];
-      process.stdout.write(`${options.json ? JSON.stringify(nodes, undefined, 2) : formatPlacement(nodes)}\n`);
+    .description('Show why a service or task is not running, and which nodes can run it')
+    .option('--all', 'List all nodes')
+    .option('--json', 'Print the explanation as JSON')
+    .action(async (name: string, options: ConnectionOptions & { json?: true; all?: true }) => {
+      const explanation = await fetchExplanation(await resolveDaemon(options), name);
+      const text = options.json
+        ? JSON.stringify(explanation, undefined, 2)
+        : formatExplanation(explanation, options.all);
+      process.stdout.write(`${text}\n`);
     });
 }
 
 /**
- * Fetches the placement of a service, or of a task if no service matches. Rejects an empty name, `.` and `..`, which
- * would change the request path.
+ * Fetches the explanation and the placement of a service, or of a task if no service matches. Rejects an empty name,
+ * `.` and `..`, which would change the request path.
  */
-export async function fetchPlacement(daemon: DaemonAddress, name: string): Promise<ApiResponse> {
+export async function fetchExplanation(daemon: DaemonAddress, name: string): Promise<FullExplanation> {
   if (/^\.{0,2}$/.test(name)) throw new Error(`${JSON.stringify(name)} is not a valid service name or task ID`);
-  const id = encodeURIComponent(name);
-  const serviceResponse = await callApi(daemon, `/ruche/services/${id}/placement`);
-  if (serviceResponse.ok || serviceResponse.status !== 404) return serviceResponse;
-  const taskResponse = await callApi(daemon, `/ruche/tasks/${id}/placement`);
-  if (taskResponse.ok || taskResponse.status !== 404) return taskResponse;
-  return {
-    ...taskResponse,
-    message: `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
-  };
+  for (const kind of ['services', 'tasks']) {
+    const path = `/ruche/v1/${kind}/${encodeURIComponent(name)}`;
+    const explanation = await callApi(daemon, `${path}/explanation`);
+    if (!explanation.ok && explanation.status === 404) continue;
+    if (!explanation.ok) throw new Error(explanation.message || `unexpected status ${explanation.status}`);
+    const placement = await callApi(daemon, `${path}/placement`);
+    if (!placement.ok) throw new Error(placement.message);
+    // The casts follow the documented response formats.
+    return { ...(explanation.body as Explanation), Nodes: placement.body as NodePlacement[] };
+  }
+  throw new Error(`no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`);
+}
+
+export function formatExplanation(explanation: FullExplanation, showsAll = false): string {
+  const { Problems, OmittedProblems, Nodes } = explanation;
+  const relevance = (node: NodePlacement) => (node.Volumes || node.Avoided ? 2 : Number(node.Fits));
+  const listed = showsAll ? Nodes : Nodes.toSorted((a, b) => relevance(b) - relevance(a)).slice(0, MAX_NODES);
+  const fitting = Nodes.filter(({ Fits }) => Fits).length;
+  const omitted = listed.length < Nodes.length ? `\nand ${Nodes.length - listed.length} more (use --all)` : '';
+  return [
+    formatHeadline(explanation),
+    ...Problems.map(formatProblem),
+    ...(OmittedProblems > 0 ? [`and ${plural(OmittedProblems, 'more problem')}`] : []),
+    `${paint('bold', `${fitting} of ${plural(Nodes.length, 'node')} can take another task:`)}\n${formatPlacement(listed)}${omitted}`,
+  ].join('\n\n');
+}
+
+function formatHeadline({ Service, Task }: Explanation): string {
+  if (Service === undefined)
+    return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`);
+  const { Name, Mode, RunningTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
+  const counts = Mode.endsWith('job')
+    ? `${plural(RunningTasks, 'task')} running, ${CompletedTasks} completed`
+    : `${RunningTasks} of ${plural(DesiredTasks, 'task')} running`;
+  const rollout =
+    Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
+  return paint('bold', `Service ${Name}: ${counts}`) + rollout;
+}
+
+function formatProblem({ Reason, Message, Hint, Current, Count, Task, Logs, LogsError }: Problem): string {
+  const title = paint(
+    Current && Reason !== 'waiting' ? 'red' : 'yellow',
+    `${TITLES[Reason]}${Current ? '' : ' (since replaced)'}`,
+  );
+  const where =
+    Task && `: ${Task.Name}${Task.Node ? ` on ${Task.Node}` : ''}${Count > 1 ? `, and ${Count - 1} more` : ''}`;
+  const details = Message.split('\n');
+  if (Logs?.length === 0) details.push('The task wrote no output.');
+  else if (Logs !== undefined) details.push(`Last log lines of task ${Task?.ID}:`, ...Logs.map((line) => `| ${line}`));
+  if (LogsError !== undefined) details.push(`The log is unavailable: ${LogsError}`);
+  if (Hint !== undefined) details.push(Hint);
+  return [title + printable(where ?? ''), ...details.map((line) => `  ${printable(line)}`)].join('\n');
 }
 
 /** Formats one line per node, followed by one line per reason. Nodes that fit come first. */
@@ -52,13 +102,14 @@ export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
     .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided, Volumes = [] }) => [
-      `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} ${Tasks === 1 ? 'task' : 'tasks'}, ${TasksOfService} from this service`,
+      `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${plural(Tasks, 'task')}, ${TasksOfService} from this service`,
       ...(Avoided
         ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),
       ...Reasons.map((reason) => `${indent}${formatReason(reason)}`),
       ...Volumes.map(({ Slot, Text }) => `${indent}slot ${Slot}: ${Text}`),
     ])
+    .map(printable)
     .join('\n');
 }
 

@@ -11,6 +11,7 @@ import { registerImage } from './image.ts';
 import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
 import { registerPortForward } from './port-forward.ts';
+import { registerStatus } from './status.ts';
 import { version } from './version.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
@@ -33,6 +34,7 @@ export function createProgram(): Command {
   registerPortForward(program);
   registerBackup(program);
   registerDoctor(program);
+  registerStatus(program);
   registerExplain(program);
   registerImage(program);
   registerLab(program);

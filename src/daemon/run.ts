@@ -106,6 +106,7 @@ async function start(
     swarm,
     logs: swarm,
     backup: backupPort(swarm, wall, random),
+    usage: swarm,
     engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
     containers: localContainers(node.engine),

@@ -282,6 +282,16 @@ export {
   zeroTimestamp,
 } from './timestamp.ts';
 export {
+  addUsage,
+  MAX_USAGE_SAMPLES,
+  nodeUsageFields,
+  taskUsageFields,
+  USAGE_INTERVAL_MS,
+  type UsagePoint,
+  type UsageQuery,
+  type UsageReport,
+} from './usage.ts';
+export {
   canonicalVolumeSpec,
   clusterVolumeSpecSchema,
   type Volume,

@@ -30,6 +30,7 @@ export {
   raftSnapshot,
   type TaskLogsRequest,
   taskLogs,
+  usageQuery,
 } from './protocol/cluster-methods.ts';
 export { nothing, opaque } from './protocol/codec.ts';
 export {

@@ -145,6 +145,8 @@ export type Changed = {
 /** All changes that one entry made, in order and including templates. Watchers receive commits in log order. */
 export interface Commit {
   readonly index: number;
+  /** The store's index before the entry, from which a listener detects that it missed commits. Absent if staged. */
+  readonly previousIndex?: number;
   readonly storeTime: number;
   readonly changes: readonly Changed[];
 }

@@ -62,9 +62,9 @@ export class Store implements View {
     const changes: Changed[] = [];
     const outcomes = entry.transactions.map((transaction) => this.#applyTransaction(transaction, stamp, changes));
     for (const key of this.#contents.takeUnreferenced()) this.#write('template', key, undefined, changes);
+    const commit: Commit = { index, previousIndex: this.#index, storeTime, changes };
     this.#index = index;
     this.#storeTime = storeTime;
-    const commit: Commit = { index, storeTime, changes };
     for (const listener of this.#listeners) listener(commit);
     for (const watch of this.#watches) watch.push(commit);
     return { commit, outcomes };

@@ -27,7 +27,7 @@ import { TaskManagerState } from '../state/task-manager-state.ts';
 import { AbortGroup } from './abort-group.ts';
 import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
-import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
+import type { StepKind, TaskEffect, TaskEvent } from './events.ts';
 import { isToBeRemoved } from './observe.ts';
 import { advance, newTask, nextDeadline, taskPolicy } from './state-machine.ts';
 import type { StepRunner, StepTarget } from './step-runner.ts';
@@ -151,7 +151,7 @@ export class TaskManager {
   }
 
   /** A live view of the tasks on this node. */
-  get tasks(): ReadonlyMap<TaskId, { readonly machine: TaskMachine }> {
+  get tasks(): ReadonlyMap<TaskId, Readonly<Pick<TaskEntry, 'task' | 'machine'>>> {
     return this.#entries;
   }
 

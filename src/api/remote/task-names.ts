@@ -49,7 +49,7 @@ function findByContainerId(view: View, prefix: string): Task | undefined {
 }
 
 /** Returns the current and past tasks in a slot or, for a global service, on a node. */
-function tasksAt(view: View, service: Service, place: string): Task[] {
+export function tasksAt(view: View, service: Service, place: string): Task[] {
   if (!isGlobal(service)) return /^\d+$/.test(place) ? [...view.tasksOfSlot(service.ID, Number(place))] : [];
   const node = view.get('node', place);
   const tasks = (node ? [node] : view.byName('node', place))

@@ -40,10 +40,17 @@ export async function consistentView(swarm: SwarmControl, signal: AbortSignal): 
  * requests that also cover the local engine, which must stay usable without quorum.
  */
 export async function latestView(swarm: SwarmControl, signal: AbortSignal): Promise<View> {
+  await tryCatchUp(swarm, signal);
+  return requireManager(swarm).view();
+}
+
+/** Waits until the local state includes all earlier commits. Returns false instead if the swarm has no leader. */
+export async function tryCatchUp(swarm: SwarmControl, signal: AbortSignal): Promise<boolean> {
   try {
-    return await consistentView(swarm, signal);
+    await requireManager(swarm).readBarrier(signal);
+    return true;
   } catch (error) {
-    if (error instanceof RucheError && error.code === 'no-leader') return requireManager(swarm).view();
+    if (error instanceof RucheError && error.code === 'no-leader') return false;
     throw error;
   }
 }

@@ -18,6 +18,8 @@ import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
+import { UsageExchange } from '../usage/exchange.ts';
+import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
 import { type AcceptTunnel, openApiTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
@@ -70,6 +72,8 @@ export interface MemberReport {
   /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
   readonly disk?: DiskReport | undefined;
+  /** The latest resource counters of the node and its tasks. */
+  readonly usage?: UsageReading | undefined;
 }
 
 /** How long `rejoin` waits for a session with a manager. */
@@ -88,6 +92,8 @@ export class ActiveMember {
   readonly #renewer: CertificateRenewer;
   readonly #roles: RoleReconciler<ManagerComponent>;
   readonly #search: ImageSearch;
+  readonly #sampler: UsageSampler;
+  readonly usage: UsageExchange;
   readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
   #agent: Agent | undefined;
@@ -159,6 +165,18 @@ export class ActiveMember {
     this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
     serveNeededImages(this.#peers, () => this.manager);
+    this.#sampler = new UsageSampler({
+      ...context,
+      containers: () => this.#agent?.runningContainers() ?? [],
+      disks: () => this.#disk?.monitor.report.usage.values() ?? [],
+    });
+    this.usage = new UsageExchange({
+      clock,
+      nodeId: member.nodeId,
+      peers: this.#peers,
+      history: this.#sampler.history,
+      manager: () => this.manager,
+    });
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
       peers: this.#peers,
@@ -228,6 +246,7 @@ export class ActiveMember {
       throw error;
     }
     active.#renewer.check();
+    void active.#sampler.run();
     return active;
   }
 
@@ -287,6 +306,7 @@ export class ActiveMember {
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
       disk: this.#disk?.monitor.report,
+      usage: this.#sampler.latest,
     };
   }
 
@@ -378,6 +398,7 @@ export class ActiveMember {
   async #stopControlPlane(): Promise<void> {
     this.#isStopping = true;
     this.#renewer.stop();
+    this.#sampler.stop();
     await this.#roles.stop();
   }
 

@@ -13,7 +13,7 @@ import { type Cancel, withTimeout } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
-import type { Cluster, Node, NodeId, SwarmSpec, Task } from '../../model/index.ts';
+import type { Cluster, Node, NodeId, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
@@ -196,6 +196,12 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
 
   interfaces(): ReturnType<SwarmControl['interfaces']> {
     return hostInterfaces();
+  }
+
+  async queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.usage.query(nodeId, query);
   }
 
   watchCommits(listener: (commit: Commit) => void): Cancel {

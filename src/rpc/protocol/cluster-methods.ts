@@ -1,10 +1,11 @@
 import type { Static } from 'typebox';
+import { MAX_USAGE_SAMPLES } from '../../model/index.ts';
 import { agentJoin, agentOutput, agentSession } from './agent-methods.ts';
 import { nothing, opaque, packed } from './codec.ts';
 import { logOptions, logRecord, MAX_ROOT_CERTIFICATES } from './messages.ts';
 import { callMethod, type Method, streamMethod } from './method.ts';
 import { networkId, nodeId, taskId } from './model-schemas.ts';
-import { bool, count, list, nonEmpty, object, text } from './schema.ts';
+import { bool, count, list, nonEmpty, object, oneOf, text } from './schema.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -226,6 +227,35 @@ export const nodeDuplicate = callMethod({
   timeoutMs: 5_000,
 });
 
+const usagePoint = { age: { ...count, maximum: MAX_USAGE_SAMPLES }, values: list(count, 16) };
+
+/**
+ * Returns the resource usage of the called node, or of a worker that has its session with the called manager. It is a
+ * stream of one message, because the report of a busy node exceeds the size limit of a call.
+ */
+export const usageQuery = streamMethod({
+  name: 'usage.query',
+  callers: ['manager'],
+  channel: 'bulk',
+  maxConcurrent: 1024,
+  request: packed(
+    object({
+      nodeId,
+      query: object({ kind: oneOf('summary', 'node', 'service', 'task'), id: text, maxAge: count, origin: count }),
+      /** The time by the clock that `origin` refers to. */
+      sentAt: count,
+    }),
+  ),
+  up: nothing,
+  down: packed(
+    object({
+      points: list(object(usagePoint), MAX_USAGE_SAMPLES),
+      latest: list(object({ ...usagePoint, id: nonEmpty })),
+    }),
+  ),
+  limits: { windowBytes: 256 * KIB, messageBytes: MIB, queueBytes: MIB },
+});
+
 /** All RPC methods of the cluster, with their allowed callers, channels and limits. */
 export const clusterMethods: readonly Method[] = [
   agentJoin,
@@ -235,6 +265,7 @@ export const clusterMethods: readonly Method[] = [
   managerResign,
   nodeRole,
   nodeDuplicate,
+  usageQuery,
   networksSync,
   networkFind,
   networkAttach,

@@ -75,6 +75,7 @@ function createPorts(swarm: OneNodeSwarm, random: Random, faults: string[]): Api
         if (options.follow) await new Promise((resolve) => signal.addEventListener('abort', resolve));
       },
     },
+    usage: { queryUsage: () => Promise.reject(new Error('the conformance harness samples no usage')) },
     engineInfo: {
       info: async () => ({ Name: 'vm' }),
       version: () => ({

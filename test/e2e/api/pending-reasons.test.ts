@@ -26,7 +26,7 @@ test('assigns GPUs by name and explains which resource each node is missing', as
   await create('render', '--replicas', '3', '--generic-resource', 'gpu=1');
   await cluster.waitForTaskNodes('render', (places) => places.length === 2);
   expect(await cluster.runningTaskNodes('render')).toEqual(['node2', 'node2']);
-  expect(await explain('render')).toBe(
+  expect(await explain('render')).toContain(
     [
       'node1  no    0 tasks, 0 from this service',
       '             resource: 1 gpu requested, 0 available',
@@ -41,9 +41,9 @@ test('assigns GPUs by name and explains which resource each node is missing', as
   expect(gpus.sort()).toEqual(['one', 'two']);
 
   await cluster.docker('service', 'scale', '--detach=true', 'render=1');
-  const isFree = async () => (await explain('render')).startsWith('node2  fits  1 task, 1 from this service');
+  const isFree = async () => (await explain('render')).includes('node2  fits  1 task, 1 from this service');
   await waitFor('a GPU is free again', isFree);
-  const [explanation] = JSON.parse(await explain('render', '--json'));
+  const [explanation] = JSON.parse(await explain('render', '--json')).Nodes;
   expect(explanation).toMatchObject({ Hostname: 'node1', Fits: false, Failures: 0, Avoided: false });
   await cluster.docker('service', 'rm', 'render');
 });
@@ -53,7 +53,7 @@ test('reports that a node is deprioritized after a spec fails on it repeatedly',
   const flags = ['--replicas', '3', '--restart-delay', '1ms', '--constraint', 'node.hostname==node2'];
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'broken', ...flags, 'busybox', 'false');
   await waitFor('node2 is avoided', async () => (await explain('broken')).includes('deprioritized'), 40_000);
-  const [, explanation] = JSON.parse(await explain('broken', '--json'));
+  const [, explanation] = JSON.parse(await explain('broken', '--json')).Nodes;
   expect(explanation).toMatchObject({ Hostname: 'node2', Fits: true, Avoided: true });
   await cluster.docker('service', 'rm', 'broken');
 });

@@ -3,16 +3,22 @@ import { apiError } from '../../errors.ts';
 import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiEvent } from '../../ports.ts';
+import { parseCursor } from './history.ts';
 import type { EventJournal } from './journal.ts';
+import { extendedEventTypes } from './task-events.ts';
 
 /** `GET /events`: streams cluster events and this node's engine events as newline-delimited JSON. */
 export function eventRoutes(journal: EventJournal): readonly Route[] {
   return [
-    unboundedRoute('GET /events', 'event', 'list', (exchange) => {
+    unboundedRoute('GET /events', 'event', 'list', async (exchange) => {
       const window = eventWindow(exchange.query);
       const filters = parseFilters(exchange.query);
       const { signal } = exchange;
-      const events = journal.follow({ ...window, matches: (event) => eventMatches(filters, event), signal });
+      const text = exchange.query.get('cursor');
+      const isResumable = text !== null || filters.get('type')?.some((type) => extendedEventTypes.includes(type));
+      const from = text ? parseCursor(text) : window.since === undefined ? 'head' : 'oldest';
+      const cursor = isResumable ? await journal.startOf(from, signal) : undefined;
+      const events = journal.follow({ ...window, cursor, matches: (event) => eventMatches(filters, event), signal });
       return { kind: 'stream', status: 200, contentType: 'application/json', chunks: jsonLines(events) };
     }),
   ];
@@ -34,7 +40,9 @@ const objectKeys = [
 
 /** Reports whether an event matches `?filters=`. Unknown keys are ignored, as in Docker. */
 export function eventMatches(filters: Filters, event: ApiEvent): boolean {
+  if (extendedEventTypes.includes(event.Type) && !filters.get('type')?.includes(event.Type)) return false;
   return (
+    (event.cursor === undefined || objectMatches(filters, 'task', event)) &&
     matchesExactly(filters, 'type', event.Type) &&
     matchesExactly(filters, 'scope', event.scope) &&
     actionMatches(filters, event.Action) &&
@@ -58,6 +66,10 @@ function actionMatches(filters: Filters, action: string): boolean {
 function objectMatches(filters: Filters, key: string, event: ApiEvent): boolean {
   const values = filters.get(key);
   if (values === undefined || values.length === 0) return true;
+  if (extendedEventTypes.includes(event.Type) && key !== event.Type) {
+    const related = [event.Actor.Attributes[`${key}.id`], event.Actor.Attributes[`${key}.name`]];
+    return values.some((value) => related.some((text) => text?.startsWith(value)));
+  }
   const name = event.Actor.Attributes[key === 'image' && event.Type === 'container' ? 'image' : 'name'] ?? '';
   return values.some((value) => event.Actor.ID.startsWith(value) || name.startsWith(value));
 }

@@ -6,19 +6,28 @@ import type { ApiEvent } from '../../ports.ts';
 export function eventsOfCommit({ changes, storeTime }: Commit): readonly ApiEvent[] {
   const events: ApiEvent[] = [];
   for (const changed of changes) {
-    const event = changed.table === 'task' ? volumeEvent(changed.before, changed.after) : objectEvent(changed);
-    if (event === undefined) continue;
-    events.push({
-      ...event,
-      scope: 'swarm',
-      time: Math.floor(storeTime / 1000),
-      timeNano: BigInt(Math.floor(storeTime)) * 1_000_000n,
-    });
+    const event = swarmEventOf(changed);
+    if (event !== undefined) events.push(stampEvent(event, storeTime));
   }
   return events;
 }
 
-type EventSubject = Pick<ApiEvent, 'Type' | 'Action' | 'Actor'>;
+export type EventSubject = Pick<ApiEvent, 'Type' | 'Action' | 'Actor'>;
+
+/** Returns the event that every client receives for a change, if there is one. */
+export function swarmEventOf(changed: Changed): EventSubject | undefined {
+  return changed.table === 'task' ? volumeEvent(changed.before, changed.after) : objectEvent(changed);
+}
+
+/** Completes a cluster event with the store time of its commit, in milliseconds. */
+export function stampEvent(event: EventSubject, storeTime: number): ApiEvent {
+  return {
+    ...event,
+    scope: 'swarm',
+    time: Math.floor(storeTime / 1000),
+    timeNano: BigInt(Math.floor(storeTime)) * 1_000_000n,
+  };
+}
 
 function objectEvent({ table, id, before, after }: Changed): EventSubject | undefined {
   const Attributes = attributesOf(table, before, after);

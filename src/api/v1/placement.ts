@@ -1,28 +1,37 @@
 import { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from '../../control/index.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
 import { type ApiResponse, list } from '../http/response.ts';
-import { type Route, route } from '../http/route.ts';
+import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { findObject } from './lookup.ts';
-import { consistentView, requireManager } from './manager-access.ts';
+import { findObject } from '../swarm/lookup.ts';
+import { consistentView, requireManager } from '../swarm/manager-access.ts';
+import { findNewestTask } from './find-task.ts';
+import type { Operation } from './openapi.ts';
+import { type NodePlacement, placementSchema } from './schemas.ts';
 
-/**
- * Ruche-specific routes that explain whether each node could run another task of a service, or of a task's spec. The
- * response has one entry per node: `{ID, Hostname, Fits, Reasons: [{Filter, Text}], Tasks, TasksOfService, Failures,
- * Avoided, Volumes: [{Slot, Text}]}`. A removed node is listed if it has data of the service.
- */
-export function placementRoutes(ports: ApiPorts): readonly Route[] {
+/** The responses have one entry per node. A removed node is listed if it has data of the service. */
+export function placementOperations(ports: ApiPorts): readonly Operation[] {
   return [
-    route('GET /ruche/services/{id}/placement', 'service', 'read', async (exchange) => {
-      const view = await consistentView(ports.swarm, exchange.signal);
-      const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
-      return placementResponse(ports, { serviceId: ID, specVersion: Internal.SpecVersion });
-    }),
-    route('GET /ruche/tasks/{id}/placement', 'task', 'read', async (exchange) => {
-      const view = await consistentView(ports.swarm, exchange.signal);
-      const { ServiceID, Slot, Internal } = findObject(view, 'task', exchange.param('id'));
-      return placementResponse(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
-    }),
+    {
+      id: 'getServicePlacement',
+      summary: 'Explain whether each node could run another task of a service',
+      response: placementSchema,
+      route: route('GET /ruche/v1/services/{id}/placement', 'service', 'read', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
+        return placementResponse(ports, { serviceId: ID, specVersion: Internal.SpecVersion });
+      }),
+    },
+    {
+      id: 'getTaskPlacement',
+      summary: 'Explain whether each node could run another task with the spec of a task',
+      response: placementSchema,
+      route: route('GET /ruche/v1/tasks/{id}/placement', 'task', 'read', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const { ServiceID, Slot, Internal } = findNewestTask(view, exchange.param('id'));
+        return placementResponse(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
+      }),
+    },
   ];
 }
 
@@ -63,7 +72,7 @@ function toApiPlacement(
   Hostname: string,
   { reasons, tasks, tasksOfService, failures, isAvoided }: NodeExplanation,
   volumes: readonly VolumeExplanation[],
-) {
+): NodePlacement {
   return {
     ID,
     Hostname,

@@ -1,0 +1,65 @@
+import { isTerminal, type Service, type Task, type TaskState, taskDisplayName } from '../../../model/index.ts';
+import { STACK_LABEL, stackOf } from '../stacks.ts';
+import type { EventSubject } from './swarm-events.ts';
+
+/** The event types that Swarm does not have. A client receives them only if its `type` filter names them. */
+export const extendedEventTypes: readonly string[] = ['task', 'rollout'];
+
+/** A change of a task, with the names that its service and node had at the time. */
+export interface TaskTransition {
+  readonly action: TaskState | 'create' | 'update';
+  readonly task: Task;
+  readonly serviceName: string;
+  readonly nodeName: string | undefined;
+  readonly stack: string | undefined;
+}
+
+/** Returns the action of the event for a change of a task, or `undefined` if the change is not published. */
+export function taskAction(before: Task | undefined, after: Task | undefined): TaskTransition['action'] | undefined {
+  if (before === undefined) return 'create';
+  if (after === undefined) return 'remove';
+  if (before.Status.State !== after.Status.State) return after.Status.State;
+  return before.DesiredState !== after.DesiredState || before.Status.Err !== after.Status.Err ? 'update' : undefined;
+}
+
+/** Returns the exit code of a task whose container has run and exited. */
+export function exitCodeOf({ Status: { State, ContainerStatus } }: Task): number | undefined {
+  const hasExited = isTerminal(State) && State !== 'rejected' && State !== 'orphaned';
+  return hasExited && ContainerStatus?.ContainerID ? (ContainerStatus.ExitCode ?? 0) : undefined;
+}
+
+export function taskEvent({ action, task, serviceName, nodeName, stack }: TaskTransition): EventSubject {
+  const exitCode = exitCodeOf(task);
+  const Attributes = {
+    name: taskDisplayName({ ...task, ServiceName: serviceName }),
+    'service.id': task.ServiceID,
+    'service.name': serviceName,
+    ...(task.NodeID && { 'node.id': task.NodeID }),
+    ...(nodeName && { 'node.name': nodeName }),
+    ...(stack && { [STACK_LABEL]: stack }),
+    state: task.Status.State,
+    desiredstate: task.DesiredState,
+    message: task.Status.Message,
+    ...(task.Status.Err && { error: task.Status.Err }),
+    ...(exitCode !== undefined && { exitCode: String(exitCode) }),
+  };
+  return { Type: 'task', Action: action, Actor: { ID: task.ID, Attributes } };
+}
+
+/** Returns an event if a change of a service starts a rollout or changes its state. */
+export function rolloutEvent(before: Service | undefined, after: Service): EventSubject | undefined {
+  const [previous, status] = [before?.UpdateStatus, after.UpdateStatus];
+  if (status === undefined || (status.State === previous?.State && status.StartedAt === previous.StartedAt))
+    return undefined;
+  const name = after.Spec.Name ?? '';
+  const stack = stackOf(after);
+  const Attributes = {
+    name,
+    'service.id': after.ID,
+    'service.name': name,
+    ...(stack && { [STACK_LABEL]: stack }),
+    image: after.Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
+    message: status.Message,
+  };
+  return { Type: 'rollout', Action: status.State, Actor: { ID: after.ID, Attributes } };
+}

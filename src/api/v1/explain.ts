@@ -1,0 +1,82 @@
+import { messageOf, withTimeout } from '../../base/index.ts';
+import type { Task } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { json } from '../http/response.ts';
+import { route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import { findObject } from '../swarm/lookup.ts';
+import { consistentView, requireManager } from '../swarm/manager-access.ts';
+import { findNewestTask } from './find-task.ts';
+import type { Operation } from './openapi.ts';
+import { serviceProblems, taskProblems } from './problems.ts';
+import { type Explanation, explanationSchema, type Problem } from './schemas.ts';
+import { summarizeService, summarizeTask } from './summaries.ts';
+
+const MAX_PROBLEMS = 10;
+const LOG_LINES = 10;
+const MAX_LINE_BYTES = 1_000;
+const LOG_TIMEOUT_MS = 3_000;
+
+/** The verb of these routes is `logs`, because an explanation quotes the output of containers. */
+export function explainOperations(ports: ApiPorts): readonly Operation[] {
+  const now = () => requireManager(ports.swarm).storeNow();
+  return [
+    {
+      id: 'explainService',
+      summary: 'Explain why the tasks of a service are not running',
+      response: explanationSchema,
+      route: route('GET /ruche/v1/services/{id}/explanation', 'service', 'logs', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const service = findObject(view, 'service', exchange.param('id'));
+        const Service = summarizeService(view, service);
+        return json({
+          Service,
+          ...(await withLogs(ports, view, serviceProblems(view, service, now()), exchange.signal)),
+        });
+      }),
+    },
+    {
+      id: 'explainTask',
+      summary: 'Explain why a task is not running',
+      response: explanationSchema,
+      route: route('GET /ruche/v1/tasks/{id}/explanation', 'task', 'logs', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const task = findNewestTask(view, exchange.param('id'));
+        const Task = summarizeTask(view, task);
+        return json({ Task, ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)) });
+      }),
+    },
+  ];
+}
+
+async function withLogs(
+  ports: ApiPorts,
+  view: View,
+  problems: readonly Problem[],
+  signal: AbortSignal,
+): Promise<Explanation> {
+  const timeout = { what: 'reading the log', timeoutMs: LOG_TIMEOUT_MS, signal };
+  const listed = problems.slice(0, MAX_PROBLEMS).map(async (problem): Promise<Problem> => {
+    const task = view.get('task', problem.Task?.ID ?? '');
+    if (task === undefined || !['crash', 'health', 'exited'].includes(problem.Reason)) return problem;
+    try {
+      return { ...problem, Logs: await withTimeout(ports.clock, timeout, (inner) => lastLines(ports, task, inner)) };
+    } catch (error) {
+      return { ...problem, LogsError: messageOf(error) };
+    }
+  });
+  return { Problems: await Promise.all(listed), OmittedProblems: problems.length - listed.length };
+}
+
+async function lastLines({ logs }: ApiPorts, task: Task, signal: AbortSignal): Promise<string[]> {
+  let lines: string[] = [];
+  for await (const batch of logs.taskLogs(
+    task,
+    { stdout: true, stderr: true, follow: false, tail: LOG_LINES },
+    signal,
+  )) {
+    const texts = batch.map(({ bytes }) => Buffer.from(bytes.subarray(0, MAX_LINE_BYTES)).toString().trimEnd());
+    lines = [...lines, ...texts].slice(-LOG_LINES);
+  }
+  return lines;
+}

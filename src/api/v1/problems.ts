@@ -1,0 +1,169 @@
+import { formatMs, type Instant } from '../../base/index.ts';
+import { WAITING_MESSAGE } from '../../control/index.ts';
+import { isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
+import {
+  isJob,
+  isTerminal,
+  nameOf,
+  parseInstant,
+  type Service,
+  serviceModeKind,
+  type Task,
+  timestamp,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { serviceStatus } from '../swarm/services/status.ts';
+import type { Problem } from './schemas.ts';
+
+/** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
+export const RECENT_FAILURE_MS = 5 * 60_000;
+
+type Cause = Pick<Problem, 'Reason' | 'Message' | 'Hint'>;
+
+interface Finding {
+  readonly task: Task;
+  readonly cause: Cause;
+  readonly isCurrent: boolean;
+}
+
+/** Returns why a task does not run at store time `now`. The list is empty if it runs or has completed its job. */
+export function taskProblems(view: View, task: Task, now: Instant): Problem[] {
+  const slot =
+    task.Slot === 0 && task.Internal.HasSlot !== true && task.NodeID !== undefined
+      ? [...view.tasksOfNode(task.NodeID)].filter(({ ServiceID }) => ServiceID === task.ServiceID)
+      : [...view.tasksOfSlot(task.ServiceID, task.Slot)];
+  const cause = causeOf(view, task, now);
+  const finding = isLive(task) ? examineLive(view, task, slot, now) : cause && { task, cause, isCurrent: true };
+  return finding === undefined ? [] : [toProblem(view, finding, 1)];
+}
+
+/**
+ * Returns why the replicas of a service do not run at store time `now`, most important first. Replicas with the same
+ * cause are reported together. Reads all tasks of the service.
+ */
+export function serviceProblems(view: View, service: Service, now: Instant): Problem[] {
+  const isPerNode = serviceModeKind(service.Spec).startsWith('global');
+  const iteration = service.JobStatus?.JobIteration.Index;
+  const tasks = [...view.tasksOfService(service.ID)].filter(
+    (task) => task.DesiredState !== 'remove' && task.JobIteration?.Index === iteration,
+  );
+  const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
+  const groups = new Map<string, { finding: Finding; count: number }>();
+  for (const slot of Map.groupBy(tasks, (task) => (isPerNode ? task.NodeID : task.Slot)).values()) {
+    const live = newestOf(slot.filter(isLive));
+    // The history also has the slots of drained nodes and of replicas that were scaled away.
+    const isNeeded = isPerNode ? isOnActiveNode(view, slot[0]) : isJob(service.Spec) || RunningTasks < DesiredTasks;
+    const finding = live ? examineLive(view, live, slot, now) : isNeeded ? examineEnded(view, slot, now) : undefined;
+    if (finding === undefined) continue;
+    const key = `${finding.isCurrent} ${finding.cause.Message}`;
+    const group = groups.get(key) ?? { finding, count: 0 };
+    if (finding.task.Internal.AppliedAt > group.finding.task.Internal.AppliedAt) group.finding = finding;
+    group.count++;
+    groups.set(key, group);
+  }
+  if (isPerNode && groups.size === 0 && !tasks.some((task) => isLive(task) || task.Status.State === 'complete'))
+    return [{ Reason: 'placement', Message: 'no node is eligible for this service', Current: true, Count: 0 }];
+  const rank = ({ Current, Reason }: Problem) => (Current ? Number(Reason === 'waiting') : 2);
+  return Array.from(groups.values(), ({ finding, count }) => toProblem(view, finding, count)).sort(
+    (a, b) => rank(a) - rank(b) || b.Count - a.Count,
+  );
+}
+
+function isOnActiveNode(view: View, task: Task | undefined): boolean {
+  const node = view.get('node', task?.NodeID ?? '');
+  return node?.Status.State === 'ready' && (node.Spec.Availability ?? 'active') === 'active';
+}
+
+/** While a replacement starts normally, the failure of its predecessor is reported instead. */
+function examineLive(view: View, task: Task, slot: readonly Task[], now: Instant): Finding | undefined {
+  const cause = causeOf(view, task, now);
+  const own = cause && { task, cause, isCurrent: true };
+  if (cause !== undefined && cause.Reason !== 'waiting') return own;
+  const ended = slot.filter(({ Status }) => isTerminal(Status.State));
+  // A rollback shuts down the replacement of the task that failed, which must not hide that failure.
+  const previous = newestOf(cause === undefined ? ended.filter(({ Status }) => Status.State !== 'shutdown') : ended);
+  const failure = previous && causeOf(view, previous, now);
+  if (previous === undefined || failure === undefined || failure.Reason === 'stopped') return own;
+  if (cause === undefined)
+    return isRelevant(view, previous, now) ? { task: previous, cause: failure, isCurrent: false } : undefined;
+  if (previous.Internal.SpecVersion !== task.Internal.SpecVersion) return own;
+  const delayMs = (task.Internal.StartAt ?? now) - now;
+  const next = delayMs > 0 ? `The next attempt starts in ${formatMs(delayMs)}.` : 'Another attempt is starting.';
+  return { task: previous, cause: withHint(failure, next), isCurrent: true };
+}
+
+/** Reports whether a failure is recent, or may be the reason for the service's rollback or paused update. */
+function isRelevant(view: View, { ServiceID, Internal }: Task, now: Instant): boolean {
+  const status = view.get('service', ServiceID)?.UpdateStatus;
+  const isFailedRollout = Internal.ByUpdate === true && status !== undefined && /rollback|paused/.test(status.State);
+  return Internal.AppliedAt > (isFailedRollout ? (parseInstant(status.StartedAt) ?? now) : now) - RECENT_FAILURE_MS;
+}
+
+function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding | undefined {
+  const task = newestOf(slot);
+  const cause = task && causeOf(view, task, now);
+  if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
+  const hint = 'The restart policy allows no further attempt. To retry, run "docker service update --force".';
+  return { task, cause: withHint(cause, hint), isCurrent: true };
+}
+
+function withHint(cause: Cause, hint: string): Cause {
+  return { ...cause, Hint: cause.Hint === undefined ? hint : `${cause.Hint} ${hint}` };
+}
+
+/** Classifies a task by its status. The texts that it matches are Swarm's, which clients depend on too. */
+function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
+  const { State, Message, Err = '', IsFailing } = task.Status;
+  if (State === 'complete')
+    return task.JobIteration === undefined
+      ? { Reason: 'exited', Message: 'the container exited with code 0' }
+      : undefined;
+  if (State === 'shutdown') return { Reason: 'stopped', Message: Err || 'the cluster shut the task down' };
+  const node = view.get('node', task.NodeID ?? '');
+  const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
+  if (State === 'orphaned' || (isNodeLost && !isTerminal(State)))
+    return { Reason: 'node', Message: node ? `node ${nameOf('node', node)} went down` : "the task's node was removed" };
+  if (isKnownToRun(view, task))
+    return (
+      IsFailing && { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
+    );
+  if (Message.startsWith('the health check failed') && (State === 'starting' || Err.includes('unhealthy container')))
+    return { Reason: 'health', Message };
+  if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
+  if (Message === WAITING_MESSAGE) return { Reason: 'network', Message: Err };
+  if (State === 'pending') return { Reason: 'placement', Message: Err };
+  return classifyError(Err || Message);
+}
+
+function classifyError(Message: string): Cause {
+  if (Message.includes('unhealthy container')) return { Reason: 'health', Message };
+  if (/^(No such image|pulling )/.test(Message))
+    return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
+  if (!/^(task: non-zero exit|No such container|the container exited)/.test(Message))
+    return { Reason: 'start', Message };
+  const isOutOfMemory = Message.endsWith('out of memory');
+  return {
+    Reason: 'crash',
+    Message,
+    ...(isOutOfMemory && { Hint: 'Raise --limit-memory, or free memory on the node.' }),
+  };
+}
+
+function describeWait({ Status: { State, Message }, DesiredState, Internal }: Task, now: Instant): string {
+  if (State === 'new' || State === 'pending') return 'the task has not been scheduled yet';
+  if (State === 'assigned') return 'the node has not accepted the task yet';
+  if (State === 'accepted' || State === 'preparing') return 'the node is pulling the image or creating the container';
+  if (DesiredState !== 'ready') return Message.includes('health') ? Message : 'the container is starting';
+  return (Internal.StartAt ?? now) > now
+    ? 'the restart delay has not passed yet'
+    : 'the previous task is still stopping';
+}
+
+function toProblem(view: View, { task, cause, isCurrent }: Finding, Count: number): Problem {
+  const { ID, ServiceID, Slot, NodeID, Internal } = task;
+  const Node = view.get('node', NodeID ?? '')?.Description?.Hostname ?? NodeID;
+  const service = view.template(ServiceID, Internal.SpecVersion)?.ServiceName ?? ServiceID;
+  const Name = `${service}.${Slot === 0 && Internal.HasSlot !== true ? Node : Slot}`;
+  const Task = { ID, Name, ...(Node && { Node }), Since: timestamp(Internal.AppliedAt) };
+  return { ...cause, Current: isCurrent, Count, Task };
+}

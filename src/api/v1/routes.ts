@@ -1,0 +1,28 @@
+import { json } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import type { ChangeHistory } from '../swarm/events/history.ts';
+import { explainOperations } from './explain.ts';
+import { feedOperation } from './feed.ts';
+import { type Operation, openApiDocument } from './openapi.ts';
+import { placementOperations } from './placement.ts';
+import { statusOperation } from './status.ts';
+import { usageOperations } from './usage.ts';
+
+/** Returns the routes of Ruche's own API. */
+export function v1Routes(ports: ApiPorts, history: ChangeHistory): readonly Route[] {
+  const operations: readonly Operation[] = [
+    {
+      id: 'getOpenApi',
+      summary: 'Get this description',
+      route: route('GET /ruche/v1/openapi.json', 'system', 'read', () => json(openApiDocument(operations))),
+      response: { type: 'object' },
+    },
+    feedOperation(ports, history),
+    statusOperation(ports),
+    ...explainOperations(ports),
+    ...placementOperations(ports),
+    ...usageOperations(ports),
+  ];
+  return operations.map((operation) => operation.route);
+}

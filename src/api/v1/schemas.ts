@@ -1,0 +1,249 @@
+/**
+ * The responses of `/ruche/v1`. The TypeScript types and the OpenAPI description are both derived from these schemas.
+ * This file depends only on TypeBox and the model, so a browser application can import its types.
+ */
+import * as Type from 'typebox';
+import { type TaskState, taskStateOrder, type UpdateState } from '../../model/index.ts';
+
+const described = (description?: string) => (description === undefined ? {} : { description });
+const text = (description?: string) => Type.String(described(description));
+const integer = (description?: string) => Type.Integer(described(description));
+const flag = (description?: string) => Type.Boolean(described(description));
+const time = (description?: string) => Type.String({ format: 'date-time', ...described(description) });
+const list = <T extends Type.TSchema>(items: T, description?: string) => Type.Array(items, described(description));
+const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>({ type: 'string', enum: values });
+const optional = Type.Optional;
+/** The title becomes the name of the schema in the OpenAPI description. */
+const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
+  Type.Object(properties, { title, ...described(description) });
+
+const labels = Type.Unsafe<Readonly<Record<string, string>>>({ type: 'object', additionalProperties: text() });
+const taskState = oneOf(...(Object.keys(taskStateOrder) as TaskState[]));
+const stack = optional(text('The stack that the object belongs to.'));
+const version = integer('Changes with the spec. It is `Version.Index` in the Docker API.');
+const resources = named('Resources', { NanoCPUs: integer(), MemoryBytes: integer() });
+
+export const errorSchema = named('Error', { message: text() });
+
+const nodeSummary = named('NodeSummary', {
+  Kind: oneOf('node'),
+  ID: text(),
+  Name: text('The hostname.'),
+  Version: version,
+  Role: oneOf('manager', 'worker'),
+  Availability: oneOf('active', 'pause', 'drain'),
+  State: oneOf('unknown', 'down', 'ready', 'disconnected'),
+  Message: text(),
+  Addr: text(),
+  Labels: labels,
+  Resources: resources,
+  DiskPressure: flag(),
+  Reachability: optional(oneOf('unknown', 'unreachable', 'reachable')),
+});
+export type NodeSummary = Type.Static<typeof nodeSummary>;
+
+const rollout = named('Rollout', {
+  State: oneOf<UpdateState>(
+    'updating',
+    'paused',
+    'completed',
+    'rollback_started',
+    'rollback_paused',
+    'rollback_completed',
+  ),
+  Message: text(),
+  StartedAt: time(),
+  CompletedAt: optional(time()),
+  UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
+});
+
+const serviceSummary = named('ServiceSummary', {
+  Kind: oneOf('service'),
+  ID: text(),
+  Name: text(),
+  Stack: stack,
+  Version: version,
+  Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
+  Image: text(),
+  RunningTasks: integer(),
+  DesiredTasks: integer(),
+  CompletedTasks: integer(),
+  Ports: list(
+    named('Port', { Protocol: text(), TargetPort: integer(), PublishedPort: integer(), PublishMode: text() }),
+  ),
+  Rollout: optional(rollout),
+});
+export type ServiceSummary = Type.Static<typeof serviceSummary>;
+
+const taskSummary = named('TaskSummary', {
+  Kind: oneOf('task'),
+  ID: text(),
+  ServiceID: text(),
+  Stack: stack,
+  Slot: integer('0 for a global service.'),
+  NodeID: optional(text()),
+  SpecVersion: integer('Tasks of a service that have the same value have the same spec.'),
+  State: taskState,
+  DesiredState: taskState,
+  Message: text(),
+  Error: optional(text()),
+  ExitCode: optional(integer()),
+  CreatedAt: time(),
+  Since: time('When the task entered its state.'),
+  Reserved: optional(resources),
+});
+export type TaskSummary = Type.Static<typeof taskSummary>;
+
+const namedSummary = named('NamedSummary', {
+  Kind: oneOf('network', 'secret', 'config'),
+  ID: text(),
+  Name: text(),
+  Stack: stack,
+  Version: version,
+});
+
+export const feedKinds = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;
+export type FeedKind = (typeof feedKinds)[number];
+
+const feedObject = Type.Union([nodeSummary, serviceSummary, taskSummary, namedSummary], { title: 'FeedObject' });
+export type FeedObject = Type.Static<typeof feedObject>;
+
+export const feedMessageSchema = Type.Union(
+  [
+    named('FeedReset', { Type: oneOf('reset') }, 'Discard all objects and the cursor. A snapshot follows.'),
+    named('FeedChanges', {
+      Type: oneOf('changes'),
+      Put: list(feedObject, 'Objects to add or replace.'),
+      Remove: list(Type.Object({ Kind: oneOf(...feedKinds), ID: text() }), 'The client may not have all of them.'),
+    }),
+    named(
+      'FeedSync',
+      {
+        Type: oneOf('sync'),
+        Cursor: text(),
+        Leader: optional(text('The node ID of the leader. Without a leader, the objects may be out of date.')),
+      },
+      'The client has every change up to the cursor. An idle feed repeats this message every 5 seconds.',
+    ),
+  ],
+  { title: 'FeedMessage' },
+);
+export type FeedMessage = Type.Static<typeof feedMessageSchema>;
+
+const problem = named(
+  'Problem',
+  {
+    Reason: oneOf('placement', 'network', 'image', 'crash', 'health', 'start', 'node', 'exited', 'stopped', 'waiting'),
+    Message: text(),
+    Hint: optional(text('What happens next, or what to do.')),
+    Current: flag('False if the tasks failed recently, but are no longer missing.'),
+    Count: integer('The number of replicas that have this problem.'),
+    Task: optional(Type.Object({ ID: text(), Name: text(), Node: optional(text()), Since: time() })),
+    Logs: optional(list(text(), 'The last lines that the task wrote.')),
+    LogsError: optional(text('Why the log could not be read.')),
+  },
+  'A reason why tasks do not run. `Task` is the most recent of them.',
+);
+export type Problem = Type.Static<typeof problem>;
+
+export const explanationSchema = named('Explanation', {
+  Service: optional(serviceSummary),
+  Task: optional(taskSummary),
+  Problems: list(problem),
+  OmittedProblems: integer('The number of problems beyond the limit of the list.'),
+});
+export type Explanation = Type.Static<typeof explanationSchema>;
+
+const nodePlacement = named('NodePlacement', {
+  ID: text(),
+  Hostname: text(),
+  Fits: flag('Whether the node could run one more task.'),
+  Reasons: list(Type.Object({ Filter: text(), Text: text() })),
+  Tasks: integer(),
+  TasksOfService: integer(),
+  Failures: integer('The number of tasks with this spec that failed on the node in the last 5 minutes.'),
+  Avoided: flag('Whether the scheduler prefers other nodes because of those failures.'),
+  Volumes: optional(list(Type.Object({ Slot: integer(), Text: text() }))),
+});
+export type NodePlacement = Type.Static<typeof nodePlacement>;
+export const placementSchema = list(nodePlacement);
+
+export const statusSchema = named('ClusterStatus', {
+  ClusterID: text(),
+  Health: oneOf('healthy', 'degraded', 'unavailable'),
+  Quorum: Type.Object({
+    Available: flag("If false, the rest of the response is this manager's last known state."),
+    Required: integer('The number of managers that form a majority.'),
+    FailuresTolerated: integer('The number of further managers that can fail.'),
+    Managers: list(
+      named('ManagerStatus', {
+        ID: text(),
+        Name: text(),
+        Addr: text(),
+        Leader: flag(),
+        Reachable: flag(),
+        Lag: optional(integer('The number of log entries that a follower is missing. Only the leader reports it.')),
+      }),
+    ),
+  }),
+  Nodes: Type.Object({
+    Total: integer(),
+    Ready: integer(),
+    Attention: list(nodeSummary, 'The nodes that are not ready, not active or low on disk space.'),
+  }),
+  Services: Type.Object({
+    Total: integer(),
+    RunningTasks: integer(),
+    Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem) })),
+  }),
+  Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
+  Warnings: list(named('Warning', { Message: text(), Stack: stack })),
+});
+export type ClusterStatus = Type.Static<typeof statusSchema>;
+
+const usedCpu = integer('The mean CPU usage since the previous sample. One busy core is 1,000,000,000.');
+const taskSample = named('TaskSample', {
+  Time: time(),
+  NanoCPUs: usedCpu,
+  MemoryBytes: integer('The working set, which excludes inactive file caches.'),
+  NetworkReceiveRate: integer('In bytes per second, like the other rates.'),
+  NetworkTransmitRate: integer(),
+  DiskReadRate: integer(),
+  DiskWriteRate: integer(),
+});
+export type TaskSample = Type.Static<typeof taskSample>;
+
+const nodeSample = named('NodeSample', {
+  Time: time(),
+  NanoCPUs: usedCpu,
+  TotalNanoCPUs: integer(),
+  MemoryBytes: integer('The memory that is not available to new processes.'),
+  TotalMemoryBytes: integer(),
+  DiskBytes: integer('The used space of the fullest file system that has state, images or volumes.'),
+  TotalDiskBytes: integer(),
+});
+export type NodeSample = Type.Static<typeof nodeSample>;
+
+const latestSamples = list(named('LatestSample', { ID: text(), Sample: taskSample }));
+const missingNodes = list(named('MissingNode', { ID: text(), Error: text() }), 'The nodes that did not report.');
+
+export const clusterUsageSchema = named('ClusterUsage', {
+  Nodes: list(Type.Object({ ID: text(), Sample: nodeSample })),
+  Services: latestSamples,
+  Missing: missingNodes,
+});
+export type ClusterUsage = Type.Static<typeof clusterUsageSchema>;
+
+export const nodeUsageSchema = named('NodeUsage', {
+  Samples: list(nodeSample, 'Oldest first.'),
+  Tasks: latestSamples,
+  Missing: missingNodes,
+});
+export type NodeUsage = Type.Static<typeof nodeUsageSchema>;
+
+export const workloadUsageSchema = named('WorkloadUsage', {
+  Samples: list(taskSample, 'The sum over all tasks, oldest first.'),
+  Tasks: latestSamples,
+  Missing: missingNodes,
+});
+export type WorkloadUsage = Type.Static<typeof workloadUsageSchema>;

@@ -1,0 +1,152 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { formatList, type Instant } from '../../base/index.ts';
+import { addressWarning } from '../../control/index.ts';
+import { isJob, type Node, nameOf, restartPolicy, type Service } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { json } from '../http/response.ts';
+import { route } from '../http/route.ts';
+import type { ApiPorts, ManagerPort } from '../ports.ts';
+import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
+import { stackOf } from '../swarm/stacks.ts';
+import { evictionPauseWarnings } from '../swarm/system.ts';
+import type { Operation } from './openapi.ts';
+import { serviceProblems } from './problems.ts';
+import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
+import { summarizeNode, summarizeService } from './summaries.ts';
+
+/** Examining services yields to the event loop after this time. */
+const SLICE_MS = 5;
+
+export function statusOperation({ swarm }: ApiPorts): Operation {
+  return {
+    id: 'getStatus',
+    summary: 'Get the health of the cluster and what needs attention',
+    response: statusSchema,
+    route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal }) => {
+      const hasQuorum = await tryCatchUp(swarm, signal);
+      return json(await clusterStatus(requireManager(swarm), hasQuorum, signal));
+    }),
+  };
+}
+
+/** Describes the cluster. Without quorum, it probes the other managers and otherwise reports the last known state. */
+export async function clusterStatus(
+  manager: ManagerPort,
+  hasQuorum: boolean,
+  signal: AbortSignal,
+): Promise<ClusterStatus> {
+  const Quorum = quorumStatus(manager, hasQuorum ? undefined : await manager.unreachableManagers(signal));
+  const { Services, Rollouts } = await serviceStatuses(manager);
+  const view = manager.view();
+  const nodes = Array.from(view.list('node'), summarizeNode);
+  const Attention = nodes.filter(
+    (node) => node.State !== 'ready' || node.Availability !== 'active' || node.DiskPressure,
+  );
+  const isDegraded =
+    Quorum.Managers.some(({ Reachable }) => !Reachable) ||
+    // A drained node is out of service on purpose.
+    Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.DiskPressure)) ||
+    Services.Unconverged.length > 0 ||
+    Rollouts.some(({ Rollout }) => Rollout?.State.endsWith('paused'));
+  return {
+    ClusterID: view.cluster()?.ID ?? '',
+    Health: hasQuorum ? (isDegraded ? 'degraded' : 'healthy') : 'unavailable',
+    Quorum,
+    Nodes: {
+      Total: nodes.length,
+      Ready: nodes.filter(({ State }) => State === 'ready').length,
+      Attention: Attention.sort(byName),
+    },
+    Services,
+    Rollouts,
+    Warnings: warnings(view, Quorum.Managers.length, manager.storeNow()),
+  };
+}
+
+function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {
+  return Number(a.Name > b.Name) - Number(a.Name < b.Name);
+}
+
+/** @param unresponsive The result of probing the managers, if there is no leader to record their reachability. */
+function quorumStatus(manager: ManagerPort, unresponsive: readonly Node[] | undefined): ClusterStatus['Quorum'] {
+  const Available = unresponsive === undefined;
+  const log = manager.stats?.().log;
+  const Managers = Array.from(manager.view().find('node', 'has', 'managerStatus'), (node) => {
+    const follower = log?.others.find(({ id }) => id === node.ID);
+    return {
+      ID: node.ID,
+      Name: nameOf('node', node),
+      Addr: node.ManagerStatus?.Addr ?? '',
+      Leader: Available && manager.leader() === node.ID,
+      Reachable: unresponsive?.every(({ ID }) => ID !== node.ID) ?? node.ManagerStatus?.Reachability === 'reachable',
+      ...(log && follower && { Lag: log.lastIndex - follower.match }),
+    };
+  }).sort(byName);
+  const Required = Math.floor(Managers.length / 2) + 1;
+  const spare = Managers.filter(({ Reachable }) => Reachable).length - Required;
+  return { Available, Required, FailuresTolerated: Available ? Math.max(0, spare) : 0, Managers };
+}
+
+async function serviceStatuses(manager: ManagerPort): Promise<Pick<ClusterStatus, 'Services' | 'Rollouts'>> {
+  const Services: ClusterStatus['Services'] = { Total: 0, RunningTasks: 0, Unconverged: [] };
+  const Rollouts: ServiceSummary[] = [];
+  let sliceStart = performance.now();
+  for (const { ID } of [...manager.view().list('service')]) {
+    if (performance.now() - sliceStart > SLICE_MS) {
+      await nextTurn();
+      sliceStart = performance.now();
+    }
+    const view = manager.view();
+    const service = view.get('service', ID);
+    if (service === undefined) continue;
+    const summary = summarizeService(view, service);
+    Services.Total++;
+    Services.RunningTasks += summary.RunningTasks;
+    Services.Unconverged.push(...unconverged(view, service, summary, manager.storeNow()));
+    if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
+  }
+  Services.Unconverged.sort((a, b) => byName(a.Service, b.Service));
+  return { Services, Rollouts: Rollouts.sort(byName) };
+}
+
+/** Returns an entry for a service that is missing tasks, or none. */
+function unconverged(
+  view: View,
+  service: Service,
+  Service: ServiceSummary,
+  now: Instant,
+): ClusterStatus['Services']['Unconverged'] {
+  const isShort = Service.RunningTasks < Service.DesiredTasks;
+  // The counts of other modes do not reveal failures, because a task that awaits its restart is not counted as desired.
+  if (Service.Mode === 'replicated' && !isShort) return [];
+  const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);
+  if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];
+  const mayExit = restartPolicy(service.Spec.TaskTemplate ?? {}).condition !== 'any';
+  const Problem = problems.find(
+    ({ Reason }) => !(Reason === 'exited' && mayExit) && !(Reason === 'waiting' && isJob(service.Spec)),
+  );
+  return Problem === undefined ? [] : [{ Service, Problem }];
+}
+
+function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {
+  const cluster = view.cluster();
+  const messages = evictionPauseWarnings(cluster, now).map((text) => text.replace('WARNING: ', ''));
+  if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
+  if (cluster?.RootRotationInProgress)
+    messages.push('a root CA rotation is waiting for nodes to renew their certificates');
+  const versions = new Set<string>();
+  const conflicts: string[] = [];
+  for (const { Description, Status } of view.list('node')) {
+    if (Status.State !== 'ready') continue;
+    const { Ruche, ConflictingPorts = [] } = Description?.Internal ?? {};
+    if (Ruche !== undefined) versions.add(Ruche.Version);
+    for (const port of ConflictingPorts) conflicts.push(`${port} on ${Description?.Hostname}`);
+  }
+  if (versions.size > 1) messages.push(`nodes run different versions of Ruche: ${formatList([...versions].sort())}`);
+  if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
+  const networks = [...view.list('network')].flatMap((network) => {
+    const [Message, Stack] = [addressWarning(view, network), stackOf(network)];
+    return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };
+  });
+  return [...messages.map((Message) => ({ Message })), ...networks];
+}

@@ -1,0 +1,117 @@
+// Summaries are small, and they contain no environment values, commands, secrets or config data.
+import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
+import {
+  diskPressureOf,
+  NO_SERVICE,
+  type Node,
+  nameOf,
+  reservations,
+  type Service,
+  serviceModeKind,
+  type Task,
+  timestamp,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { exitCodeOf } from '../swarm/events/task-events.ts';
+import { serviceStatus } from '../swarm/services/status.ts';
+import { stackOf, stackOfTask } from '../swarm/stacks.ts';
+import type { FeedKind, FeedObject, NodeSummary, ServiceSummary, TaskSummary } from './schemas.ts';
+
+/** Returns the summary of an object, or `undefined` if it does not exist or is the task of a standalone container. */
+export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | undefined {
+  if (Kind === 'node') {
+    const node = view.get(Kind, ID);
+    return node && summarizeNode(node);
+  }
+  if (Kind === 'service') {
+    const service = view.get(Kind, ID);
+    return service && summarizeService(view, service);
+  }
+  if (Kind === 'task') {
+    const task = view.get(Kind, ID);
+    return task === undefined || task.ServiceID === NO_SERVICE ? undefined : summarizeTask(view, task);
+  }
+  const object = view.get(Kind, ID);
+  if (object === undefined) return undefined;
+  const Stack = stackOf(object);
+  return { Kind, ID, Name: nameOf(Kind, object), ...(Stack && { Stack }), Version: object.Version.Index };
+}
+
+export function summarizeNode(node: Node): NodeSummary {
+  const { NanoCPUs = 0, MemoryBytes = 0 } = node.Description?.Resources ?? {};
+  return {
+    Kind: 'node',
+    ID: node.ID,
+    Name: nameOf('node', node),
+    Version: node.Version.Index,
+    Role: node.Internal.Role,
+    Availability: node.Spec.Availability ?? 'active',
+    State: node.Status.State,
+    Message: node.Status.Message ?? '',
+    Addr: node.Status.Addr ?? '',
+    Labels: node.Spec.Labels ?? {},
+    Resources: { NanoCPUs: Number(NanoCPUs), MemoryBytes: Number(MemoryBytes) },
+    DiskPressure: diskPressureOf(node) !== undefined,
+    ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
+  };
+}
+
+/** Summarizes a service. Its tasks are read only if it is a job or has an unfinished rollout. */
+export function summarizeService(view: View, service: Service): ServiceSummary {
+  const { ID, Spec, UpdateStatus, Endpoint } = service;
+  const Stack = stackOf(service);
+  return {
+    Kind: 'service',
+    ID,
+    Name: Spec.Name ?? '',
+    ...(Stack && { Stack }),
+    Version: service.Version.Index,
+    Mode: serviceModeKind(Spec),
+    Image: Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
+    ...serviceStatus(view, service),
+    Ports: (Endpoint?.Ports ?? []).map((port) => ({
+      Protocol: port.Protocol ?? 'tcp',
+      TargetPort: Number(port.TargetPort ?? 0),
+      PublishedPort: Number(port.PublishedPort ?? 0),
+      PublishMode: port.PublishMode ?? 'ingress',
+    })),
+    ...(UpdateStatus && {
+      Rollout: {
+        ...UpdateStatus,
+        ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
+      },
+    }),
+  };
+}
+
+function countUpdated(view: View, service: Service): number {
+  let count = 0;
+  for (const task of view.tasksOfService(service.ID))
+    if (task.DesiredState === 'running' && isKnownToRun(view, task) && !isDirty(view, service, task)) count++;
+  return count;
+}
+
+export function summarizeTask(view: View, task: Task): TaskSummary {
+  const { ID, ServiceID, Slot, NodeID, Status, Internal } = task;
+  const template = view.template(ServiceID, Internal.SpecVersion);
+  const Stack = stackOfTask(view, task, template);
+  const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(template?.Spec ?? {});
+  const ExitCode = exitCodeOf(task);
+  return {
+    Kind: 'task',
+    ID,
+    ServiceID,
+    Slot,
+    SpecVersion: Internal.SpecVersion,
+    State: Status.State,
+    DesiredState: task.DesiredState,
+    Message: Status.Message,
+    CreatedAt: task.CreatedAt,
+    Since: timestamp(Internal.AppliedAt),
+    ...(NodeID && { NodeID }),
+    ...(Stack && { Stack }),
+    ...(Status.Err && { Error: Status.Err }),
+    ...(ExitCode !== undefined && { ExitCode }),
+    ...(NanoCPUs + MemoryBytes > 0 && { Reserved: { NanoCPUs, MemoryBytes } }),
+  };
+}

@@ -1,0 +1,169 @@
+import { type Instant, messageOf } from '../../base/index.ts';
+import {
+  addUsage,
+  MAX_USAGE_SAMPLES,
+  type NodeId,
+  nodeUsageFields,
+  taskUsageFields,
+  timestamp,
+  USAGE_INTERVAL_MS,
+  type UsagePoint,
+  type UsageQuery,
+  type UsageReport,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
+import { json } from '../http/response.ts';
+import { route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import { findObject } from '../swarm/lookup.ts';
+import { latestView } from '../swarm/manager-access.ts';
+import { findNewestTask } from './find-task.ts';
+import type { Operation } from './openapi.ts';
+import {
+  type ClusterUsage,
+  clusterUsageSchema,
+  type NodeUsage,
+  nodeUsageSchema,
+  type WorkloadUsage,
+  workloadUsageSchema,
+} from './schemas.ts';
+
+/** The number of nodes that one request queries at a time. */
+const PARALLELISM = 32;
+/** The nodes that have not been queried after this time are reported as missing. */
+const GATHER_TIMEOUT_MS = 10_000;
+/** A sample is reported only after this time, so that all nodes have taken it and sums are complete. */
+const SETTLE_MS = 2_000;
+const MAX_CACHED_RESPONSES = 32;
+const MAX_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
+
+/** Each node keeps its own samples. A manager collects them on request, and shares the result until the next sample. */
+export function usageOperations(ports: ApiPorts): readonly Operation[] {
+  const cache = new Map<string, Promise<unknown>>();
+  let cachedOrigin = 0;
+  const respond = async (view: View, selection: Omit<UsageQuery, 'origin'>) => {
+    const origin = Math.floor((ports.clock.now() - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
+    if (origin !== cachedOrigin || cache.size > MAX_CACHED_RESPONSES) cache.clear();
+    cachedOrigin = origin;
+    const key = JSON.stringify(selection);
+    const response = cache.get(key) ?? collectors[selection.kind](ports, view, { ...selection, origin });
+    cache.set(key, response);
+    return json(await response);
+  };
+  const history = (kind: 'node' | 'service' | 'task', id: string): Operation => ({
+    id,
+    summary: `Get the recent resource usage of a ${kind}`,
+    query: { window: `The length of the history in seconds. The default and the maximum are ${MAX_WINDOW_SECONDS}.` },
+    response: kind === 'node' ? nodeUsageSchema : workloadUsageSchema,
+    route: route(`GET /ruche/v1/${kind}s/{id}/usage`, kind, 'read', async (exchange) => {
+      const maxAge = parseWindow(exchange.query.get('window'));
+      const view = await latestView(ports.swarm, exchange.signal);
+      const reference = exchange.param('id');
+      const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
+      return respond(view, { kind, id: ID, maxAge });
+    }),
+  });
+  return [
+    {
+      id: 'getUsage',
+      summary: 'Get the current resource usage of all nodes and services',
+      response: clusterUsageSchema,
+      route: route('GET /ruche/v1/usage', 'cluster', 'read', async ({ signal }) =>
+        respond(await latestView(ports.swarm, signal), { kind: 'summary', id: '', maxAge: MAX_USAGE_SAMPLES }),
+      ),
+    },
+    history('node', 'getNodeUsage'),
+    history('service', 'getServiceUsage'),
+    history('task', 'getTaskUsage'),
+  ];
+}
+
+/** Converts a window in seconds to the age of its oldest sample. */
+function parseWindow(value: string | null): number {
+  if (value === null) return MAX_USAGE_SAMPLES - 1;
+  if (/^[1-9]\d*$/.test(value) && Number(value) <= MAX_WINDOW_SECONDS)
+    return Math.ceil((Number(value) * 1_000) / USAGE_INTERVAL_MS) - 1;
+  throw apiError('query-invalid', { name: 'window', value, expected: `1 to ${MAX_WINDOW_SECONDS} seconds` });
+}
+
+const collectors = { summary: clusterUsage, node: nodeUsage, service: workloadUsage, task: workloadUsage };
+
+const allNodes = (view: View) => Array.from(view.list('node'), ({ ID }) => ID);
+
+async function clusterUsage(ports: ApiPorts, view: View, query: UsageQuery): Promise<ClusterUsage> {
+  const Nodes: ClusterUsage['Nodes'] = [];
+  const services = new Map<string, readonly number[]>();
+  const Missing = await gather(ports, allNodes(view), query, ({ points: [point], latest }, ID) => {
+    if (point !== undefined) Nodes.push({ ID, Sample: toSample(nodeUsageFields, point, query.origin) });
+    for (const { id, values } of latest)
+      if (view.get('service', id) !== undefined) services.set(id, addUsage(services.get(id), values));
+  });
+  const sums = Array.from(services, ([id, values]) => ({ id, values, age: 0 }));
+  return { Nodes, Services: toLatest(sums, query.origin), Missing };
+}
+
+async function nodeUsage(ports: ApiPorts, _view: View, query: UsageQuery): Promise<NodeUsage> {
+  const usage: NodeUsage = { Samples: [], Tasks: [], Missing: [] };
+  usage.Missing = await gather(ports, [query.id as NodeId], query, ({ points, latest }) => {
+    usage.Samples = points.map((point) => toSample(nodeUsageFields, point, query.origin));
+    usage.Tasks = toLatest(latest, query.origin);
+  });
+  return usage;
+}
+
+async function workloadUsage(ports: ApiPorts, view: View, query: UsageQuery): Promise<WorkloadUsage> {
+  const service = query.kind === 'service' ? view.get('service', query.id) : undefined;
+  const tasks = service === undefined ? [view.get('task', query.id)] : [...view.tasksOfService(service.ID)];
+  const hosts = new Set(tasks.flatMap((task) => task?.NodeID ?? []));
+  const sums = new Map<number, readonly number[]>();
+  const Tasks: WorkloadUsage['Tasks'] = [];
+  // Any node may have samples of a service's tasks that have been removed from the store since.
+  const nodes = service === undefined ? hosts : new Set([...hosts, ...allNodes(view)]);
+  const missing = await gather(ports, [...nodes], query, ({ points, latest }, nodeId) => {
+    for (const { age, values } of points) sums.set(age, addUsage(sums.get(age), values));
+    Tasks.push(
+      ...toLatest(
+        latest.filter(({ id }) => view.get('task', id)?.NodeID === nodeId),
+        query.origin,
+      ),
+    );
+  });
+  const Samples = [...sums]
+    .sort(([a], [b]) => b - a)
+    .map(([age, values]) => toSample(taskUsageFields, { age, values }, query.origin));
+  return { Samples, Tasks, Missing: missing.filter(({ ID }) => hosts.has(ID)) };
+}
+
+/** Passes the report of each node to `add`, and returns the nodes that did not report. */
+async function gather(
+  { usage, clock }: ApiPorts,
+  nodes: readonly NodeId[],
+  query: UsageQuery,
+  add: (report: UsageReport, nodeId: NodeId) => void,
+) {
+  const missing: Array<{ ID: NodeId; Error: string }> = [];
+  const deadline = clock.now() + GATHER_TIMEOUT_MS;
+  const queue = nodes.values();
+  const work = async () => {
+    for (const ID of queue) {
+      try {
+        if (clock.now() < deadline) add(await usage.queryUsage(ID, query), ID);
+        else missing.push({ ID, Error: 'the node was not queried, because other nodes took too long' });
+      } catch (error) {
+        missing.push({ ID, Error: messageOf(error) });
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: PARALLELISM }, work));
+  return missing;
+}
+
+function toLatest(latest: UsageReport['latest'], origin: Instant): WorkloadUsage['Tasks'] {
+  return latest.map((point) => ({ ID: point.id, Sample: toSample(taskUsageFields, point, origin) }));
+}
+
+function toSample<Field extends string>(fields: readonly Field[], { age, values }: UsagePoint, origin: Instant) {
+  const named = Object.fromEntries(fields.map((field, at) => [field, values[at] ?? 0])) as Record<Field, number>;
+  return { Time: timestamp(origin - age * USAGE_INTERVAL_MS), ...named };
+}

@@ -1,0 +1,103 @@
+import type { Command } from 'commander';
+import type { ClusterStatus } from '../api/index.ts';
+import { callApi } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { alignColumns, paint, plural } from './output.ts';
+
+/** Exit code 1 means that the status could not be read. */
+const HEALTH = {
+  healthy: { exitCode: 0, color: 'green' },
+  degraded: { exitCode: 2, color: 'yellow' },
+  unavailable: { exitCode: 3, color: 'red' },
+} as const;
+
+/** The number of rows per section, so that the status fits on one screen. */
+const MAX_ROWS = 7;
+
+export function registerStatus(program: Command): void {
+  withConnection(program.command('status'))
+    .summary('Show the health of the cluster')
+    .description(
+      'Show the health of the cluster. Exits with 0 if it is healthy, 2 if it is degraded, and 3 if it has no quorum',
+    )
+    .option('--all', 'Do not shorten long lists')
+    .option('--json', 'Print the status as JSON')
+    .action(async (options: ConnectionOptions & { json?: true; all?: true }) => {
+      const response = await callApi(await resolveDaemon(options), '/ruche/v1/status');
+      if (!response.ok) throw new Error(response.message);
+      const status = response.body as ClusterStatus;
+      process.stdout.write(
+        `${options.json ? JSON.stringify(status, undefined, 2) : formatStatus(status, options.all)}\n`,
+      );
+      process.exitCode = HEALTH[status.Health].exitCode;
+    });
+}
+
+export function formatStatus(
+  { Health, Quorum, Nodes, Services, Rollouts, Warnings }: ClusterStatus,
+  showsAll = false,
+): string {
+  const section = (title: string, summary: string, rows: readonly (readonly string[])[]) => {
+    const listed = alignColumns(showsAll ? rows : rows.slice(0, MAX_ROWS));
+    if (listed.length < rows.length) listed.push(paint('dim', `and ${rows.length - listed.length} more (use --all)`));
+    return [`${paint('bold', `${title}:`)} ${summary}`, ...listed.map((row) => `  ${row}`)].join('\n');
+  };
+  const reachable = Quorum.Managers.filter(({ Reachable }) => Reachable).length;
+  const tolerance = Quorum.Available
+    ? `can tolerate ${plural(Quorum.FailuresTolerated, 'failure')}`
+    : `${Quorum.Required} required`;
+  const sections = [
+    section(
+      'Cluster',
+      paint(HEALTH[Health].color, Health),
+      Quorum.Available ? [] : [['There is no leader. Tasks keep running, but the state below may be out of date.']],
+    ),
+    section(
+      'Managers',
+      `${reachable} of ${Quorum.Managers.length} reachable, ${tolerance}`,
+      Quorum.Managers.map(({ Name, Addr, Leader, Reachable }) => [
+        Name,
+        Addr,
+        Leader ? 'leader' : Reachable ? 'reachable' : 'unreachable',
+      ]),
+    ),
+    section(
+      'Nodes',
+      `${Nodes.Ready} of ${Nodes.Total} ready`,
+      Nodes.Attention.map((node) => [
+        node.Name || node.ID,
+        node.State,
+        node.Availability,
+        node.DiskPressure && node.State === 'ready' ? 'disk pressure' : node.Message,
+      ]),
+    ),
+    section(
+      'Services',
+      `${Services.Total - Services.Unconverged.length} of ${Services.Total} converged, ${plural(Services.RunningTasks, 'task')} running`,
+      Services.Unconverged.map(({ Service, Problem }) => [
+        Service.Name,
+        `${Service.RunningTasks}/${Service.DesiredTasks}`,
+        Problem?.Message ?? '',
+      ]),
+    ),
+  ];
+  if (Rollouts.length > 0) {
+    const rows = Rollouts.map(({ Name, DesiredTasks, Rollout }) => [
+      Name,
+      `${Rollout?.UpdatedTasks}/${DesiredTasks} updated`,
+      Rollout?.Message ?? '',
+    ]);
+    sections.push(section('Rollouts', `${Rollouts.length} unfinished`, rows));
+  }
+  if (Warnings.length > 0)
+    sections.push(
+      section(
+        'Warnings',
+        paint('yellow', String(Warnings.length)),
+        Warnings.map(({ Message }) => [Message]),
+      ),
+    );
+  const [first] = Services.Unconverged;
+  if (first !== undefined && Quorum.Available) sections.push(`For details, run: ruche explain ${first.Service.Name}`);
+  return sections.join('\n\n');
+}

@@ -1,0 +1,143 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Agent } from '../../agent/index.ts';
+import { type Clock, type Instant, messageOf, sleep } from '../../base/index.ts';
+import { USAGE_INTERVAL_MS } from '../../model/index.ts';
+import type { Log } from '../context.ts';
+import type { DiskUsage } from '../disk/thresholds.ts';
+import {
+  type CgroupMount,
+  type ContainerCgroups,
+  type ContainerCounters,
+  findCgroups,
+  type HostCounters,
+  type ReadFile,
+  readCgroupMounts,
+  readContainer,
+  readHost,
+  readKernelFile,
+} from './counters.ts';
+import { type TaskIdentity, UsageHistory } from './history.ts';
+
+/** The number of containers that are read in one event loop turn. */
+const SLICE_CONTAINERS = 16;
+
+export type TaskContainer = ReturnType<Agent['runningContainers']>[number];
+
+export interface UsageSamplerOptions {
+  readonly clock: Clock;
+  readonly log: Pick<Log, 'warn'>;
+  readonly containers: () => readonly TaskContainer[];
+  readonly disks: () => Iterable<DiskUsage>;
+  readonly read?: ReadFile;
+}
+
+export interface TaskReading {
+  readonly at: Instant;
+  readonly container: TaskContainer;
+  /** The same object in every reading of a container, so that the history stores it once. */
+  readonly identity: TaskIdentity;
+  readonly cgroups: ContainerCgroups;
+  readonly counters: ContainerCounters;
+}
+
+/** The raw counters of a node and of its running tasks, by task ID. */
+export interface UsageReading {
+  readonly at: Instant;
+  readonly host: HostCounters;
+  readonly tasks: ReadonlyMap<string, TaskReading>;
+}
+
+/** The only place where a node measures resource usage. It keeps the latest counters and an hour of rates. */
+export class UsageSampler {
+  readonly history = new UsageHistory();
+  readonly #options: UsageSamplerOptions;
+  readonly #read: ReadFile;
+  readonly #stopping = new AbortController();
+  #mounts: readonly CgroupMount[] | undefined;
+  #latest: UsageReading | undefined;
+  #lastError: string | undefined;
+
+  constructor(options: UsageSamplerOptions) {
+    this.#options = options;
+    this.#read = options.read ?? readKernelFile;
+  }
+
+  get latest(): UsageReading | undefined {
+    return this.#latest;
+  }
+
+  /** Takes a sample at every multiple of the interval, until `stop` is called. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, log } = this.#options;
+    const { signal } = this.#stopping;
+    for (let due = 0; ; ) {
+      due = (Math.floor(Math.max(due, clock.now()) / USAGE_INTERVAL_MS) + 1) * USAGE_INTERVAL_MS;
+      await sleep(clock, due - clock.now(), signal);
+      if (signal.aborted) return;
+      const error = await this.sample(due).then(() => undefined, messageOf);
+      if (error !== undefined && error !== this.#lastError) log.warn({ error }, 'failed to sample resource usage');
+      this.#lastError = error;
+    }
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  /** Reads all counters, and records their rates for the time `due`. A rate needs two readings. */
+  async sample(due: Instant): Promise<void> {
+    const { clock, containers, disks } = this.#options;
+    const before = this.#latest;
+    const at = clock.now();
+    const host = readHost(this.#read);
+    const tasks = new Map<string, TaskReading>();
+    const rates = new Map<TaskIdentity, readonly number[]>();
+    for (const [index, container] of containers().entries()) {
+      if (index % SLICE_CONTAINERS === SLICE_CONTAINERS - 1) await nextTurn();
+      const known = before?.tasks.get(container.taskId);
+      const previous = known?.container.pid === container.pid ? known : undefined;
+      const reading = this.#readTask(container, previous);
+      if (reading === undefined) continue;
+      tasks.set(container.taskId, reading);
+      if (previous !== undefined) rates.set(reading.identity, taskValues(previous, reading));
+    }
+    this.#latest = { at, host, tasks };
+    if (before === undefined) return;
+    const freeShare = (disk: DiskUsage) => disk.freeBytes / disk.totalBytes;
+    const { totalBytes = 0, freeBytes = 0 } = [...disks()].sort((a, b) => freeShare(a) - freeShare(b))[0] ?? {};
+    const cpu = perSecond(host.cpuNanos - before.host.cpuNanos, at - before.at);
+    this.history.add(
+      due,
+      [cpu, host.cpus * 1e9, host.memoryBytes, host.totalMemoryBytes, totalBytes - freeBytes, totalBytes],
+      rates,
+    );
+  }
+
+  #readTask(container: TaskContainer, previous: TaskReading | undefined): TaskReading | undefined {
+    const { taskId, serviceId, containerId, pid } = container;
+    this.#mounts ??= readCgroupMounts(this.#read);
+    const cgroups = previous?.cgroups ?? findCgroups(this.#read, this.#mounts, containerId, pid);
+    const counters = cgroups && readContainer(this.#read, cgroups, pid);
+    if (cgroups === undefined || counters === undefined) return undefined;
+    const identity = previous?.identity ?? { taskId, serviceId };
+    return { at: this.#options.clock.now(), container, identity, cgroups, counters };
+  }
+}
+
+function taskValues(before: TaskReading, after: TaskReading): readonly number[] {
+  const rate = (total: (counters: ContainerCounters) => number) =>
+    perSecond(total(after.counters) - total(before.counters), after.at - before.at);
+  return [
+    rate(({ cpuNanos }) => cpuNanos),
+    after.counters.workingSetBytes,
+    rate(({ interfaces }) => interfaces.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)),
+    rate(({ interfaces }) => interfaces.reduce((sum, { transmittedBytes }) => sum + transmittedBytes, 0)),
+    rate(({ diskReadBytes }) => diskReadBytes),
+    rate(({ diskWriteBytes }) => diskWriteBytes),
+  ];
+}
+
+/** A total can decrease, for example when an interface is removed. The rate is then 0. */
+function perSecond(increase: number, elapsedMs: number): number {
+  return Math.round((Math.max(0, increase) * 1_000) / Math.max(1, elapsedMs));
+}
