@@ -24,7 +24,7 @@ export function formatAddress(address: DaemonAddress): string {
 
 /**
  * Selects a daemon as the docker CLI does: by the options, `DOCKER_HOST`, `DOCKER_CONTEXT`, and then the current docker
- * context. Returns `undefined` if that leads to the default context without a host.
+ * context. Returns `undefined` if that selects the default context without a host.
  *
  * @throws If the address is invalid, or if the context or a certificate cannot be read.
  */

@@ -40,7 +40,7 @@ export function streamContentType(hasTerminal: boolean, apiMinor: number): strin
     : 'application/vnd.docker.multiplexed-stream';
 }
 
-/** Follows the frames of a multiplexed stream without buffering them, to tell where another frame can be inserted. */
+/** Follows the frames of a multiplexed stream without buffering them, to find where another frame can be inserted. */
 export class FrameCounter {
   readonly #header = Buffer.alloc(HEADER_BYTES);
   #headerBytes = 0;

@@ -19,7 +19,7 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
   const serve = async (exchange: Exchange, handleLocally: Handler, upgradeBody?: Buffer): Promise<ApiResponse> => {
     const location = await locator.locate(exchange);
     if (location === undefined) return handleLocally(exchange);
-    // The docker CLI asks for the exit code when the stream ends. It must not report success for truncated output.
+    // The docker CLI requests the exit code when the stream ends. It must not report success for truncated output.
     if (location.failure !== undefined) throw location.failure;
     if (subject === 'container') exchange.replaceParam('id', location.container);
     const onStreamEnd = (failure: Error | undefined) => {

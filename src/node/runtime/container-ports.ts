@@ -38,7 +38,7 @@ function failure({ Name }: ContainerInspect, port: number, reason: string): Erro
   return nodeError('port-forward-failed', { container: Name.slice(1), port, reason });
 }
 
-/** Servers listen on all addresses, on loopback, or on the address of their hostname, so the kernel is asked which. */
+/** Servers listen on all addresses, on loopback, or on the address of their hostname, so this reads the socket table. */
 async function listenAddress(container: ContainerInspect, port: number): Promise<string> {
   if (!container.State.Running) throw failure(container, port, 'it is not running');
   const read = (table: string) =>

@@ -20,6 +20,7 @@ const CREATE = 'docker service create -d -q --no-resolve-image --stop-signal KIL
 describe('tasks on other nodes', requiresDockerd, () => {
   let swarm: LabSwarm;
   let directory: string;
+  let postgresImported: Promise<void> | undefined;
   const envOf = (host: string) => ({ DOCKER_HOST: `unix://${swarm.socketOf(host)}` });
   const sh = (line: string, host = 'node1') => run('sh', ['-c', line], { env: envOf(host) });
   const ok = (line: string, host = 'node1') => succeed('sh', ['-c', line], { env: envOf(host) });
@@ -127,7 +128,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
     start(`docker exec web.2 yes ${host}`, host).child.stdout.pause();
     let previous = 0;
     const written = await waitFor('the process is blocked', async () => {
-      const { stdout } = await sh(`docker exec web.2 sh -c 'sleep 1; grep wchar /proc/$(pidof -s yes)/io'`);
+      const { stdout } = await sh(`docker exec web.2 sh -c 'sleep 1; grep wchar /proc/$(pidof yes)/io'`);
       const before = previous;
       previous = Number(/\d+/.exec(stdout));
       return before > 0 && before === previous && before;
@@ -158,8 +159,10 @@ describe('tasks on other nodes', requiresDockerd, () => {
   });
 
   test.for(['node3', 'node4'])('pg_dump works on %s', { ...requiresPostgres, timeout: 240_000 }, async (node) => {
-    await importPostgres(swarm.socketOf(node), `postgres:${node}`);
-    await ok(`${CREATE} --name db --constraint node.hostname==${node} postgres:${node}`);
+    // The worker fetches the image from the manager.
+    postgresImported ??= importPostgres(swarm.socketOf('node1'), 'postgres:15');
+    await postgresImported;
+    await ok(`${CREATE} --name db --constraint node.hostname==${node} postgres:15`);
     await waitForSuccess('docker exec db.1 psql -c "create table t as select generate_series(1, 100000)"');
     await ok(`docker exec db.1 pg_dump > ${directory}/dump.sql && docker service rm db`);
     expect(await readFile(join(directory, 'dump.sql'), 'utf8')).toMatch(/\n100000\n.*dump complete/s);

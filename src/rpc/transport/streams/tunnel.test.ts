@@ -35,7 +35,7 @@ describe.each([
     await once(server.end(Buffer.alloc(size)), 'finish');
     server.destroy();
     await waitForDelivery();
-    client.write('input that nobody reads');
+    client.write('unread input');
     expect((await buffer(client)).length).toBe(size);
   });
 
