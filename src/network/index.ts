@@ -13,7 +13,7 @@ export { networkError } from './errors.ts';
 export { Firewall } from './firewall/firewall.ts';
 export { followProcess } from './kernel/follow.ts';
 export { HostLock } from './kernel/host-lock.ts';
-export { hostRanges, mtuAt } from './kernel/host-network.ts';
+export { hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
 export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
 export { NetworkNamespaces } from './kernel/namespaces.ts';
 export { parseJsonList } from './kernel/read-state.ts';

@@ -2,7 +2,8 @@ import { importBusybox } from './busybox.ts';
 import { waitFor } from './command.ts';
 import { Daemon, type DaemonOptions } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
-import { NetworkNamespace } from './network-namespace.ts';
+import type { NetworkNamespace } from './network-namespace.ts';
+import { createRoutedNetwork } from './routed-network.ts';
 
 /** Number of manager log lines to include when a wait times out. */
 const LOG_LINES = 30;
@@ -12,10 +13,12 @@ export interface ClusterOptions {
   /** Returns configuration overrides for the daemon at each index. Index 0 is the manager. */
   readonly configuration?: (index: number) => NonNullable<DaemonOptions['configuration']>;
   /**
-   * Gives each node its own network namespace on a shared bridge. Overlay networks need this, because only one daemon
+   * Gives each node its own network namespace behind a router. Overlay networks need this, because only one daemon
    * per namespace can manage them.
    */
   readonly isolateNetworks?: true;
+  /** The numbers of the nodes that are behind NAT. Requires `isolateNetworks`. See `createRoutedNetwork`. */
+  readonly behindNat?: readonly number[];
   /** Runs the last node on a Docker Engine. Requires `isolateNetworks`. */
   readonly hasDockerNode?: true;
   /** Additional tags for busybox on every node. */
@@ -65,9 +68,10 @@ export class Cluster {
     configuration,
     isolateNetworks,
     hasDockerNode,
+    behindNat = [],
     images = [],
   }: ClusterOptions): Promise<Cluster> {
-    const networks = isolateNetworks === true ? await NetworkNamespace.createBridged(workers + 1) : [];
+    const networks = isolateNetworks === true ? await createRoutedNetwork(workers + 1, behindNat) : [];
     const daemons: Daemon[] = [];
     const dockerd = hasDockerNode === true ? await startDockerd('node', networks[workers]) : undefined;
     try {
@@ -108,6 +112,11 @@ export class Cluster {
     return this.#networks.at(-1)?.nsenterPrefix.slice(1) ?? [];
   }
 
+  /** The command prefix that runs a program on the outside client. Requires `isolateNetworks`. */
+  get clientNsenterPrefix(): readonly string[] {
+    return this.#networks.at(-2)?.nsenterPrefix ?? [];
+  }
+
   /** Returns the command prefix that runs a program in a node's network namespace. Requires `isolateNetworks`. */
   nsenterPrefix(name: string): readonly string[] {
     return this.#networks[Number(name.slice('node'.length)) - 1]?.nsenterPrefix ?? [];
@@ -122,8 +131,7 @@ export class Cluster {
   async join(worker: Daemon): Promise<string> {
     const token = await this.docker('swarm', 'join-token', '-q', 'worker');
     // Daemons on the same host need distinct listen addresses in case they are promoted.
-    const listen = ['--listen-addr', worker.address];
-    return worker.dockerOk(['swarm', 'join', ...listen, '--token', token, this.manager.address]);
+    return worker.dockerOk(['swarm', 'join', ...worker.addressFlags, '--token', token, this.manager.address]);
   }
 
   async nodes(): Promise<ListedNode[]> {

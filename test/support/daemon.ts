@@ -210,7 +210,12 @@ export class Daemon {
 
   /** Runs `docker swarm init` on an address that no other daemon uses. */
   initSwarm(): Promise<string> {
-    return this.dockerOk(['swarm', 'init', '--listen-addr', this.address, '--advertise-addr', this.address]);
+    return this.dockerOk(['swarm', 'init', ...this.addressFlags]);
+  }
+
+  /** The address options of `docker swarm init` and `docker swarm join`. */
+  get addressFlags(): readonly string[] {
+    return ['--listen-addr', this.#options.network?.privateHost ?? this.address, '--advertise-addr', this.address];
   }
 
   #environment(): Record<string, string> {

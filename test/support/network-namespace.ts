@@ -9,8 +9,11 @@ export class NetworkNamespace {
   readonly name: string;
   /** The namespace's address on the shared bridge, or `undefined` if it is not attached to one. */
   readonly host: string | undefined;
+  /** Set behind NAT, to the namespace's own address that `host` is mapped to. */
+  readonly privateHost: string | undefined;
 
-  private constructor(name: string, host?: string) {
+  private constructor(name: string, host?: string, privateHost?: string) {
+    this.privateHost = privateHost;
     this.name = name;
     this.host = host;
   }
@@ -53,8 +56,8 @@ export class NetworkNamespace {
   }
 
   /** Wraps an existing namespace that its creator is responsible for deleting. */
-  static fromExisting(name: string, host: string): NetworkNamespace {
-    return new NetworkNamespace(name, host);
+  static fromExisting(name: string, host: string, privateHost?: string): NetworkNamespace {
+    return new NetworkNamespace(name, host, privateHost);
   }
 
   /** The command prefix that runs a program in this namespace, with the same PID. */

@@ -52,6 +52,8 @@ export interface NodeInNetwork extends BaseRecord {
   readonly Addresses: readonly string[];
   /** The address to which other nodes send overlay traffic for this node. */
   readonly DataPathAddr: string;
+  /** Set behind NAT, to the node's own address that `DataPathAddr` is mapped to. */
+  readonly PrivateAddr?: string;
   /** The node's data path MTU in bytes, if it reports one. */
   readonly DataPathMTU?: number;
   /** Set if the node does not implement overlay networks. Its tasks are only reachable through its published ports. */

@@ -72,6 +72,8 @@ export interface DiskPressure {
 export interface DataPath {
   /** Absent if it is the same as the node's advertised address. */
   readonly Address?: string;
+  /** Set behind NAT, to the host's own address that the data path address is mapped to. */
+  readonly PrivateAddr?: string;
   /** The MTU in bytes, if the host reports one. */
   readonly MTU?: number;
 }

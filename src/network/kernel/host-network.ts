@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NodeRange } from '../../model/index.ts';
 import { ifExists } from '../../os/index.ts';
-import { parseRanges } from './ranges.ts';
+import { findPrivateAddress, type HostNetwork, parseRanges } from './ranges.ts';
 
 /**
  * The limit for reading a routing table, enough for a few thousand routes. Larger tables belong to internet routers,
@@ -12,10 +12,19 @@ const MAX_TABLE_BYTES = 256 * 1024;
 
 /** Returns the host's own addresses and routed ranges. Reads two /proc files, which takes about 0.2 ms. */
 export function hostRanges(): readonly NodeRange[] {
+  return parseRanges(readHostNetwork());
+}
+
+/** Returns the host's address that NAT maps to an advertised IPv4 address, or `undefined` if the host has that one. */
+export function privateAddressFor(advertised: string): string | undefined {
+  return findPrivateAddress(advertised, readHostNetwork());
+}
+
+function readHostNetwork(): HostNetwork {
   const addresses = Object.entries(networkInterfaces()).flatMap(([name, all = []]) =>
     all.map(({ address }) => ({ name, address })),
   );
-  return parseRanges({ addresses, routes4: readHead('/proc/net/route'), routes6: readHead('/proc/net/ipv6_route') });
+  return { addresses, routes4: readHead('/proc/net/route'), routes6: readHead('/proc/net/ipv6_route') };
 }
 
 /** Returns the first complete lines of a file, or an empty string if it does not exist (IPv6 may be disabled). */
@@ -35,8 +44,9 @@ function readHead(path: string): string {
   }
 }
 
-/** Returns the MTU of the device that has this address, or `undefined` if it cannot be determined. */
-export function mtuAt(address: string): number | undefined {
+/** Returns the MTU of the device behind an advertised address, or `undefined` if it cannot be determined. */
+export function mtuAt(advertised: string): number | undefined {
+  const address = privateAddressFor(advertised) ?? advertised;
   const [name] =
     Object.entries(networkInterfaces()).find(([, all = []]) => all.some((entry) => entry.address === address)) ?? [];
   if (name === undefined) return undefined;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { hostRanges } from './host-network.ts';
-import { MAX_RANGES, parseRanges } from './ranges.ts';
+import { findPrivateAddress, MAX_RANGES, parseRanges } from './ranges.ts';
 
 const header = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n';
 const route4 = (name: string, destination: string, mask: string) =>
@@ -48,4 +48,25 @@ test('limits the number of ranges and skips malformed lines', () => {
 
 test('reads the ranges of this host', () => {
   for (const { Prefix, Interface } of hostRanges()) expect([Prefix, Interface]).not.toContain('');
+});
+
+test.each([
+  ['203.0.113.7', '172.31.5.2'],
+  ['10.1.2.3', '192.168.0.2'],
+  ['192.168.0.2', undefined],
+  ['127.0.0.2', undefined],
+  ['2001:db8::1', undefined],
+])('the private address behind %s is %s', (advertised, expected) => {
+  const addresses = [
+    { name: 'eth1', address: '192.168.0.2' },
+    { name: 'eth0', address: 'fe80::1' },
+    { name: 'eth0', address: '172.31.5.2' },
+  ];
+  const routes4 = [
+    'Iface Destination Gateway Flags RefCnt Use Metric Mask',
+    'eth1 00000000 0100A8C0 0003 0 0 200 00000000',
+    'eth0 00000000 01051FAC 0003 0 0 100 00000000',
+    'eth1 0000000A 0100A8C0 0003 0 0 200 000000FF',
+  ].join('\n');
+  expect(findPrivateAddress(advertised, { addresses, routes4, routes6: '' })).toBe(expected);
 });

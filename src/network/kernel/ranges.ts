@@ -1,6 +1,6 @@
 import { formatPrefix, type NodeRange, type Prefix, parseAddress, parsePrefix } from '../../model/index.ts';
 
-import { LINK_PREFIX } from '../plan/names.ts';
+import { isIpv4, LINK_PREFIX, subnetContains } from '../plan/names.ts';
 
 /** The maximum number of ranges that a node reports. The narrowest ranges are dropped first. */
 export const MAX_RANGES = 128;
@@ -54,6 +54,23 @@ export function parseRanges({ addresses, routes4, routes6 }: HostNetwork): reado
     .sort((a, b) => a.length - b.length || (a.Prefix < b.Prefix ? -1 : 1))
     .slice(0, MAX_RANGES)
     .map(({ length: _, ...range }) => range);
+}
+
+/**
+ * Returns the address that NAT maps to an advertised IPv4 address: the first address of the interface that leads there.
+ * Returns `undefined` if the host has the advertised address itself, or has no route to it.
+ */
+export function findPrivateAddress(advertised: string, { addresses, routes4 }: HostNetwork): string | undefined {
+  if (advertised.startsWith('127.') || addresses.some(({ address }) => address === advertised)) return undefined;
+  const routes = lines(routes4).flatMap((line) => {
+    const [name = '', destination = '', , , , , metric, mask = ''] = line.split(/\s+/);
+    const prefix = prefix4(destination, mask);
+    const isMatch =
+      prefix !== undefined && !isLoopbackOrManaged(name) && subnetContains(formatPrefix(prefix), advertised);
+    return isMatch ? { name, length: prefix.length, metric: Number(metric) } : [];
+  });
+  const [best] = routes.sort((a, b) => b.length - a.length || a.metric - b.metric);
+  return addresses.find(({ name, address }) => name === best?.name && isIpv4(address))?.address;
 }
 
 function lines(text: string): readonly string[] {

@@ -144,11 +144,17 @@ export function buildDesiredState(
   const defaultBridgeTasks = buildDefaultBridgeTasks(allocations, self.owner).filter(({ id }) => !joined.has(id));
   // The data path port is the same for the whole cluster.
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
+  const { DataPathAddr = '', PrivateAddr } = nodes.find(({ ID }) => ID === self.nodeId) ?? {};
   return {
     owner: self.owner,
-    dataPath: { address: nodes.find(({ ID }) => ID === self.nodeId)?.DataPathAddr ?? '', port },
+    dataPath: {
+      address: PrivateAddr ?? DataPathAddr,
+      port,
+      ...(PrivateAddr !== undefined && { publicAddress: DataPathAddr }),
+    },
     tunnels: self.tunnels ?? [],
-    members: [...new Set(nodes.map(({ DataPathAddr }) => DataPathAddr))],
+    // A node behind NAT also accepts VXLAN packets at its private address, so containers must not reach that either.
+    members: [...new Set(nodes.flatMap((node) => [node.DataPathAddr, node.PrivateAddr ?? node.DataPathAddr]))],
     networks,
     nodeLocalNetworks: all.flatMap(({ network }) => (network?.Driver === undefined ? [] : network.Network)),
     defaultBridgeTasks,

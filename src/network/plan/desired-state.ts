@@ -16,7 +16,12 @@ export interface DesiredNetworks {
   /** The prefix of the daemon's namespace names. Daemons on one host never touch each other's namespaces. */
   readonly owner: string;
   /** This node's address and the cluster's port for VXLAN traffic. */
-  readonly dataPath: { readonly address: string; readonly port: number };
+  readonly dataPath: {
+    readonly address: string;
+    readonly port: number;
+    /** Set behind NAT, to the address that other nodes use instead of `address`. */
+    readonly publicAddress?: string;
+  };
   /** The data path addresses of all nodes. VXLAN packets from other addresses are dropped. */
   readonly members: readonly string[];
   readonly networks: readonly DesiredNetwork[];

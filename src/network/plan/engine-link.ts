@@ -36,7 +36,7 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
     ],
     ...(gateway !== undefined && { gateway }),
     routes: routes
-      .filter(({ to }) => to !== 'default')
+      .filter(({ via }) => gateway === undefined || via !== gateway)
       .map(({ to, via }) => ({ to: to.includes('/') ? to : `${to}/32`, ...(via !== undefined && { via }) })),
   };
 }

@@ -2,7 +2,8 @@ import { DNS_RATE_LIMIT } from './bridge-filter.ts';
 import { DATA_PATH_FORWARD_CHAIN, dataPathRules } from './data-path-rules.ts';
 import { DEFAULT_BRIDGE_SIZE, DEFAULT_BRIDGE_SUBNET } from './default-bridge.ts';
 import type { DesiredNetwork, DesiredNetworks, HostPort } from './desired-state.ts';
-import { DEFAULT_BRIDGE_PREFIX, isIpv4, LINK_PREFIX, uplinkName } from './names.ts';
+import { DEFAULT_BRIDGE_PREFIX, isIpv4, LINK_PREFIX, subnetContains, uplinkName } from './names.ts';
+import { hostReplyChains, IS_PINNED } from './reply-routing.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 import { NAME_SERVER, uplinkAddresses } from './uplink.ts';
 import { isEncrypted } from './wireguard.ts';
@@ -47,6 +48,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
     ]),
     chains: new Map([
       ...chains,
+      ...hostReplyChains(),
       [
         'forward_filter',
         [
@@ -68,7 +70,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
         // If the route into an encrypted network is missing, its traffic must not take another route.
         encrypted.length === 0
           ? []
-          : [`iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
+          : [`${IS_PINNED} return`, `iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
       ],
       ['source_nat', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
       // Every packet on the host traverses `raw_prerouting` and `raw_output`. Unrelated traffic costs two comparisons.
@@ -100,7 +102,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
         'dns_responses',
         ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`),
       ],
-      ...publishedChains(mesh, publishAddresses),
+      ...publishedChains(mesh, publishAddresses, dataPath),
       ...hostPorts.map((port) => [hostPortChainName(port), hostPortRules(port)] as const),
     ]),
   };
@@ -134,14 +136,21 @@ const defaultBridgeFilter = [
 function publishedChains(
   mesh: DesiredNetwork | undefined,
   addresses: readonly string[],
+  { address, publicAddress }: DesiredNetworks['dataPath'],
 ): ReadonlyArray<readonly [string, readonly string[]]> {
   const publishRanges = ['127.0.0.0/8', ...addresses.filter(isIpv4)].join(', ');
   const addressMatch = addresses.length === 0 ? '' : `ip daddr { ${publishRanges} } `;
-  const localPortMatch = `meta nfproto ipv4 fib daddr type local ${addressMatch}meta l4proto . th dport`;
-  const rules = [
-    ...(mesh === undefined ? [] : [`${localPortMatch} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
-    `${localPortMatch} vmap @host_ports`,
-  ];
+  const destinations = [`meta nfproto ipv4 fib daddr type local ${addressMatch}`];
+  // Many NAT routers do not send a host's packets for its own public address back to it.
+  const isPublished =
+    addresses.length === 0 || addresses.some((range) => range === address || subnetContains(range, address));
+  if (publicAddress !== undefined && isPublished) destinations.push(`ip daddr ${publicAddress} `);
+  const rules = destinations
+    .map((destination) => `${destination}meta l4proto . th dport`)
+    .flatMap((match) => [
+      ...(mesh === undefined ? [] : [`${match} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
+      `${match} vmap @host_ports`,
+    ]);
   return [
     ['published_prerouting', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
     ['published_output', ['type nat hook output priority -100;', ...rules]],

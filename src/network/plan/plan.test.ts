@@ -89,6 +89,30 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         ip daddr 192.0.2.1 ip saddr @members4 notrack accept
         fib daddr type { local, broadcast, multicast, anycast } drop
       }
+      chain pin_connections {
+        type nat hook prerouting priority -150;
+        meta nfproto ipv4 fib saddr oifname "ruche.*" iifname != "ruche.*" iifname != "lo" fib daddr type local ct mark set ct mark | 0x8000000
+      }
+      chain pinned_forward {
+        type filter hook forward priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_input {
+        type filter hook input priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_output {
+        type route hook output priority 2000;
+        ct mark & 0x8000000 != 0 goto replace_client
+      }
+      chain pinned_postrouting {
+        type filter hook postrouting priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_prerouting {
+        type filter hook prerouting priority 2000;
+        ct mark & 0x8000000 != 0 goto replace_client
+      }
       chain published_output {
         type nat hook output priority -100;
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
@@ -116,6 +140,14 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       chain remap_source_port {
         meta l4proto udp ip daddr @members4 masquerade to :49408-65535
         meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535
+      }
+      chain replace_client {
+        ct direction original ip saddr set 192.0.0.8
+        ct direction reply ip daddr set 192.0.0.8
+      }
+      chain restore_client {
+        ct direction original ip saddr set ct original ip saddr
+        ct direction reply ip daddr set ct original ip saddr
       }
       chain source_nat {
         type nat hook postrouting priority srcnat;
@@ -221,6 +253,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "link eth0 veth mtu 1450 mac 02:42:0a:00:01:03",
         "address 10.0.1.3/24 dev eth0",
         "route 4 default via 10.0.1.2 dev eth0",
+        "route 4 169.254.255.53 via 10.0.1.2 dev eth0",
         "route 4 127.0.0.11 via 10.0.1.2 dev eth0",
         "table inet ruche_networks {
       chain to_dns {
@@ -311,6 +344,30 @@ test('forwards a host port to a task without networks', () => {
       chain host_tcp_8080 {
         meta l4proto tcp dnat ip to 169.254.0.1:80
       }
+      chain pin_connections {
+        type nat hook prerouting priority -150;
+        meta nfproto ipv4 fib saddr oifname "ruche.*" iifname != "ruche.*" iifname != "lo" fib daddr type local ct mark set ct mark | 0x8000000
+      }
+      chain pinned_forward {
+        type filter hook forward priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_input {
+        type filter hook input priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_output {
+        type route hook output priority 2000;
+        ct mark & 0x8000000 != 0 goto replace_client
+      }
+      chain pinned_postrouting {
+        type filter hook postrouting priority -2000;
+        ct mark & 0x8000000 != 0 goto restore_client
+      }
+      chain pinned_prerouting {
+        type filter hook prerouting priority 2000;
+        ct mark & 0x8000000 != 0 goto replace_client
+      }
       chain published_output {
         type nat hook output priority -100;
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
@@ -332,6 +389,14 @@ test('forwards a host port to a task without networks', () => {
       chain raw_prerouting {
         type filter hook prerouting priority raw;
         iifname "ruche.*" jump from_networks
+      }
+      chain replace_client {
+        ct direction original ip saddr set 192.0.0.8
+        ct direction reply ip daddr set 192.0.0.8
+      }
+      chain restore_client {
+        ct direction original ip saddr set ct original ip saddr
+        ct direction reply ip daddr set ct original ip saddr
       }
       chain source_nat {
         type nat hook postrouting priority srcnat;

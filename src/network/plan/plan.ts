@@ -1,3 +1,4 @@
+import { deriveMac } from '../../model/index.ts';
 import { bridgeFilterRules } from './bridge-filter.ts';
 import { defaultBridgeItems } from './default-bridge.ts';
 import {
@@ -14,9 +15,10 @@ import { hostLimits, natSysctls } from './kernel-defaults.ts';
 import { loadBalancerRules } from './load-balancer.ts';
 import { memoize } from './memoize.ts';
 import { meshRules } from './mesh.ts';
-import { HOST_NAMESPACE, sandboxName } from './names.ts';
+import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
+import type { PublishedLink } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
-import { sandboxItems, taskItems } from './sandbox.ts';
+import { interfaceName, sandboxItems, taskItems } from './sandbox.ts';
 import { taskRules } from './task-rules.ts';
 import { hostUplinkItems } from './uplink.ts';
 import { isEncrypted, tunnelItems, tunnelNamespace } from './wireguard.ts';
@@ -45,18 +47,21 @@ export function planNode(desired: DesiredNetworks): NodePlan {
   else if (isolatedLinks.length > 0) host.push(tableItem(idleHostRules(isolatedLinks)));
   // The node cannot be the gateway until it has an address on the network.
   const networks = desired.networks.filter(({ nodeAddresses }) => nodeAddresses.length > 0).sort(byId);
+  const withPorts = new Set(desired.hostPorts.map(({ address }) => address));
   const endpoints: TaskEndpoint[] = [];
   for (const network of networks) {
     host.push(...planUplink(network, hostRoutes));
     plan.set(sandboxName(owner, network.id), planSandbox(network, owner, dataPath.address, dataPath.port));
     const { mtu, subnets, nodeAddresses, published } = network;
     const reusesTimeWait = published !== undefined && desired.isTproxyMissing !== true;
-    for (const task of network.tasks) endpoints.push(planEndpoint(task, mtu, subnets, nodeAddresses, reusesTimeWait));
+    for (const task of network.tasks) {
+      const hasPorts = published !== undefined || task.addresses.some((cidr) => withPorts.has(stripPrefixLength(cidr)));
+      endpoints.push(planEndpoint(task, mtu, subnets, nodeAddresses, reusesTimeWait, hasPorts));
+    }
   }
   for (const [namespace, [first, ...others]] of Map.groupBy(endpoints, ({ task }) => task.namespace))
     if (first !== undefined) plan.set(namespace, planTask(first, others));
   if (networks.some(isEncrypted)) plan.set(tunnelNamespace(owner), tunnelItems(desired));
-  const withPorts = new Set(desired.hostPorts.map(({ address }) => address));
   for (const task of [...desired.defaultBridgeTasks].sort(byId)) {
     const items = planDefaultBridgeTask(task, withPorts.has(task.address));
     host.push(...items.host);
@@ -87,6 +92,7 @@ interface TaskEndpoint {
   readonly items: readonly Item[];
   /** See `taskRules`. */
   readonly ingressSubnets: readonly string[];
+  readonly publishedLink: PublishedLink | undefined;
 }
 
 const planEndpoint = memoize(
@@ -96,10 +102,14 @@ const planEndpoint = memoize(
     subnets: readonly string[],
     nodeAddresses: readonly string[],
     reusesTimeWait: boolean,
+    hasPorts: boolean,
   ): TaskEndpoint => {
     const network = { mtu, subnets, nodeAddresses };
     const items = [...taskItems(network, task), ...dockerNameServerItems(network, task)];
-    return { task, items, ingressSubnets: reusesTimeWait ? subnets : [] };
+    const publishedLink = hasPorts
+      ? { device: interfaceName(task), mtu, gatewayMac: deriveMac(nodeAddresses) }
+      : undefined;
+    return { task, items, publishedLink, ingressSubnets: reusesTimeWait ? subnets : [] };
   },
 );
 
@@ -108,6 +118,7 @@ const planTask = memoize((first: TaskEndpoint, others: readonly TaskEndpoint[]):
   const rules = taskRules(
     all.map(({ task }) => task),
     all.flatMap(({ ingressSubnets }) => ingressSubnets),
+    all.find(({ task }) => task.hasDefaultRoute)?.publishedLink,
   );
   return [...all.flatMap(({ items }) => items), tableItem(rules)];
 });

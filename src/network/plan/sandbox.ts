@@ -116,8 +116,9 @@ export function taskItems(network: TaskNetwork, task: LocalTask): readonly Item[
   ];
 }
 
-/** Returns a task's default route or, if it has none, its route to the DNS server. */
+/** Returns a task's default route, and its route to the DNS server, which does not depend on the default route. */
 function gatewayRoutes({ hasDefaultRoute, hasDnsRoute }: LocalTask, via: string, device: string): readonly Item[] {
   if (!hasDefaultRoute && !hasDnsRoute) return [];
-  return [{ kind: 'route', family: 4, to: hasDefaultRoute ? 'default' : NAME_SERVER, via, device }];
+  const dnsRoute: Item = { kind: 'route', family: 4, to: NAME_SERVER, via, device };
+  return hasDefaultRoute ? [{ ...dnsRoute, to: 'default' }, dnsRoute] : [dnsRoute];
 }

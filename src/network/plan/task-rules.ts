@@ -1,6 +1,7 @@
 import type { LocalTask } from './desired-state.ts';
 import { dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
+import { type PublishedLink, taskReplyChains } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
@@ -9,12 +10,17 @@ import { NAME_SERVER } from './uplink.ts';
  * other tasks come and go.
  *
  * @param ingressSubnets The subnets of the ingress network. Empty if the task is not on it, or without tproxy support.
+ * @param publishedLink Undefined if the task publishes no ports.
  */
-export function taskRules(endpoints: readonly LocalTask[], ingressSubnets: readonly string[]): RuleSet {
+export function taskRules(
+  endpoints: readonly LocalTask[],
+  ingressSubnets: readonly string[],
+  publishedLink?: PublishedLink,
+): RuleSet {
   const dnsRules = endpoints.flatMap(dnsRulesOf);
-  const chains = new Map<string, readonly string[]>();
+  const chains = new Map<string, readonly string[]>(publishedLink && taskReplyChains(publishedLink));
   if (dnsRules.length > 0) chains.set('to_dns', ['type nat hook output priority -100;', ...dnsRules]);
-  if (ingressSubnets.length > 0) chains.set('time_wait_reuse', timeWaitReuseRules(ingressSubnets, dnsRules.length > 0));
+  if (ingressSubnets.length > 0) chains.set('time_wait_reuse', timeWaitReuseRules(ingressSubnets));
   return { family: 'inet', sets: new Map(), chains };
 }
 
@@ -50,18 +56,13 @@ function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): read
  * and timestamps for each node. The task would mistake about half of those SYNs for strays from the old connection, and
  * the client would retry up to seconds later. Ending TIME_WAIT is the only effect of `tproxy` on a non-transparent
  * server, and a transparent server receives its own traffic anyway.
- *
- * @param isTracking Whether the task already tracks connections for NAT. If so, only first packets are examined.
  */
-function timeWaitReuseRules(subnets: readonly string[], isTracking: boolean): readonly string[] {
-  // The chain runs after the task's own rules. NAT chains are evaluated only while some rule needs connection tracking.
-  const [hook, first] = isTracking
-    ? ['nat hook prerouting priority 0', 'ct state new ']
-    : ['filter hook prerouting priority 0', ''];
+function timeWaitReuseRules(subnets: readonly string[]): readonly string[] {
+  // The chain runs after the task's own rules.
   return [
-    `type ${hook};`,
+    'type nat hook prerouting priority 0;',
     ...subnets
       .filter(isIpv4)
-      .map((subnet) => `${first}tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`),
+      .map((subnet) => `ct state new tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`),
   ];
 }

@@ -7,7 +7,7 @@ import {
   parseGenericResources,
   type RucheVersion,
 } from '../../model/index.ts';
-import { hostRanges, mtuAt } from '../../network/index.ts';
+import { hostRanges, mtuAt, privateAddressFor } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
 
 const NANO = 1_000_000_000;
@@ -55,8 +55,13 @@ export function withInternal(
 
 /** Describes the node's overlay data path. It uses `chosen` if set, and otherwise the advertised address. */
 export function dataPathOf(host: string, chosen?: string): DataPath {
+  const PrivateAddr = privateAddressFor(chosen ?? host);
   const mtu = mtuAt(chosen ?? host);
-  return { ...(chosen !== undefined && { Address: chosen }), ...(mtu !== undefined && { MTU: mtu }) };
+  return {
+    ...(chosen !== undefined && { Address: chosen }),
+    ...(PrivateAddr !== undefined && { PrivateAddr }),
+    ...(mtu !== undefined && { MTU: mtu }),
+  };
 }
 
 type Settings = Pick<NodeConfig, 'hostname' | 'offerCpus' | 'offerMemoryBytes' | 'nodeGenericResources'>;

@@ -14,6 +14,7 @@ import {
   nodeDescriptionSchema,
   type Payload,
   type PortConfig,
+  parseAddress,
   parseTimestamp,
   portConfigSchema,
   type ServiceId,
@@ -57,6 +58,7 @@ export const shortText = string({ maxLength: MAX_TEXT_CHARACTERS });
 
 /** API clients reject a whole response if one timestamp in it is invalid. */
 const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
+const ipAddress = formatted('an IP address', (value) => parseAddress(value) !== undefined);
 const cidr = formatted('an address in CIDR notation', isCidr);
 /** Other nodes pass these keys to their kernels. */
 const tunnelKeys = list(
@@ -82,7 +84,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
   object(
     {},
     {
-      DataPath: object({}, { Address: nonEmpty, MTU: count }),
+      DataPath: object({}, { Address: ipAddress, PrivateAddr: ipAddress, MTU: count }),
       Ranges: list(object({ Prefix: cidr, Kind: oneOf('address', 'route'), Interface: text }), MAX_RANGES),
       ManagerAddr: text,
       Ruche: object({ Version: shortText, OldestLevel: count, NewestLevel: count }),
@@ -151,7 +153,7 @@ export const endpointRecord = typed<EndpointRecord>(
     ),
     object(
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
-      { DataPathMTU: count, OverlayUnsupported: oneOf(true), TunnelKeys: tunnelKeys },
+      { PrivateAddr: ipAddress, DataPathMTU: count, OverlayUnsupported: oneOf(true), TunnelKeys: tunnelKeys },
     ),
     object(
       {

@@ -65,12 +65,13 @@ function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }
 
 /** Returns one record for each of the node's networks. Records for encrypted networks include its tunnel keys. */
 export function nodeRecords(view: View, { ID, Status, Internal, Description }: Node): readonly EndpointRecord[] {
-  const { Address: DataPathAddr = Status.Addr, MTU: DataPathMTU } = Description?.Internal?.DataPath ?? {};
+  const { Address: DataPathAddr = Status.Addr, MTU: DataPathMTU, PrivateAddr } = Description?.Internal?.DataPath ?? {};
   if (DataPathAddr === undefined || DataPathAddr === '') return [];
   const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
   return (Internal.Attachments ?? []).map(({ Network, Addresses }) => {
     const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
     const optionalFields = {
+      ...(PrivateAddr !== undefined && { PrivateAddr }),
       ...(DataPathMTU !== undefined && { DataPathMTU }),
       ...(OverlayUnsupported && { OverlayUnsupported }),
       ...(includeKeys && { TunnelKeys }),

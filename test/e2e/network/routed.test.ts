@@ -1,0 +1,135 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { Cluster } from '../../support/cluster.ts';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
+import { CLIENT_ADDRESS } from '../../support/routed-network.ts';
+import { waitForReplicas } from '../../support/services.ts';
+
+/** The manager, node1, and the Docker Engine node, node3, are behind NAT. */
+const ADDRESSES = { node1: '203.0.113.1', node2: '198.51.100.2', node3: '203.0.113.3' } as const;
+type NodeName = keyof typeof ADDRESSES;
+const NODES = ['node1', 'node2', 'node3'] as const;
+
+/** Serves the client's address at /cgi-bin/who, and 1 MiB at /large. */
+const SERVER = [
+  'busybox',
+  'sh',
+  '-c',
+  `mkdir -p /www/cgi-bin; cd /www; printf '#!/bin/sh\\necho; echo $REMOTE_ADDR\\n' > cgi-bin/who; chmod +x cgi-bin/who
+   yes | head -c 1048576 > large; trap 'exit 0' TERM; httpd -f -p 0.0.0.0:80 & wait $!`,
+];
+
+let cluster: Cluster;
+
+const docker = (node: NodeName, command: string, ...rest: string[]) =>
+  cluster.node(node).dockerOk([...command.split(' '), ...rest]);
+const runIn = ([program = '', ...args]: readonly string[], ...command: string[]) => run(program, [...args, ...command]);
+const shellIn = ([program = '', ...args]: readonly string[], script: string) =>
+  succeed(program, [...args, 'sh', '-ec', script]);
+
+async function createService(name: string, flags: string, replicas = 1): Promise<void> {
+  await docker('node1', `service create -qd --no-resolve-image --name ${name} ${flags}`, ...SERVER);
+  await waitForReplicas(cluster.manager, name, replicas, 60_000);
+}
+
+/** Returns the command prefix that runs a program in the network namespace of a container. */
+async function inside(node: NodeName, name: string): Promise<readonly string[]> {
+  const id = await docker(node, `ps -q -f name=${name}`);
+  return ['nsenter', '-n', '-t', await docker(node, 'inspect -f {{.State.Pid}}', id)];
+}
+
+/** Requests a URL until it responds, and returns the body. */
+function get(from: readonly string[], url: string, source?: string): Promise<string> {
+  const flags = ['-sf', '-m', '3', '--noproxy', '*', ...(source === undefined ? [] : ['--interface', source])];
+  return waitFor(`${url} responds to ${source ?? from.join(' ')}`, async () => {
+    const { status, stdout } = await runIn(from, 'curl', ...flags, url);
+    return status === 0 && stdout;
+  });
+}
+
+/** Returns the client address that the server at `target` sees. */
+const seenBy = async (target: string, from = cluster.clientNsenterPrefix, source?: string) =>
+  (await get(from, `${target}/cgi-bin/who`, source)).trim();
+
+async function addressIn(container: readonly string[], subnet: string): Promise<string> {
+  return /inet ([\d.]+)/.exec(await shellIn(container, `ip -o address show to ${subnet}`))?.[1] ?? '';
+}
+
+describe('a cluster behind a router', requiresDockerd, () => {
+  beforeAll(async () => {
+    cluster = await Cluster.start({ workers: 2, isolateNetworks: true, hasDockerNode: true, behindNat: [1, 3] });
+    await docker('node1', 'network create -d overlay --attachable --subnet 10.0.1.0/24 plain');
+    await docker('node1', 'network create -d overlay --attachable --subnet 10.0.2.0/24 --opt encrypted secret');
+    await docker('node1', 'network create -d overlay --attachable --subnet 10.0.3.0/24 --internal closed');
+    const networks = '--network plain --network secret --network closed';
+    await createService('web', `${networks} -p 8080:80 -p 5353:5353/udp --constraint node.hostname==node2`);
+    await createService('edge', `${networks} --mode global -p mode=host,published=8081,target=80`, 3);
+  }, 240_000);
+  afterAll(() => cluster?.dispose(), 120_000);
+
+  test.each([
+    ['a plain', '10.0.1.0/24'],
+    ['an encrypted', '10.0.2.0/24'],
+  ])('%s network connects nodes with and without NAT', async (_, subnet) => {
+    const tasks = await Promise.all(NODES.map((node) => inside(node, 'edge')));
+    for (const from of tasks)
+      for (const to of tasks) expect(await get(from, `${await addressIn(to, subnet)}/large`)).toHaveLength(2 ** 20);
+  });
+
+  test('ruche network doctor reaches all peers of a node behind NAT', async () => {
+    const doctor = [process.execPath, 'dist/ruche.mjs', 'network', 'doctor'];
+    const { stdout } = await runIn(cluster.nsenterPrefix('node1'), ...doctor);
+    expect(stdout.match(/reachable directly and over the overlay network/g), stdout).toHaveLength(2);
+  });
+
+  test.each(NODES)('the mesh on %s preserves the address of a client in any subnet of the task', async (node) => {
+    const tasksOwn = await addressIn(await inside('node2', 'web'), '10.0.1.0/24');
+    const client = cluster.clientNsenterPrefix;
+    for (const source of [CLIENT_ADDRESS, '10.0.1.200', '10.0.2.200', '10.0.3.200', tasksOwn]) {
+      expect(await seenBy(`${ADDRESSES[node]}:8080`, client, source)).toBe(source);
+      expect(await get(client, `${ADDRESSES[node]}:8080/large`, source)).toHaveLength(2 ** 20);
+    }
+  });
+
+  test('replies to those clients fit the ingress network without fragmentation', async () => {
+    expect(await shellIn(await inside('node2', 'web'), 'nstat -asz IpFragFails')).toMatch(/IpFragFails +0 /);
+  });
+
+  test.each(NODES)('the mesh on %s serves a client in the ingress subnet', async (node) => {
+    expect(await seenBy(`${ADDRESSES[node]}:8080`, undefined, '10.0.0.200')).toMatch(/^10\.0\.0\.\d$/);
+  });
+
+  test.each(NODES)('a host-mode port on %s serves a client in any subnet of the task', async (node) => {
+    const seen = (source: string) => seenBy(`${ADDRESSES[node]}:8081`, undefined, source);
+    expect(await seen(CLIENT_ADDRESS)).toBe(CLIENT_ADDRESS);
+    expect(await seen('10.0.3.200')).toBe('10.0.3.200');
+    for (const source of ['10.0.0.200', '10.0.1.200', '10.0.2.200']) expect(await seen(source)).toMatch(/^169\.254\./);
+  });
+
+  test('a UDP server on the wildcard address answers a client in the subnet of another network', async () => {
+    const server = runIn(await inside('node2', 'web'), 'timeout', '30', 'socat', 'UDP4-RECVFROM:5353', 'PIPE');
+    const request = `echo hello | socat -t5 - UDP4:${ADDRESSES.node1}:5353,bind=10.0.1.200,readbytes=5 || true`;
+    expect(await waitFor('a reply', async () => (await shellIn(cluster.clientNsenterPrefix, request)) || false)).toBe(
+      'hello',
+    );
+    await server;
+  });
+
+  test("a client in an overlay subnet reaches the node's own services", async () => {
+    const address = `TCP4:${ADDRESSES.node1}:2377,bind=10.0.0.200,connect-timeout=10`;
+    expect((await runIn(cluster.clientNsenterPrefix, 'socat', '-u', '/dev/null', address)).stderr).toBe('');
+  });
+
+  test.each(NODES)('%s and its tasks reach published ports at its advertised address', async (node) => {
+    for (const from of [cluster.nsenterPrefix(node), await inside(node, 'edge')])
+      for (const port of [8080, 8081])
+        expect(await get(from, `${ADDRESSES[node]}:${port}/large`)).toHaveLength(2 ** 20);
+  });
+
+  test('a task on a macvlan network answers mesh clients in that subnet', async () => {
+    await docker('node2', 'network create --config-only --subnet 10.9.0.0/24 -o parent=eth0 lan-config');
+    await docker('node1', 'network create -d macvlan --scope swarm --config-from lan-config lan');
+    await createService('lan', '--network lan -p 8082:80 --constraint node.hostname==node2');
+    expect(await seenBy(`${ADDRESSES.node1}:8082`, undefined, '10.9.0.200')).toBe('10.9.0.200');
+  });
+});
