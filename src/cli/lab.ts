@@ -47,6 +47,7 @@ interface UpFlags {
   readonly cpus: string;
   readonly memory: string;
   readonly names?: string;
+  readonly engine: string;
   readonly swarm: boolean;
   readonly keepImages?: true;
   readonly run?: string;
@@ -77,6 +78,7 @@ export function registerLab(program: Command): void {
     .option('--cpus <number>', 'CPUs that each host advertises, or 0 for all', '0')
     .option('--memory <size>', 'Memory that each host advertises, such as 4g, or 0 for all', '0')
     .option('--names <a,b,…>', 'Comma-separated host names, managers first (default: node1, node2, ...)')
+    .option('--engine <name>', 'Container engine of the hosts: embedded or docker', 'embedded')
     .option('--no-swarm', 'Start the daemons without creating a swarm')
     .option('--keep-images', `Cache the lab's images in ${RETAINED_IMAGES_DIRECTORY} for reuse by later labs`)
     .option(
@@ -141,7 +143,10 @@ export function registerLab(program: Command): void {
 }
 
 async function up(flags: UpFlags): Promise<void> {
-  await checkPrerequisites();
+  const { engine } = flags;
+  if (engine !== 'embedded' && engine !== 'docker')
+    throw daemonError('flag-value-invalid', { flag: '--engine', expected: 'embedded or docker', value: engine });
+  await checkPrerequisites(engine);
   const simulatedWorkers = parseCount('--simulated-workers', flags.simulatedWorkers);
   const defaultWorkers = simulatedWorkers > 0 ? 0 : DEFAULT_WORKERS;
   const spec: LabSpec = {
@@ -154,6 +159,7 @@ async function up(flags: UpFlags): Promise<void> {
     simulatedWorkers,
     cpus: parseAmount('--cpus', flags.cpus),
     memoryBytes: parseSize(flags.memory),
+    engine,
     isSwarm: flags.swarm,
     keepsImages: flags.keepImages === true,
   };

@@ -28,6 +28,10 @@ export const labError = defineErrors({
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) => `failed to start the simulated workers: ${reason}`,
   },
+  'lab-images-need-embedded': {
+    kind: 'invalid',
+    message: () => 'Docker Engines cannot share an image cache; remove either --keep-images or --engine docker',
+  },
   'lab-size-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `invalid size ${JSON.stringify(text)}: use a value such as 4g or 512m`,

@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi } from '../client/index.ts';
-import { type ChildProcess, spawn } from '../os/index.ts';
+import { type ChildProcess, findByArgument, spawn } from '../os/index.ts';
 import { labError } from './errors.ts';
-import { hostCommand, hostConfiguration } from './plan/daemon.ts';
+import { dockerEngineConfiguration, hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { hostPaths } from './plan/names.ts';
+import { ownerPrefixes } from './processes.ts';
 
 /** A daemon needs about half a second of CPU time to start, but many daemons on a busy host take much longer. */
 const START_TIMEOUT_MS = 60_000;
@@ -31,18 +32,47 @@ export async function startDaemon(
   await writeFile(paths.configuration, hostConfiguration(lab, host, launch.common));
   // Remove the stale socket that a killed daemon may have left behind.
   await rm(paths.socket, { force: true });
-  const log = await open(paths.log, 'a', 0o600);
   signal?.throwIfAborted();
-  const [program = '', ...args] = hostCommand(lab, host, [
-    ...launch.program,
-    'daemon',
-    '--config',
-    paths.configuration,
+  const needsEngine = lab.engine === 'docker' && !(await isUp(paths.dockerSocket));
+  const engine = needsEngine ? await spawnDockerEngine(lab, host, launch) : undefined;
+  // The two start together, because an engine with cluster networks waits for the daemon's network driver.
+  const child = await spawnOn(lab, host, [...launch.program, 'daemon', '--config', paths.configuration], paths.log);
+  await Promise.all([
+    waitForDaemon(child, { name: host.name, ...paths, signal }),
+    engine &&
+      waitForDaemon(engine, {
+        name: host.name,
+        socket: paths.dockerSocket,
+        log: `${paths.docker}/dockerd.log`,
+        signal,
+      }),
   ]);
+}
+
+/** Starts a host's Docker Engine, and its containerd unless that is still running. Returns the engine's process. */
+async function spawnDockerEngine(lab: Lab, host: Host, { common }: DaemonLaunchOptions): Promise<ChildProcess> {
+  const { docker, run, state } = hostPaths(lab, host);
+  for (const directory of [docker, state]) await mkdir(directory, { recursive: true, mode: 0o700 });
+  await mkdir(run, { recursive: true, mode: 0o755 });
+  const [owner = ''] = await ownerPrefixes(lab, [host]);
+  const { containerd, dockerd } = dockerEngineConfiguration(lab, host, owner, common);
+  const [containerdFile, dockerdFile] = [`${docker}/containerd.toml`, `${docker}/daemon.json`];
+  await writeFile(containerdFile, containerd);
+  await writeFile(dockerdFile, dockerd);
+  // After a reboot of the machine, the PID in this file may belong to another process.
+  if ((await findByArgument(dockerdFile)).length === 0) await rm(`${run}/docker.pid`, { force: true });
+  if ((await findByArgument(containerdFile)).length === 0)
+    await spawnOn(lab, host, ['containerd', '--config', containerdFile], `${docker}/containerd.log`);
+  return spawnOn(lab, host, ['dockerd', '--config-file', dockerdFile], `${docker}/dockerd.log`);
+}
+
+async function spawnOn(lab: Lab, host: Host, command: readonly string[], logFile: string): Promise<ChildProcess> {
+  const log = await open(logFile, 'a', 0o600);
+  const [program = '', ...args] = hostCommand(lab, host, command);
   const child = spawn(program, args, { cwd: '/', detached: true, stdio: ['ignore', log.fd, log.fd] });
   child.unref();
   await log.close();
-  await waitForDaemon(child, { name: host.name, ...paths, signal });
+  return child;
 }
 
 interface DaemonWaitOptions {

@@ -43,6 +43,7 @@ export interface BuildOptions extends DaemonLaunchOptions {
  */
 export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
   checkSimulatedWorkers(spec);
+  if (spec.engine === 'docker' && spec.keepsImages === true) throw labError('lab-images-need-embedded');
   const existing = (await listLabs()).find(({ name }) => name === spec.name);
   if (existing === undefined) return buildLab(spec, options);
   requireNoBuilder(existing);
@@ -124,6 +125,8 @@ async function removeRuntimeState(lab: Lab): Promise<void> {
   const owners = await ownerPrefixes(lab, lab.hosts);
   await powerOff(lab, lab.hosts);
   await Promise.all([removeNetwork(lab), removeCgroups(owners)]);
+  // Daemons on a Docker Engine register their network drivers here.
+  for (const owner of owners) await rm(`/run/docker/plugins/${owner}.sock`, { force: true });
 }
 
 /** Simulates a power failure. The links go down first, so peers see no connection close. */
@@ -220,12 +223,13 @@ function isOff(lab: Lab, host: Host): boolean {
  * as off until this completes.
  */
 export async function resetVolatileState(lab: Lab, host: Host): Promise<void> {
-  const { run, off } = hostPaths(lab, host);
+  const { docker, run, off } = hostPaths(lab, host);
   // Kill anything that `lab exec` started while the host was off. It would otherwise be orphaned in the deleted network
   // namespace.
   await powerOff(lab, [host]);
   await resetHostNetwork(lab, host);
   await unmountBelow(run);
+  await unmountBelow(docker);
   await rm(run, { recursive: true, force: true });
   await rm(off);
 }

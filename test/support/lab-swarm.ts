@@ -54,7 +54,7 @@ export class LabSwarm {
   }
 
   /**
-   * Moves a worker to a Docker Engine. A lab only supports the embedded engine, so the worker leaves and rejoins
+   * Moves a worker to a Docker Engine. All hosts of a lab have the same engine, so the worker leaves and rejoins
    * through a separate daemon on the same host.
    */
   async switchToDockerEngine(host: string): Promise<void> {

@@ -12,15 +12,48 @@ export function hostCommand(lab: Lab, host: Host, command: readonly string[]): r
 
 /** Returns the configuration file for a host's daemon. `common` contains the settings shared by all lab daemons. */
 export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<string, unknown>>): string {
-  const { socket, state, run, bootIdFile } = hostPaths(lab, host);
+  const { socket, state, run, bootIdFile, dockerSocket } = hostPaths(lab, host);
   const hostSettings = {
     socket,
     stateDirectory: state,
     runDirectory: run,
     bootIdFile,
-    sharedImages: imagesDirectory(lab),
+    ...(lab.engine === 'docker' ? { engine: 'docker', dockerSocket } : { sharedImages: imagesDirectory(lab) }),
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,
   };
   return `${JSON.stringify({ ...common, ...hostSettings }, undefined, 2)}\n`;
+}
+
+/**
+ * Returns the configuration files of a host's Docker Engine and its containerd. Without its own containerd, the engine
+ * would use that of the machine. `owner` names the cgroup of the host's containers.
+ */
+export function dockerEngineConfiguration(
+  lab: Lab,
+  host: Host,
+  owner: string,
+  common: Readonly<Record<string, unknown>>,
+): { readonly containerd: string; readonly dockerd: string } {
+  const { docker, dockerSocket, run } = hostPaths(lab, host);
+  const containerd = [
+    'version = 2',
+    `root = "${docker}/containerd"`,
+    `state = "${run}/containerd"`,
+    'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]',
+    '[grpc]',
+    `address = "${run}/containerd.sock"`,
+  ];
+  const dockerd = {
+    hosts: [`unix://${dockerSocket}`],
+    containerd: `${run}/containerd.sock`,
+    pidfile: `${run}/docker.pid`,
+    'data-root': `${docker}/data`,
+    'exec-root': `${run}/docker`,
+    'exec-opts': ['native.cgroupdriver=cgroupfs'],
+    'cgroup-parent': `/${owner}`,
+    'insecure-registries': common.insecureRegistries,
+    'registry-mirrors': common.registryMirrors,
+  };
+  return { containerd: `${containerd.join('\n')}\n`, dockerd: `${JSON.stringify(dockerd, undefined, 2)}\n` };
 }

@@ -23,6 +23,8 @@ export interface LabSpec {
   readonly memoryBytes: number;
   /** Whether the hosts are joined into one swarm or left standalone. */
   readonly isSwarm: boolean;
+  /** The container engine of all hosts. Defaults to the embedded engine. */
+  readonly engine?: 'embedded' | 'docker';
   /** Whether images are retained after the lab is removed. An existing lab keeps its original setting. */
   readonly keepsImages?: boolean;
 }
@@ -71,10 +73,10 @@ export function requireName(name: string): string {
   return name;
 }
 
-/** Returns whether an existing lab has the nodes, capacity and swarm setting of the spec. */
+/** Returns whether an existing lab has the nodes, capacity, engine and swarm setting of the spec. */
 export function matchesSpec(lab: Lab, spec: LabSpec): boolean {
-  const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm, simulatedWorkers = 0 }: LabSpec) =>
-    JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm, simulatedWorkers]);
+  const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm, simulatedWorkers = 0, engine = 'embedded' }: LabSpec) =>
+    JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm, simulatedWorkers, engine]);
   return fingerprint(lab) === fingerprint(spec);
 }
 

@@ -52,6 +52,9 @@ export interface HostPaths {
   readonly state: string;
   readonly run: string;
   readonly log: string;
+  /** The data, configuration and log of the host's Docker Engine, if it has one. */
+  readonly docker: string;
+  readonly dockerSocket: string;
   /** Contains a boot ID that changes each time the host is powered off. */
   readonly bootIdFile: string;
   /** A marker file that exists from power-off until the host is started again. */
@@ -67,6 +70,8 @@ export function hostPaths(lab: LabRef, { name }: Pick<Host, 'name'>): HostPaths 
     state: `${directory}/state`,
     run: `${directory}/run`,
     log: `${directory}/daemon.log`,
+    docker: `${directory}/docker`,
+    dockerSocket: `${directory}/docker.sock`,
     bootIdFile: `${directory}/boot`,
     off: `${directory}/off`,
   };
