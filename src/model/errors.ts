@@ -179,6 +179,10 @@ export const modelError = defineErrors({
       `unknown label ${JSON.stringify(label)}: the "ruche." prefix is reserved` +
       (nearest === undefined ? ' for labels that Ruche defines' : `; did you mean ${JSON.stringify(nearest)}?`),
   ),
+  'forwarding-needs-net-admin': invalidArgument(
+    () =>
+      'label ruche.network.forwarding requires the NET_ADMIN capability: add it with --cap-add, or under cap_add in a stack file',
+  ),
   'label-on-container': invalidArgument(
     ({ label }: { label: string }) =>
       `label ${label} has no effect on a container: set it on the service with --label, or under deploy.labels in a stack file`,

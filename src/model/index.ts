@@ -208,6 +208,8 @@ export {
   balancingAlgorithmOf,
   desiredReplicas,
   drainPolicy,
+  forwardsPackets,
+  hasNetAdmin,
   limits,
   maxConcurrent,
   maxReplicasPerNode,

@@ -82,6 +82,10 @@ export interface TaskInNetwork extends BaseRecord {
   readonly IsServing: boolean;
   /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy`. */
   readonly IsPublishedEarly?: true;
+  /** Set if the task has the NET_ADMIN capability, with which it manages its own routes. */
+  readonly HasNetAdmin?: true;
+  /** Set if the task may forward the packets of others, because of `ruche.network.forwarding`. */
+  readonly IsForwarding?: true;
   /** The short ID of the task's container, which is its default hostname. Only set while the task has DNS records. */
   readonly Container?: string;
   /** The custom hostname of a service's task, with templates expanded. Only set while the task has DNS records. */

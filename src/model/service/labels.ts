@@ -70,6 +70,12 @@ export const serviceLabels = {
     description:
       "Controls how the routing mesh forwards connections on published ports. With keep, tasks see the client's IP address. With snat, they see the address of the node that received the connection, as in Swarm. With local, each node forwards only to its own tasks.",
   },
+  'ruche.network.forwarding': {
+    type: 'boolean',
+    default: 'false',
+    description:
+      "Lets the service's tasks forward the packets of others on their networks, as a VPN gateway does. They can then send from any source address. The service must have the NET_ADMIN capability.",
+  },
   'ruche.unreachable.timeout': {
     type: 'duration',
     default: '0s',

@@ -207,3 +207,15 @@ function rolloutWithDefaults(config: UpdateConfig | undefined, monitor: number):
 export function publishesUnhealthyTasks(spec: ServiceSpec): boolean {
   return labelValue(spec, 'ruche.dns.publish-unhealthy') === 'true';
 }
+
+/** Whether the service's tasks may send packets from addresses other than their own. */
+export function forwardsPackets(spec: ServiceSpec): boolean {
+  return labelValue(spec, 'ruche.network.forwarding') === 'true';
+}
+
+/** Whether a container gets the NET_ADMIN capability, by name or as part of `ALL`. */
+export function hasNetAdmin({ CapabilityAdd = [], CapabilityDrop = [] }: ContainerSpec = {}): boolean {
+  const isNetAdmin = (name: string) => /^(CAP_)?NET_ADMIN$/i.test(name);
+  const addsAll = CapabilityAdd.some((name) => name.toUpperCase() === 'ALL');
+  return addsAll ? !CapabilityDrop.some(isNetAdmin) : CapabilityAdd.some(isNetAdmin);
+}

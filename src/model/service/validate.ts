@@ -8,6 +8,7 @@ import type { ContainerSpec, Healthcheck, ResourceRequirements } from './contain
 import { checkConversion } from './convert-checks.ts';
 import { checkFeasible } from './feasibility.ts';
 import { checkContainerLabels, checkLabels } from './labels.ts';
+import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
   type EndpointSpec,
@@ -50,6 +51,8 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels ?? {});
   checkContainerLabels(spec);
+  if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))
+    throw modelError('forwarding-needs-net-admin');
   checkFeasible(spec);
 }
 

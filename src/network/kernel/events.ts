@@ -24,6 +24,7 @@ export function expectedChanges(item: Item): readonly KernelChange[] {
     case 'address':
       return [{ subject: `address ${item.address}`, state: '' }];
     case 'route':
+      if (item.isInitial || item.table !== undefined) return [];
       return [{ subject: `route ${item.to}`, state: item.via ?? '' }];
     case 'neighbor':
       return [{ subject: `neighbor ${item.address}`, state: item.mac }];

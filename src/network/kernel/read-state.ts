@@ -1,10 +1,19 @@
-import { deviceOf, type Item, type Link, type Sysctl, textOf, type Wireguard } from '../plan/items.ts';
+import {
+  deviceOf,
+  type Item,
+  keyOf,
+  type Link,
+  type Route,
+  type Sysctl,
+  textOf,
+  type Wireguard,
+} from '../plan/items.ts';
 import { FAMILIES, type RuleSet, type TableFamily, tableName } from '../plan/rules.ts';
 
 /**
  * Returns a shell script that prints the state of a namespace. The output has nine lines, plus one for each planned
- * tunnel. The lines are JSON, except for sysctl values and tunnels. A missing sysctl is printed as `-`, and a missing
- * nft table as an empty line.
+ * tunnel or one for planned routes in the local table. The lines are JSON, except for sysctl values and tunnels. A
+ * missing sysctl is printed as `-`, and a missing nft table as an empty line.
  */
 export function readStateScript(planned: readonly Item[]): string {
   // The shell's `read` starts no process, but it gets only the first digit of a sysctl.
@@ -27,7 +36,12 @@ export function readStateScript(planned: readonly Item[]): string {
       (table) => `case $tables in *'${table}'*) nft -j list table ${table} 2> /dev/null || echo ;; *) echo ;; esac`,
     ),
     tunnelsScript(planned),
+    ...(hasLocalRoutes(planned) ? ['ip -j -d route show table local type unicast'] : []),
   ].join('\n');
+}
+
+function hasLocalRoutes(planned: readonly Item[]): boolean {
+  return planned.some((item) => item.kind === 'route' && item.table === 'local');
 }
 
 /** Returns a shell script that prints one line per tunnel, with its port and its peers. */
@@ -109,12 +123,16 @@ export function parseState({ text, planned, isManaged, knownRules }: ParseStateO
   const links = parseJsonList<LinkLine>(devices);
   const settings = sysctlItems(planned);
   const tunnels = new Map(tunnelLinks(planned).map(({ name }, index) => [name, tables[FAMILIES.length + index] ?? '']));
+  const localRoutes = hasLocalRoutes(planned) ? (tables[FAMILIES.length + tunnels.size] ?? '') : '';
   const items: readonly Item[] = [
     ...links.flatMap((line) => parseLink(line, tunnels.get(line.ifname))),
     ...[...tunnels].flatMap(([device, line]) => parsePeers(device, line, planned)),
     ...links.flatMap(parseAddresses),
     ...parseJsonList<RouteLine>(routes4).flatMap((line) => parseRoute(line, 4)),
     ...parseJsonList<RouteLine>(routes6).flatMap((line) => parseRoute(line, 6)),
+    ...parseJsonList<RouteLine>(localRoutes)
+      .flatMap((line) => parseRoute(line, 4))
+      .map((route): Route => ({ ...route, table: 'local' })),
     ...parseJsonList<NeighborLine>(neighbors).flatMap(parseNeighbor),
     ...parseForwardings(parseJsonList<ForwardingLine>(forwarding)),
   ];
@@ -128,7 +146,18 @@ export function parseState({ text, planned, isManaged, knownRules }: ParseStateO
     const listing = tables[index] ?? '';
     return listing === '' ? [] : [{ kind: 'rules', family, rules: knownRules(family, withoutMeters(listing)) }];
   });
-  return [...sysctls, ...items.filter((item) => isManaged(deviceOf(item) ?? '')), ...rules];
+  return [...sysctls, ...withInitialRoutes(items, planned).filter((item) => isManaged(deviceOf(item) ?? '')), ...rules];
+}
+
+/** Reports the initial routes as planned if their link is configured, whatever the task has done with them since. */
+function withInitialRoutes(found: readonly Item[], planned: readonly Item[]): readonly Item[] {
+  const isConfigured = (device: string) =>
+    found.some((item) => item.kind === 'link' && item.name === device && !item.isDown) &&
+    found.some((item) => item.kind === 'address' && item.device === device);
+  const initial = planned.filter((item) => item.kind === 'route' && item.isInitial && isConfigured(item.device));
+  if (initial.length === 0) return found;
+  const keys = new Set(initial.map(keyOf));
+  return [...found.filter((item) => !keys.has(keyOf(item))), ...initial];
 }
 
 /** Removes the elements of sets with timeouts. Traffic fills those sets, so their contents are not rule changes. */
@@ -196,7 +225,7 @@ function parseAddresses({ ifname: device, addr_info }: LinkLine): readonly Item[
     .map(({ local, prefixlen }) => ({ kind: 'address', device, address: `${local}/${prefixlen}` }));
 }
 
-function parseRoute({ dst, gateway: via, dev: device, protocol }: RouteLine, family: 4 | 6): readonly Item[] {
+function parseRoute({ dst, gateway: via, dev: device, protocol }: RouteLine, family: 4 | 6): readonly Route[] {
   if (protocol === 'kernel' || device === undefined) return [];
   return [{ kind: 'route', family, to: dst, ...(via !== undefined && { via }), device }];
 }
@@ -210,18 +239,20 @@ function parseNeighbor({ dst: address, dev: device, lladdr: mac }: NeighborLine)
  * entries are deleted with the bridge.
  */
 function parseForwardings(lines: readonly ForwardingLine[]): readonly Item[] {
-  const keyOf = ({ mac, ifname }: ForwardingLine) => `${mac} ${ifname}`;
+  const entryKey = ({ mac, ifname }: ForwardingLine) => `${mac} ${ifname}`;
   const deviceEntries = lines.filter(({ dst }) => dst !== undefined);
   const bridgeEntries = lines.filter(
     ({ dst, state, vlan }) => dst === undefined && vlan === undefined && state === 'static',
   );
-  const [inDevices, inBridge] = [new Set(deviceEntries.map(keyOf)), new Set(bridgeEntries.map(keyOf))];
+  const [inDevices, inBridge] = [new Set(deviceEntries.map(entryKey)), new Set(bridgeEntries.map(entryKey))];
   const item = ({ mac, ifname: device, dst: node = '' }: ForwardingLine) =>
     ({ kind: 'forwarding', device, mac, node }) as const;
   return [
-    ...deviceEntries.map((line): Item => (inBridge.has(keyOf(line)) ? item(line) : { ...item(line), only: 'device' })),
+    ...deviceEntries.map(
+      (line): Item => (inBridge.has(entryKey(line)) ? item(line) : { ...item(line), only: 'device' }),
+    ),
     ...bridgeEntries
-      .filter((line) => !inDevices.has(keyOf(line)))
+      .filter((line) => !inDevices.has(entryKey(line)))
       .map((line): Item => ({ ...item(line), only: 'bridge' })),
   ];
 }

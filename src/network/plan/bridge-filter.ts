@@ -8,8 +8,8 @@ import { NAME_SERVER } from './uplink.ts';
 
 /**
  * Returns the rules for a sandbox's bridge. A task may send only from its own IP and MAC addresses, whatever
- * capabilities it has. On the ingress network, tasks may reply to nodes but cannot reach each other. On other networks,
- * replies from backends are passed to the load balancer.
+ * capabilities it has, unless it may forward packets. On the ingress network, tasks may reply to nodes but cannot reach
+ * each other. On other networks, replies from backends are passed to the load balancer.
  */
 export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
   const { tasks, published } = network;
@@ -30,12 +30,15 @@ export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
         ],
       ],
       ...chains,
-      ...tasks.map((task) => taskChain(task)),
+      ...tasks.map((task) => taskChain(task, task.isForwarding && published === undefined ? network.subnets : [])),
     ]),
   };
 }
 
-const taskChain = memoize((task: LocalTask) => [taskChainName(task.id), antiSpoofingRules(task)] as const);
+const taskChain = memoize(
+  (task: LocalTask, forwarded: readonly string[]) =>
+    [taskChainName(task.id), antiSpoofingRules(task, forwarded)] as const,
+);
 
 function isolationRules({ remote }: DesiredNetwork): Pick<RuleSet, 'sets' | 'chains'> {
   const nodes = remote.filter(({ gateway }) => gateway === undefined).flatMap(({ addresses }) => addresses);
@@ -65,7 +68,8 @@ function taskChainName(task: string): string {
  */
 export const DNS_RATE_LIMIT = 'limit rate over 5000/second burst 250 packets';
 
-function antiSpoofingRules({ addresses }: LocalTask): readonly string[] {
+/** @param forwarded The subnets to and from which the task may forward packets. */
+function antiSpoofingRules({ addresses }: LocalTask, forwarded: readonly string[]): readonly string[] {
   const mac = deriveMac(addresses);
   const ipv4Addresses = addresses.filter(isIpv4).map(stripPrefixLength).join(', ');
   const ipv6Addresses = addresses.filter((address) => !isIpv4(address)).map(stripPrefixLength);
@@ -78,6 +82,12 @@ function antiSpoofingRules({ addresses }: LocalTask): readonly string[] {
       ? []
       : [`ip saddr { ${ipv4Addresses} } accept`, `arp saddr ip { ${ipv4Addresses} } accept`]),
     ...(ipv6Addresses.length === 0 ? [] : antiSpoofingRules6([linkLocalAddress(mac), ...ipv6Addresses])),
+    // The DNS server identifies its clients by address, so their queries must not be forwarded.
+    ...forwarded.flatMap((subnet) =>
+      isIpv4(subnet)
+        ? [`ip daddr ${subnet} accept`, `ip saddr ${subnet} ip daddr != ${NAME_SERVER} accept`]
+        : [`ip6 daddr ${subnet} accept`, `ip6 saddr ${subnet} accept`],
+    ),
     'drop',
   ];
 }

@@ -5,6 +5,7 @@ import {
   MTU_LIMITS,
   type NetworkId,
   type NetworkRecord,
+  NO_SERVICE,
   type NodeId,
   type NodeInNetwork,
   type NodeNetworkAttachment,
@@ -249,31 +250,38 @@ function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: Ta
     .map((task) => {
       const { namespace, interface: index, hasEngineResolver, otherNameServers } = containerInterface(task, self);
       const isVia = (route: TaskRoutes['dnsRoute']) => route.get(namespace) === task.Network;
+      // A Docker Engine chooses the default route of a standalone container, and publishes its ports through that route.
+      const isEngineRouted = hasEngineResolver === true && task.ServiceID === NO_SERVICE;
       return buildLocalTask(
         task,
         namespace,
         index,
-        isVia(routes.defaultRoute),
-        isVia(routes.dnsRoute),
+        isVia(routes.defaultRoute) && !isEngineRouted,
+        isVia(routes.dnsRoute) || (isVia(routes.defaultRoute) && isEngineRouted),
+        task.HasNetAdmin === true || isEngineRouted,
         hasEngineResolver,
-        otherNameServers,
+        // The node does not forward DNS queries for tasks that are only on internal networks.
+        isVia(routes.defaultRoute) ? otherNameServers : undefined,
       );
     });
 }
 
 const buildLocalTask = memoize(
   (
-    { ID: id, Addresses: addresses }: TaskInNetwork,
+    { ID: id, Addresses: addresses, IsForwarding: isForwarding }: TaskInNetwork,
     namespace: string,
     index: number,
     hasDefaultRoute: boolean,
     hasDnsRoute: boolean,
+    ownsRoutes: boolean,
     hasEngineResolver: true | undefined,
     otherNameServers: readonly string[] | undefined,
   ): LocalTask => ({
     id,
     namespace,
     interface: index,
+    ...(ownsRoutes && { ownsRoutes }),
+    ...(isForwarding && { isForwarding }),
     ...(hasEngineResolver && { hasEngineResolver }),
     ...(otherNameServers && { otherNameServers }),
     addresses,

@@ -185,8 +185,9 @@ function ip(line: string): Command {
 }
 
 /** `ip` would treat `default` as the IPv4 default route. */
-function routeTarget({ to, family }: Route): string {
-  return to === 'default' && family === 6 ? '::/0' : to;
+function routeTarget({ to, family, table }: Route): string {
+  const target = to === 'default' && family === 6 ? '::/0' : to;
+  return table === undefined ? target : `${target} table ${table}`;
 }
 
 /** Returns the commands for both FDB entries. The bridge's selects the VXLAN device, and the device's the node. */

@@ -5,7 +5,7 @@ import { isIpv4, LINK_PREFIX } from './names.ts';
 export const DATA_PATH_FORWARD_CHAIN = 'data_path_forward';
 
 /** The names that Docker Engine gives its bridges. */
-const DOCKER_BRIDGES = ['"docker0"', '"br-*"'];
+const DOCKER_BRIDGES = ['"docker0"', '"docker_gwbridge"', '"br-*"'];
 
 /** A port range above the data path port, the two WireGuard ports, and the VXLAN source ports. */
 const MASQUERADE_PORTS = '49408-65535';

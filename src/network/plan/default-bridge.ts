@@ -41,6 +41,7 @@ export function defaultBridgeItems(
   const { host } = defaultUplinkAddresses;
   const peer = { namespace, name: 'eth0' };
   const link = { kind: 'link', type: 'veth', mtu: UPLINK_MTU } as const;
+  const route = { kind: 'route', family: 4, device: 'eth0', isInitial: true } as const;
   return {
     host: [
       { ...link, name: device, mac: deriveMac([host]), peer },
@@ -53,7 +54,10 @@ export function defaultBridgeItems(
     task: [
       { ...link, name: 'eth0', mac: deriveMac([address]) },
       ...pointToPointItems('eth0', address, host),
-      { kind: 'route', family: 4, to: 'default', via: host, device: 'eth0' },
+      // A VPN client adds a route through the gateway, which the kernel accepts only if the gateway has a route itself.
+      { ...route, to: host },
+      { ...route, to: 'default', via: host },
+      { ...route, to: NAME_SERVER, via: host },
     ],
   };
 }

@@ -140,8 +140,12 @@ export interface LocalTask {
   readonly addresses: readonly string[];
   /** Whether the task's default route uses this network. */
   readonly hasDefaultRoute: boolean;
-  /** Whether the task has no default route and reaches the DNS server through this network. */
+  /** Whether the plan gives the task no default route, and it reaches the DNS server through this network. */
   readonly hasDnsRoute: boolean;
+  /** Whether the task or its engine manages its routes once they have been created. */
+  readonly ownsRoutes?: true;
+  /** Whether the task may forward the packets of others. */
+  readonly isForwarding?: true;
   /** Whether a Docker Engine runs its own DNS server in the task's namespace. */
   readonly hasEngineResolver?: true;
   /** The DNS servers that a container queries instead of the node, if it was created before it joined the network. */

@@ -9,7 +9,7 @@ const desired = demoDesiredState(demoNetwork());
 
 test("creates a task's link with its end in the host namespace and returns the planned routes", () => {
   const { stages, ...rest } = engineLink(desired, '10.0.1.3', 'rd1') ?? {};
-  expect(rest).toEqual({ gateway: '10.0.1.2', routes: [] });
+  expect(rest).toEqual({ gateway: '10.0.1.2', routes: [{ to: '169.254.255.53/32', via: '10.0.1.2' }] });
   expect(stages?.flat().map(({ namespace = 'machine', text }) => `${namespace}: ${text}`)).toMatchInlineSnapshot(`
     [
       "r-net-demo: ip link delete tweb1 2> /dev/null || true

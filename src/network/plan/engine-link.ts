@@ -36,7 +36,7 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
     ],
     ...(gateway !== undefined && { gateway }),
     routes: routes
-      .filter(({ via }) => gateway === undefined || via !== gateway)
+      .filter(({ to }) => to !== 'default')
       .map(({ to, via }) => ({ to: to.includes('/') ? to : `${to}/32`, ...(via !== undefined && { via }) })),
   };
 }

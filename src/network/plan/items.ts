@@ -61,6 +61,10 @@ export interface Route {
   readonly family: 4 | 6;
   readonly via?: string;
   readonly device: string;
+  /** Defaults to the main table. The kernel searches the local table before it applies any policy routing rule. */
+  readonly table?: 'local';
+  /** Set if the route is created together with its link and is not repaired, because the task may change it. */
+  readonly isInitial?: true;
 }
 
 /** A static neighbor entry, which answers ARP and NDP requests without contacting other nodes. */
@@ -116,7 +120,7 @@ export function keyOf(item: Item): string {
     case 'address':
       return `address ${item.address} dev ${item.device}`;
     case 'route':
-      return `route ${item.family} ${item.to}`;
+      return `route ${item.family} ${item.to}${item.table === undefined ? '' : ` table ${item.table}`}`;
     case 'neighbor':
       return `neighbor ${item.address} dev ${item.device}`;
     case 'forwarding':

@@ -81,8 +81,12 @@ export function replyRules(network: DesiredNetwork): Pick<RuleSet, 'sets' | 'cha
     const set = preallocated({ kind: 'set', type, elements: localAddresses(network, family) });
     return [`local${family}`, set] as const;
   });
-  // Packets for other destinations belong to a task that acts as a gateway.
-  const routeWithin = network.subnets.map((subnet) => `${isIpv4(subnet) ? 'ip' : 'ip6'} daddr ${subnet} ${route}`);
+  // Packets to or from other addresses belong to a task that acts as a gateway.
+  const routeWithin = network.subnets.flatMap((to) => {
+    const ip = isIpv4(to) ? 'ip' : 'ip6';
+    const sources = network.subnets.filter((from) => familyOf(from) === familyOf(to));
+    return sources.map((from) => `${ip} saddr ${from} ${ip} daddr ${to} ${route}`);
+  });
   return {
     sets: new Map(sets),
     chains: new Map([

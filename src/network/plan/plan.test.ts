@@ -32,6 +32,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook postrouting priority srcnat - 1;
         meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
         meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
+        meta l4proto udp iifname "docker_gwbridge" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
         meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
       }
       chain data_path_forward {
@@ -53,6 +54,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       }
       chain drop_spoofed {
         iifname "docker0" fib saddr . iif oif missing drop
+        iifname "docker_gwbridge" fib saddr . iif oif missing drop
         iifname "br-*" fib saddr . iif oif missing drop
       }
       chain drop_unencrypted {
@@ -71,6 +73,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         iifname "ruche.*" drop
         jump drop_spoofed
         iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop
+        iifname "docker_gwbridge" ip saddr != @members4 fib daddr . iif oif missing drop
         iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop
       }
       chain from_default_bridge {
@@ -85,6 +88,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       }
       chain from_nodes {
         iifname "docker0" ip daddr 192.0.2.1 fib saddr . iif oif missing drop
+        iifname "docker_gwbridge" ip daddr 192.0.2.1 fib saddr . iif oif missing drop
         iifname "br-*" ip daddr 192.0.2.1 fib saddr . iif oif missing drop
         ip daddr 192.0.2.1 ip saddr @members4 notrack accept
         fib daddr type { local, broadcast, multicast, anycast } drop
@@ -216,7 +220,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       chain to_ip_stack {
         ip ttl 1 accept
         ip6 hoplimit 1 accept
-        ip daddr 10.0.1.0/24 meta pkttype set host ether daddr set 02:42:0a:00:01:02 accept
+        ip saddr 10.0.1.0/24 ip daddr 10.0.1.0/24 meta pkttype set host ether daddr set 02:42:0a:00:01:02 accept
       }
     }",
         "table inet ruche_networks {
@@ -415,7 +419,9 @@ test('forwards a host port to a task without networks', () => {
         "link eth0 veth mtu 1500 mac 02:42:a9:fe:00:01",
         "address 169.254.0.1/32 dev eth0",
         "neighbor 169.254.255.1 dev eth0 at 02:42:a9:fe:ff:01",
+        "route 4 169.254.255.1 dev eth0",
         "route 4 default via 169.254.255.1 dev eth0",
+        "route 4 169.254.255.53 via 169.254.255.1 dev eth0",
       ],
     }
   `);

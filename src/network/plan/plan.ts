@@ -8,7 +8,7 @@ import {
   hasNetworks,
   type LocalTask,
 } from './desired-state.ts';
-import { dockerNameServerItems } from './docker-dns-address.ts';
+import { DOCKER_NAME_SERVER, dockerNameServerItems } from './docker-dns-address.ts';
 import { hostRules, idleHostRules } from './host-rules.ts';
 import type { Item } from './items.ts';
 import { hostLimits, natSysctls } from './kernel-defaults.ts';
@@ -20,7 +20,7 @@ import type { PublishedLink } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
 import { interfaceName, sandboxItems, taskItems } from './sandbox.ts';
 import { taskRules } from './task-rules.ts';
-import { hostUplinkItems } from './uplink.ts';
+import { hostUplinkItems, NAME_SERVER } from './uplink.ts';
 import { isEncrypted, tunnelItems, tunnelNamespace } from './wireguard.ts';
 
 /** The items that a node's kernel should have, by namespace. For the host, only Ruche's own items are listed. */
@@ -105,13 +105,22 @@ const planEndpoint = memoize(
     hasPorts: boolean,
   ): TaskEndpoint => {
     const network = { mtu, subnets, nodeAddresses };
-    const items = [...taskItems(network, task), ...dockerNameServerItems(network, task)];
+    const managed = [...taskItems(network, task), ...dockerNameServerItems(network, task)];
+    const items = task.ownsRoutes ? managed.map(leaveRouteToTask) : managed;
     const publishedLink = hasPorts
       ? { device: interfaceName(task), mtu, gatewayMac: deriveMac(nodeAddresses) }
       : undefined;
     return { task, items, publishedLink, ingressSubnets: reusesTimeWait ? subnets : [] };
   },
 );
+
+/** Moves the routes to the DNS server out of the way of a task's own routes and rules. It may change all others. */
+function leaveRouteToTask(item: Item): Item {
+  if (item.kind !== 'route') return item;
+  return [NAME_SERVER, DOCKER_NAME_SERVER].includes(item.to)
+    ? { ...item, table: 'local' }
+    : { ...item, isInitial: true };
+}
 
 const planTask = memoize((first: TaskEndpoint, others: readonly TaskEndpoint[]): readonly Item[] => {
   const all = [first, ...others];

@@ -34,7 +34,7 @@ export interface PublishedLink {
 }
 
 /**
- * Returns a task's chains for clients that it would answer through another link, such as that of a second network or a
+ * Returns a task's chains for clients that it would reply to through another link, such as that of a second network or a
  * VPN. The task's route to the DNS server leads back to the node.
  */
 export function taskReplyChains({ device, mtu, gatewayMac }: PublishedLink): Chains {

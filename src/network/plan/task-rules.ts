@@ -1,6 +1,6 @@
 import type { LocalTask } from './desired-state.ts';
 import { dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
-import { isIpv4, stripPrefixLength } from './names.ts';
+import { isIpv4 } from './names.ts';
 import { type PublishedLink, taskReplyChains } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
@@ -20,34 +20,30 @@ export function taskRules(
   const dnsRules = endpoints.flatMap(dnsRulesOf);
   const chains = new Map<string, readonly string[]>(publishedLink && taskReplyChains(publishedLink));
   if (dnsRules.length > 0) chains.set('to_dns', ['type nat hook output priority -100;', ...dnsRules]);
+  if (endpoints.some(({ otherNameServers }) => otherNameServers)) chains.set('dns_source', dnsSourceRules);
   if (ingressSubnets.length > 0) chains.set('time_wait_reuse', timeWaitReuseRules(ingressSubnets));
   return { family: 'inet', sets: new Map(), chains };
 }
 
 /** Returns the rules that redirect a task's DNS queries to the node, if this endpoint has the route to the DNS server. */
 function dnsRulesOf(task: LocalTask): readonly string[] {
-  return [
-    ...(servesDockerNameServer(task) ? [dockerNameServerRule] : []),
-    // The node does not forward DNS queries for tasks that are only on internal networks.
-    ...(task.hasDefaultRoute ? dnsRedirectRules(task) : []),
-  ];
+  return [...(servesDockerNameServer(task) ? [dockerNameServerRule] : []), ...dnsRedirectRules(task)];
 }
 
 /**
  * Returns the rules that redirect DNS queries to the node, for a container whose DNS servers can no longer be changed.
- * The node forwards the queries that it cannot resolve. Only queries that would leave through Ruche's link are
- * redirected, so other routes are unaffected, as is the container after it disconnects.
+ * The node forwards the queries that it cannot resolve. Only queries that would leave through a gateway are
+ * redirected, so a server on one of the container's own links is unaffected.
  */
-function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
-  return addresses
-    .filter(isIpv4)
-    .flatMap((address) =>
-      otherNameServers.map(
-        (server) =>
-          `ip saddr ${stripPrefixLength(address)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
-      ),
-    );
+function dnsRedirectRules({ otherNameServers = [] }: LocalTask): readonly string[] {
+  return otherNameServers.map(
+    (server) =>
+      `ip daddr ${server} rt ip nexthop != ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
+  );
 }
+
+/** A redirected query has the source address of the container's default route, which is on another network. */
+const dnsSourceRules = ['type nat hook postrouting priority srcnat;', `ip daddr ${NAME_SERVER} masquerade`];
 
 /**
  * Returns the chain that makes a new ingress connection end the TIME_WAIT state of an earlier one with the same ports.

@@ -167,7 +167,15 @@ export const endpointRecord = typed<EndpointRecord>(
         Slot: count,
         IsServing: bool,
       },
-      { IsPublishedEarly: oneOf(true), Container: text, Hostname: text, Names: list(text), NameServers: list(text) },
+      {
+        IsPublishedEarly: oneOf(true),
+        HasNetAdmin: oneOf(true),
+        IsForwarding: oneOf(true),
+        Container: text,
+        Hostname: text,
+        Names: list(text),
+        NameServers: list(text),
+      },
     ),
     object(
       {

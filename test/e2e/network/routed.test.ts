@@ -58,6 +58,8 @@ async function addressIn(container: readonly string[], subnet: string): Promise<
 describe('a cluster behind a router', requiresDockerd, () => {
   beforeAll(async () => {
     cluster = await Cluster.start({ workers: 2, isolateNetworks: true, hasDockerNode: true, behindNat: [1, 3] });
+    // Tasks must not be replaced while a daemon restarts.
+    await docker('node1', 'swarm update --dispatcher-heartbeat 20s');
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.1.0/24 plain');
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.2.0/24 --opt encrypted secret');
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.3.0/24 --internal closed');
@@ -106,7 +108,7 @@ describe('a cluster behind a router', requiresDockerd, () => {
     for (const source of ['10.0.0.200', '10.0.1.200', '10.0.2.200']) expect(await seen(source)).toMatch(/^169\.254\./);
   });
 
-  test('a UDP server on the wildcard address answers a client in the subnet of another network', async () => {
+  test('a UDP server on the wildcard address responds to a client in the subnet of another network', async () => {
     const server = runIn(await inside('node2', 'web'), 'timeout', '30', 'socat', 'UDP4-RECVFROM:5353', 'PIPE');
     const request = `echo hello | socat -t5 - UDP4:${ADDRESSES.node1}:5353,bind=10.0.1.200,readbytes=5 || true`;
     expect(await waitFor('a reply', async () => (await shellIn(cluster.clientNsenterPrefix, request)) || false)).toBe(
@@ -126,10 +128,101 @@ describe('a cluster behind a router', requiresDockerd, () => {
         expect(await get(from, `${ADDRESSES[node]}:${port}/large`)).toHaveLength(2 ** 20);
   });
 
-  test('a task on a macvlan network answers mesh clients in that subnet', async () => {
+  test('a task on a macvlan network responds to mesh clients in that subnet', async () => {
     await docker('node2', 'network create --config-only --subnet 10.9.0.0/24 -o parent=eth0 lan-config');
     await docker('node1', 'network create -d macvlan --scope swarm --config-from lan-config lan');
     await createService('lan', '--network lan -p 8082:80 --constraint node.hostname==node2');
     expect(await seenBy(`${ADDRESSES.node1}:8082`, undefined, '10.9.0.200')).toBe('10.9.0.200');
+  });
+
+  test.each(['node2', 'node3'] as const)('a VPN client on %s keeps its routes, its DNS and its port', async (node) => {
+    const flags = `--cap-add NET_ADMIN --constraint node.hostname==${node}`;
+    const port = 8090 + NODES.indexOf(node);
+    await createService(`vpn-${node}`, `${flags} --network plain -p ${port}:80`);
+    await createService(`bare-${node}`, flags);
+    const [vpn, bare] = [await inside(node, 'vpn'), await inside(node, 'bare')];
+    // These are the steps of OpenVPN, followed by those of clients that use policy routing.
+    const connect = `mkdir -p /dev/net; mknod /dev/net/tun c 10 200; tunctl -t tun0; ip link set tun0 up
+      ip address add 100.64.0.2/24 dev tun0
+      ip route add 192.0.2.77 via $(ip route | awk '/^default/ { print $3 }')
+      ip route replace default dev tun0
+      ip route add default dev tun0 table 100; ip rule add lookup 100`;
+    const exec = async (name: string, script: string) =>
+      docker(node, 'exec', await docker(node, `ps -q -f name=${name}`), 'sh', '-ec', script);
+    for (const name of ['vpn', 'bare']) await exec(name, connect);
+    await cluster.node(node).kill();
+    // The return of the table shows that the new daemon has reconciled the namespace.
+    await shellIn(vpn, 'nft delete table inet ruche_networks');
+    await cluster.node(node).launch();
+    await waitFor('the rules are repaired', async () => (await shellIn(vpn, 'nft list tables')).includes('ruche'));
+    for (const task of [vpn, bare])
+      expect(await shellIn(task, 'ip route show default')).toMatch(/^default dev tun0.*$/);
+    for (const server of ['127.0.0.11', '169.254.255.53'])
+      expect(await exec('vpn', `nslookup -type=a web. ${server}`)).toContain('Address: 10.0.');
+    expect(await seenBy(`${ADDRESSES.node1}:${port}`)).toBe(CLIENT_ADDRESS);
+  });
+
+  test('a task forwards the packets of others only while its service has the label', async () => {
+    const label = 'ruche.network.forwarding';
+    await expect(createService('gateway', `--label ${label}=true`)).rejects.toThrow(
+      'requires the NET_ADMIN capability',
+    );
+    const flags = '--cap-add NET_ADMIN --network closed --constraint node.hostname';
+    await createService('gateway', `${flags}==node3 --network plain --sysctl net.ipv4.ip_forward=1`);
+    await createService('app', `${flags}==node2`);
+    const [gateway, app] = [await inside('node3', 'gateway'), await inside('node2', 'app')];
+    await shellIn(
+      gateway,
+      `nft 'table ip vpn { chain out { type nat hook postrouting priority 100; ip daddr ${ADDRESSES.node2} masquerade; }; }'`,
+    );
+    await shellIn(app, `ip route add default via ${await addressIn(gateway, '10.0.3.0/24')}`);
+    const isBlocked = async () => (await runIn(app, 'busybox', 'ping', '-c1', '-W1', ADDRESSES.node2)).status !== 0;
+    expect(await isBlocked()).toBe(true);
+    await docker('node1', `service update -d --label-add ${label}=true gateway`);
+    expect(await seenBy(`${ADDRESSES.node2}:8080`, app)).toBe(ADDRESSES.node3);
+    await waitFor('pings pass', async () => !(await isBlocked()));
+    await docker('node1', `service update -d --label-rm ${label} gateway`);
+    await waitFor('the gateway is blocked again', isBlocked);
+  });
+
+  const resolvesServices = (container: string) =>
+    waitFor(`${container} reaches a service by name`, async () => {
+      const request = ['exec', container, 'timeout', '3', 'wget', '-qO-', 'web/cgi-bin/who'];
+      return (await cluster.node('node3').docker(request)).stdout.startsWith('10.0.');
+    });
+
+  test.each([
+    ['bridge', 8101],
+    ['plain', 8102],
+  ])('a Docker Engine container on %s keeps its port while it joins and leaves networks', async (first, port) => {
+    const name = `solo${port}`;
+    await docker('node3', `run -d --name ${name} --network ${first} --dns 192.0.2.53 -p ${port}:80`, ...SERVER);
+    const expectPublished = async () => {
+      expect(await docker('node3', 'port', name)).toContain(`:${port}`);
+      for (const source of [CLIENT_ADDRESS, '10.0.0.200'])
+        expect(await get(cluster.clientNsenterPrefix, `${ADDRESSES.node3}:${port}/large`, source)).toHaveLength(
+          2 ** 20,
+        );
+      expect(await seenBy(`${ADDRESSES.node3}:${port}`)).toBe(CLIENT_ADDRESS);
+    };
+    await expectPublished();
+    for (const step of ['network connect secret', 'network connect closed', 'restart -t 0']) {
+      await docker('node3', step, name);
+      await resolvesServices(name);
+      await expectPublished();
+    }
+    for (const network of ['closed', 'secret']) await docker('node3', 'network disconnect', network, name);
+    await expectPublished();
+    const container = await inside('node3', name);
+    await waitFor(
+      'no DNS queries are redirected',
+      async () => !(await shellIn(container, 'nft list ruleset')).includes('192.0.2.53'),
+    );
+  });
+
+  test('a Docker Engine container on an internal network gets no default route', async () => {
+    await docker('node3', 'run -d --name confined --network closed', ...SERVER);
+    await resolvesServices('confined');
+    expect(await docker('node3', 'exec confined ip route')).not.toContain('default');
   });
 });

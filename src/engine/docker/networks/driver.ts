@@ -11,6 +11,8 @@ export interface EngineLink {
   readonly device: string;
   /** The container's default gateway. Absent if this network provides no default route. */
   readonly gateway?: string;
+  /** Whether the engine attaches its own gateway bridge if none of the container's networks has a gateway. */
+  readonly usesEngineGateway?: boolean;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;
 }
 
@@ -21,8 +23,12 @@ export interface NetworkDriver {
   /** Releases an address. Succeeds even if the address was never allocated. */
   releaseAddress(subnet: EngineSubnet, address: string): Promise<void>;
   macAddress(addresses: readonly string[]): string;
-  /** Creates the endpoint's interface, which the engine then moves into the container. */
-  connect(endpoint: EngineEndpoint): Promise<EngineLink>;
+  /**
+   * Creates the endpoint's interface, which the engine then moves into the container.
+   *
+   * @param namespacePath The container's network namespace, which may not exist until the container starts.
+   */
+  connect(endpoint: EngineEndpoint, namespacePath: string): Promise<EngineLink>;
   /** Removes the endpoint's interface after it has left the container. Succeeds even if it was never connected. */
   disconnect(endpointId: string): Promise<void>;
 }

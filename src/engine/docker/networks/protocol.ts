@@ -9,6 +9,7 @@ interface DriverRequest {
   readonly Address?: string;
   readonly Options?: Readonly<Record<string, unknown>> | null;
   readonly EndpointID?: string;
+  readonly SandboxKey?: string;
   readonly Interface?: { readonly Address?: string; readonly AddressIPv6?: string; readonly MacAddress?: string };
 }
 
@@ -86,10 +87,10 @@ export class DriverProtocol {
     return MacAddress === '' ? { Interface: { MacAddress: derivedMac } } : {};
   }
 
-  async #join({ EndpointID = '' }: DriverRequest): Promise<DriverResponse> {
+  async #join({ EndpointID = '', SandboxKey = '' }: DriverRequest): Promise<DriverResponse> {
     const endpoint = this.#endpoints.get(EndpointID);
     if (endpoint === undefined) throw engineError('endpoint-unknown', { id: EndpointID });
-    const { device, gateway, routes } = await this.#driver.connect(endpoint);
+    const { device, gateway, routes, usesEngineGateway } = await this.#driver.connect(endpoint, SandboxKey);
     return {
       InterfaceName: { SrcName: device, DstPrefix: 'eth' },
       ...(gateway !== undefined && { Gateway: gateway }),
@@ -98,8 +99,7 @@ export class DriverProtocol {
           ? { Destination: to, RouteType: ROUTE_ON_LINK }
           : { Destination: to, RouteType: ROUTE_VIA, NextHop: via },
       ),
-      // Otherwise the engine would attach its own gateway bridge for outbound traffic.
-      DisableGatewayService: true,
+      DisableGatewayService: usesEngineGateway !== true,
     };
   }
 }

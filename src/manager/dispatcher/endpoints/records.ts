@@ -5,6 +5,8 @@ import {
   DEFAULT_DATA_PATH_PORT,
   type EndpointRecord,
   expandTemplate,
+  forwardsPackets,
+  hasNetAdmin,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -25,6 +27,7 @@ import {
   type Service,
   type ServiceSpec,
   type Task,
+  type TaskInNetwork,
   taskNetworks,
   taskTemplateContext,
   upstreamNameServers,
@@ -95,6 +98,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const Container = hasNames && ContainerID ? ContainerID.slice(0, CONTAINER_ID_LENGTH) : undefined;
   const Hostname = hasNames ? hostnameOf(view, task, NodeID) : undefined;
   const NameServers = nameServersOf(view, task);
+  const privileges = privilegesOf(view, task);
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
@@ -105,12 +109,19 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     Interface,
     Slot,
     IsServing,
+    ...privileges,
     ...(isEarly && { IsPublishedEarly: true }),
     ...(Container !== undefined && { Container }),
     ...(Hostname !== undefined && { Hostname }),
     ...(Names !== undefined && { Names }),
     ...(NameServers !== undefined && { NameServers }),
   }));
+}
+
+function privilegesOf(view: View, { ServiceID, Internal }: Task): Pick<TaskInNetwork, 'HasNetAdmin' | 'IsForwarding'> {
+  if (!hasNetAdmin(view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec)) return {};
+  const service = view.get('service', ServiceID);
+  return { HasNetAdmin: true, ...(service !== undefined && forwardsPackets(service.Spec) && { IsForwarding: true }) };
 }
 
 function isPublishedEarly(view: View, { ServiceID, Status, DesiredState }: Task): boolean {

@@ -1,6 +1,7 @@
 import {
   type EndpointRecord,
   endpointRecordKey,
+  forwardsPackets,
   type NetworkId,
   type Node,
   publishesUnhealthyTasks,
@@ -47,7 +48,7 @@ export class EndpointUpdates {
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkPublishedPorts();
     if (changed.table === 'node') this.#checkSmallestMtu();
-    if (changed.table === 'service') this.#checkEarlyPublishing(changed.before, changed.after);
+    if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     // A network that was just created or removed has no tasks.
     const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
     if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
@@ -78,12 +79,13 @@ export class EndpointUpdates {
     for (const session of this.#sessions()) this.syncSubscriptions(session, this.#view.get('node', session.nodeId));
   }
 
-  /** Resends the records of a service's starting tasks when `ruche.dns.publish-unhealthy` changes. */
-  #checkEarlyPublishing(before: Service | undefined, after: Service | undefined): void {
+  /** Resends the records of a service's tasks when a label that they depend on changes. */
+  #checkTaskLabels(before: Service | undefined, after: Service | undefined): void {
     if (before === undefined) return;
-    if (publishesUnhealthyTasks(before.Spec) === (after !== undefined && publishesUnhealthyTasks(after.Spec))) return;
+    const policies = [publishesUnhealthyTasks, forwardsPackets];
+    if (policies.every((applies) => applies(before.Spec) === (after !== undefined && applies(after.Spec)))) return;
     for (const task of this.#view.tasksOfService(before.ID))
-      for (const record of task.Status.State === 'starting' ? taskRecords(this.#view, task) : []) this.#put(record);
+      for (const record of taskRecords(this.#view, task)) this.#put(record);
   }
 
   /** Resends the ingress network's record to all nodes when the smallest data path MTU in the cluster changes. */

@@ -1,6 +1,6 @@
 import type { EngineEndpoint, EngineLink, EngineSubnet, NetworkDriver } from '../../../engine/docker/index.ts';
 import { deriveMac, NO_SERVICE } from '../../../model/index.ts';
-import type { NodeNetworks, RunWithInput } from '../../../network/index.ts';
+import { NAME_SERVER, type NodeNetworks, type RunWithInput } from '../../../network/index.ts';
 import { nodeError } from '../../errors.ts';
 import type { StandaloneContainers } from './standalone-containers.ts';
 
@@ -20,6 +20,8 @@ export interface ContainerLinksOptions {
  */
 export class ContainerLinks implements NetworkDriver {
   readonly #options: ContainerLinksOptions;
+  /** The namespace of each standalone endpoint that was given the route to the DNS server. */
+  readonly #dnsRoutes = new Map<string, string>();
 
   constructor(options: ContainerLinksOptions) {
     this.#options = options;
@@ -45,15 +47,32 @@ export class ContainerLinks implements NetworkDriver {
     return deriveMac(addresses);
   }
 
-  async connect({ id, addresses }: EngineEndpoint): Promise<EngineLink> {
+  /** As in Swarm, a standalone container gets its default route from the engine, which publishes its ports there. */
+  async connect({ id, addresses }: EngineEndpoint, namespacePath: string): Promise<EngineLink> {
     const { networks } = this.#options;
     const [address = ''] = addresses;
     const device = deviceName(id);
     const { gateway, routes } = await networks.createEngineLink(address, device);
-    return { device, ...(gateway !== undefined && { gateway }), routes };
+    if (networks.taskByAddress(address.split('/')[0] ?? '')?.ServiceID !== NO_SERVICE)
+      return { device, ...(gateway !== undefined && { gateway }), routes };
+    const link = { device, usesEngineGateway: gateway !== undefined, routes };
+    // The engine fails to connect a network whose route already exists.
+    if (await this.#hasDnsRoute(namespacePath))
+      return { ...link, routes: routes.filter(({ to }) => to !== `${NAME_SERVER}/32`) };
+    this.#dnsRoutes.set(id, namespacePath);
+    return link;
+  }
+
+  async #hasDnsRoute(namespacePath: string): Promise<boolean> {
+    if ([...this.#dnsRoutes.values()].includes(namespacePath)) return true;
+    // An earlier daemon may have connected the container.
+    const script = '[ ! -e "$0" ] || nsenter --net="$0" ip -4 route show table all';
+    const routes = await this.#options.run(['sh', '-c', script, namespacePath], '');
+    return routes.split('\n').some((route) => route.startsWith(`${NAME_SERVER} `));
   }
 
   async disconnect(endpointId: string): Promise<void> {
+    this.#dnsRoutes.delete(endpointId);
     await this.#options.run(['sh', '-s'], `ip link delete ${deviceName(endpointId)} 2> /dev/null || true\n`);
   }
 }

@@ -10,6 +10,7 @@ import {
   NAME_SERVER,
   parseJsonList,
   type RunWithInput,
+  tableName,
 } from '../../../network/index.ts';
 import type { Log } from '../../context.ts';
 import type { NamedContainer } from './standalone-containers.ts';
@@ -230,8 +231,16 @@ export class ContainerSandboxes {
       if (endpoints.length > 0 && (await this.#register({ id, names, ...servers }, container.State.Pid))) return true;
     }
     if (!this.#containers.delete(id)) return false;
+    if (container?.State.Running === true) await this.#deleteRules(this.#namespaceName(id));
     await this.#deleteNamespaceName(this.#namespaceName(id));
     return true;
+  }
+
+  /** Stops redirecting the DNS queries of a container that has left its last cluster network. */
+  async #deleteRules(name: string): Promise<void> {
+    const [path, table] = [`${NETNS_DIRECTORY}/${name}`, tableName('inet')];
+    const script = `[ ! -e ${path} ] || nsenter --net=${path} nft 'add table ${table}; delete table ${table}'\n`;
+    await this.#options.run(['sh', '-s'], script);
   }
 
   /** Names the container's namespace and records its addresses. Returns false if the container has exited. */
