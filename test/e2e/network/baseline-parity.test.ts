@@ -56,7 +56,7 @@ async function listFilterChains(namespace: string): Promise<readonly string[]> {
   );
   return nftables
     .flatMap(({ chain }) => {
-      if (chain?.type !== 'filter') return [];
+      if (chain?.type !== 'filter' && chain?.type !== 'route') return [];
       const rules = nftables.filter(({ rule }) => rule?.family === chain.family && rule?.chain === chain.name);
       return `${chain.family} ${chain.hook}: ${rules.length}`;
     })
@@ -85,8 +85,13 @@ test('adds only the expected filter chains and rules to the baseline, which has 
   expect({ host, sandbox, task }).toMatchInlineSnapshot(`
     {
       "host": [
+        "inet forward: 1",
         "inet forward: 7",
+        "inet input: 1",
+        "inet output: 1",
         "inet output: 2",
+        "inet postrouting: 1",
+        "inet prerouting: 1",
         "inet prerouting: 2",
       ],
       "sandbox": [
@@ -95,7 +100,13 @@ test('adds only the expected filter chains and rules to the baseline, which has 
         "inet forward: 1",
         "inet prerouting: 3",
       ],
-      "task": [],
+      "task": [
+        "inet forward: 1",
+        "inet input: 1",
+        "inet output: 1",
+        "inet postrouting: 1",
+        "inet prerouting: 1",
+      ],
     }
   `);
 });
