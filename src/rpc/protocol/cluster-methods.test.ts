@@ -15,7 +15,7 @@ test('each method has the expected channel and allowed callers', () => {
     'manager.resign control: manager worker expired',
     'node.role control: manager worker expired',
     'node.duplicate control: manager',
-    'usage.query bulk: manager',
+    'usage.query control: manager',
     'networks.sync control: manager',
     'network.find control: worker manager',
     'network.attach control: worker manager',

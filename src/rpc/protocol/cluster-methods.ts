@@ -236,7 +236,8 @@ const usagePoint = { age: { ...count, maximum: MAX_USAGE_SAMPLES }, values: list
 export const usageQuery = streamMethod({
   name: 'usage.query',
   callers: ['manager'],
-  channel: 'bulk',
+  // Reports are small, and a bulk connection to every node would cost a TLS handshake each.
+  channel: 'control',
   maxConcurrent: 1024,
   request: packed(
     object({
