@@ -4,6 +4,7 @@ import type {
   NetworkId,
   NodeId,
   NodeNetworkAttachment,
+  NodeRange,
   PortConfig,
   TaskId,
   TunnelKey,
@@ -86,6 +87,8 @@ export interface NetworkStatus {
   readonly supportsOverlay: boolean;
   /** The networks in which the node itself has addresses. */
   nodeEndpoints(): readonly NodeNetworkAttachment[];
+  /** The subnets of local networks that the host's routes do not reveal. The cluster avoids them. */
+  localRanges?(): readonly NodeRange[];
   /** The node's WireGuard public keys, or `undefined` if it does not support encrypted networks. */
   tunnelKeys(): readonly TunnelKey[] | undefined;
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because a process on the host uses them. */

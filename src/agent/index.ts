@@ -12,6 +12,7 @@
  * - Secrets and registry credentials are never written to the agent's state file.
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
+export { withServiceDiscovery } from './container/dns-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
 export {
   type AgentLog,

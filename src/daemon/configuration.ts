@@ -121,6 +121,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) =>
       Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
+  defaultNetwork: oneOf('bridge', 'bridge', 'none'),
   logLevel: oneOf('info', 'error', 'warn', 'info', 'debug'),
 };
 

@@ -33,4 +33,11 @@ export type {
 } from './interface/engine.ts';
 export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
 export type { ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
+export type {
+  ContainerNetworking,
+  EndpointRequest,
+  Sandbox,
+  SandboxEndpoint,
+  SandboxRequest,
+} from './interface/networking.ts';
 export type { LocalVolumes } from './interface/volumes.ts';

@@ -50,7 +50,7 @@ export {
   canonicalConfigSpec,
   configSpecSchema,
 } from './config/config.ts';
-export { containerCreateSchema, execCreateSchema, hostConfigSchema } from './container/create.ts';
+export { containerCreateSchema, execCreateSchema, hostConfigSchema, networkConnectSchema } from './container/create.ts';
 export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';

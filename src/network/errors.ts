@@ -59,6 +59,16 @@ export const networkError = defineErrors({
         ? `no free ${protocol} port is available to publish on this node`
         : `port ${port}/${protocol} is already in use on this node by another process or service: run \`ss -lnp\` to find the process`,
   },
+  'host-address-port-in-use': {
+    kind: 'conflict',
+    message: ({ address, ports }: { address: string; ports: string }) =>
+      `cannot publish ${address}:${ports}: the port is already in use on this node, or the node does not have that address`,
+  },
+  'local-address-in-use': {
+    kind: 'forbidden',
+    message: ({ address }: { address: string }) =>
+      `Address already in use: ${address} is reserved or belongs to another container`,
+  },
   'node-addresses-exhausted': {
     kind: 'unavailable',
     retryable: true,

@@ -16,6 +16,7 @@ export { HostLock } from './kernel/host-lock.ts';
 export { hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
 export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
 export { NetworkNamespaces } from './kernel/namespaces.ts';
+export { MAX_RANGES } from './kernel/ranges.ts';
 export { parseJsonList } from './kernel/read-state.ts';
 export { kernelSysctls } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
@@ -32,7 +33,14 @@ export type {
   DesiredService,
   PublishedPort,
 } from './plan/desired-state.ts';
-export { LINK_PREFIX, sandboxName } from './plan/names.ts';
+export {
+  allocateBridge,
+  chooseAddresses,
+  type LocalBridge,
+  type LocalEndpoint,
+  overlappingRange,
+} from './plan/local-networks.ts';
+export { LINK_PREFIX, sandboxName, stripPrefixLength, subnetContains } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';

@@ -1,6 +1,7 @@
 import type { EndpointRecord, NodeId, TaskInNetwork } from '../model/index.ts';
 import { buildDesiredState, type ContainerInterface, localTaskEndpoints } from './plan/build-desired-state.ts';
 import type { DesiredNetworks, LocalTunnel } from './plan/desired-state.ts';
+import { type LocalNetworks, withLocalNetworks } from './plan/local-networks.ts';
 import { stripPrefixLength } from './plan/names.ts';
 import { withoutUnreachableBackends } from './plan/peer-probes.ts';
 import { withoutBlockedNetworks } from './plan/removed-networks.ts';
@@ -24,6 +25,7 @@ export class NetworkState {
   /** A live map of the managers' records. */
   records: ReadonlyMap<string, EndpointRecord> = new Map();
   nodeId = '' as NodeId;
+  local: LocalNetworks = { bridges: [], endpoints: [] };
   /** A live view of the nodes that do not respond to probes. */
   unreachableNodes: ReadonlySet<NodeId> = new Set();
   readonly ports: PortReservations;
@@ -73,7 +75,8 @@ export class NetworkState {
 
   /** The records from which load balancers and DNS are configured. */
   effectiveRecords(): ReadonlyMap<string, EndpointRecord> {
-    return withoutUnreachableBackends(withoutBlockedNetworks(this.records), this.unreachableNodes);
+    const records = withoutUnreachableBackends(withoutBlockedNetworks(this.records), this.unreachableNodes);
+    return withLocalNetworks(records, this.local, this.nodeId);
   }
 
   desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {

@@ -13,8 +13,11 @@ import type { NetworkKernel } from './kernel/kernel.ts';
 import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';
 import { type ContainerInterface, localNodeEndpoints, taskNamespace } from './plan/build-desired-state.ts';
+import { deleteLinksBatch } from './plan/commands.ts';
+import type { HostPortConfig } from './plan/desired-state.ts';
 import { type EngineLink, engineLink } from './plan/engine-link.ts';
-import { stripPrefixLength } from './plan/names.ts';
+import { type LocalNetworks, subnetsInRecords } from './plan/local-networks.ts';
+import { bridgePortName, sandboxName, stripPrefixLength } from './plan/names.ts';
 import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
 import { attachedNetworks, defaultBridgeAttachment, type TaskSandbox } from './task-sandbox.ts';
@@ -35,6 +38,7 @@ export class NodeNetworks {
   readonly #options: NodeNetworksOptions;
   readonly #state: NetworkState;
   readonly #reconciler: NetworkReconciler;
+  #hasRecords = false;
   #onPortConflicts: () => void = () => undefined;
 
   constructor(options: NodeNetworksOptions) {
@@ -49,6 +53,7 @@ export class NodeNetworks {
    */
   setRecords(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void {
     this.#state.records = records;
+    this.#hasRecords = true;
     this.#state.nodeId = nodeId;
     this.#reconciler.update();
   }
@@ -91,12 +96,10 @@ export class NodeNetworks {
     requestedPorts: readonly PortConfig[],
     signal: AbortSignal,
   ): Promise<TaskSandbox> {
-    const { hostLock, kernel, isNftMissing, log, namespaces, owner } = this.#options;
+    const { hostLock, isNftMissing, log } = this.#options;
     await this.#state.restore();
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
-    const name = taskNamespace(owner, taskId);
-    const path = await namespaces.create(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
-    kernel.markCreated(name);
+    const path = await this.#createNamespace(taskId);
     if (networks.length === 0 || isNftMissing) {
       // A task without networks or ports can start even if another daemon manages the host's networks.
       if (networks.length + ports.length === 0 && !(await hostLock.tryAcquire())) {
@@ -117,7 +120,7 @@ export class NodeNetworks {
    * Reserves host ports for a task and returns them with their numbers assigned. They are forwarded once the task is
    * attached to a network. Rejects if a port is in use.
    */
-  async publish(taskId: TaskId, requestedPorts: readonly PortConfig[]): Promise<readonly PortConfig[]> {
+  async publish(taskId: TaskId, requestedPorts: readonly HostPortConfig[]): Promise<readonly HostPortConfig[]> {
     await this.#state.restore();
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     if (ports.length > 0) this.#reconciler.trigger();
@@ -173,9 +176,63 @@ export class NodeNetworks {
     if (namespaces.length > 0) this.#reconciler.resync(namespaces);
   }
 
-  /** Removes all networks from this node. Resolves when the cleanup is complete. */
+  /** Removes the swarm's networks from this node. Resolves when the cleanup is complete. */
   leave(): Promise<void> {
     return this.#reconciler.leave();
+  }
+
+  /** Whether reconciliation has started. See `setRecords`. */
+  get hasRecords(): boolean {
+    return this.#hasRecords;
+  }
+
+  /** Starts reconciling on a node that has no swarm networks. Does nothing after `setRecords`. */
+  startWithoutRecords(): void {
+    if (!this.#hasRecords) this.setRecords(new Map(), this.#state.nodeId);
+  }
+
+  /** Returns the subnets of the swarm's networks on this node. */
+  swarmSubnets(): readonly string[] {
+    return subnetsInRecords(this.#state.records);
+  }
+
+  /** Sets the local bridges and the endpoints of standalone containers. `waitForJoin` and `removeSandbox` apply them. */
+  setLocal(local: LocalNetworks): void {
+    this.#state.local = local;
+  }
+
+  /** Takes over the host ports of a standalone container that an earlier daemon started. */
+  restorePorts(id: TaskId, ports: readonly HostPortConfig[]): void {
+    if (ports.length > 0) this.#state.allocations.restorePorts(id, ports);
+  }
+
+  /** Creates a standalone container's namespace and returns its path. Rejects if another daemon manages the host. */
+  async createSandbox(id: TaskId): Promise<string> {
+    await this.#options.hostLock.acquire();
+    return await this.#createNamespace(id);
+  }
+
+  /** Frees a standalone container's ports immediately, and then removes its namespace and its links to `networks`. */
+  async removeSandbox(id: TaskId, networks: readonly NetworkId[]): Promise<void> {
+    const { kernel, owner } = this.#options;
+    this.#state.allocations.release(id);
+    try {
+      await this.release(id);
+    } finally {
+      this.#reconciler.trigger();
+    }
+    // Another container may keep the namespace alive. Its links would then receive the frames for the next run.
+    await kernel.runAll(
+      networks.flatMap((network) => deleteLinksBatch(sandboxName(owner, network), [bridgePortName(id)], true)),
+    );
+  }
+
+  async #createNamespace(id: TaskId): Promise<string> {
+    const { kernel, namespaces, owner } = this.#options;
+    const name = taskNamespace(owner, id);
+    const path = await namespaces.create(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
+    kernel.markCreated(name);
+    return path;
   }
 
   async release(taskId: TaskId): Promise<void> {

@@ -145,7 +145,7 @@ export class NetworkReconciler {
     return this.#options.netd.bindPorts(this.#netdConfig());
   }
 
-  /** Removes all networks and restores the host's settings. */
+  /** Removes the swarm's networks. Also restores the host's settings, unless local networks still need them. */
   async leave(): Promise<void> {
     this.#state.allocations.releaseHost();
     this.#state.records = new Map();
@@ -154,7 +154,7 @@ export class NetworkReconciler {
       this.#loop.update();
       // A join without networks settles with the next pass.
       await this.#joins.add('' as TaskId, []);
-      await this.#options.hostLock.restoreForwarding();
+      if (this.#isRestoringHost) await this.#options.hostLock.restoreForwarding();
     } finally {
       this.#isLeaving = false;
     }
@@ -294,8 +294,12 @@ export class NetworkReconciler {
     return hasNetworks(desired) || this.#isolatedLinks.length > 0;
   }
 
+  get #isRestoringHost(): boolean {
+    return this.#isLeaving && this.#state.local.bridges.length === 0;
+  }
+
   get #isolatedLinks(): readonly string[] {
-    return this.#isLeaving ? [] : this.#options.hostLock.isolatedLinks;
+    return this.#isRestoringHost ? [] : this.#options.hostLock.isolatedLinks;
   }
 
   #rejectEncryptedJoins({ networks }: DesiredNetworks, reason: unknown): void {

@@ -1,7 +1,7 @@
-import { type PortConfig, portKey, type TaskId } from '../model/index.ts';
+import { portKey, type TaskId } from '../model/index.ts';
 import { networkError } from './errors.ts';
 import { DEFAULT_BRIDGE_SIZE, defaultBridgeAddress } from './plan/default-bridge.ts';
-import type { LocalAllocations } from './plan/desired-state.ts';
+import type { HostPortConfig, LocalAllocations } from './plan/desired-state.ts';
 import { freePort } from './ports/port-binder.ts';
 import type { PortReservations } from './ports/reservations.ts';
 
@@ -15,7 +15,7 @@ export interface RecoveredAllocations extends LocalAllocations {
    */
   readonly recoveredAddresses?: ReadonlyMap<TaskId, string>;
   /** Host ports of stopped containers. They are not reserved, because most such tasks never start again. */
-  readonly recoveredPorts?: ReadonlyMap<TaskId, readonly PortConfig[]>;
+  readonly recoveredPorts?: ReadonlyMap<TaskId, readonly HostPortConfig[]>;
 }
 
 /**
@@ -24,13 +24,13 @@ export interface RecoveredAllocations extends LocalAllocations {
  */
 export class TaskAllocator implements LocalAllocations {
   readonly defaultBridgeAddresses = new Map<TaskId, string>();
-  readonly hostPorts = new Map<TaskId, readonly PortConfig[]>();
+  readonly hostPorts = new Map<TaskId, readonly HostPortConfig[]>();
   readonly #reservations: Pick<PortReservations, 'reserve' | 'restore' | 'release'>;
   readonly #findFreePort: (protocol: string) => Promise<number>;
   readonly #usedAddresses = new Set<string>();
   /** Addresses set aside for tasks that may start again. They count as in use. */
   readonly #recoveredAddresses = new Map<TaskId, string>();
-  #recoveredPorts = new Map<TaskId, readonly PortConfig[]>();
+  #recoveredPorts = new Map<TaskId, readonly HostPortConfig[]>();
   /** True from the first task without networks until `releaseHost` is called. */
   keepHostConfigured = false;
   #lastAddress = 0;
@@ -48,14 +48,14 @@ export class TaskAllocator implements LocalAllocations {
       this.#recoveredAddresses.set(id, address);
       this.#usedAddresses.add(address);
     }
-    for (const [id, ports] of hostPorts) this.#restorePorts(id, ports);
+    for (const [id, ports] of hostPorts) this.restorePorts(id, ports);
     this.#recoveredPorts = new Map(recoveredPorts);
   }
 
   /** Reserves the ports of a container that an earlier daemon started, for which `allocatePorts` is never called. */
   markRunning(id: TaskId): void {
     const ports = this.#recoveredPorts.get(id);
-    if (ports !== undefined) this.#restorePorts(id, ports);
+    if (ports !== undefined) this.restorePorts(id, ports);
   }
 
   /**
@@ -72,20 +72,21 @@ export class TaskAllocator implements LocalAllocations {
    * Reserves all the ports or none. A port without a number gets the one that the task's container was created with, or
    * else a free one. Rejects with `host-port-in-use`.
    */
-  async allocatePorts(id: TaskId, requested: readonly PortConfig[]): Promise<readonly PortConfig[]> {
+  async allocatePorts(id: TaskId, requested: readonly HostPortConfig[]): Promise<readonly HostPortConfig[]> {
     const existing = this.hostPorts.get(id);
     if (existing !== undefined || requested.length === 0) return existing ?? [];
     const ports = (this.#recoveredPorts.get(id) ?? requested).map((port) => ({ Protocol: 'tcp' as const, ...port }));
     // Fixed ports are reserved in one request, because a range may have thousands of them.
     const fixed = ports.filter(({ PublishedPort = 0 }) => PublishedPort !== 0);
-    const conflicts = await this.#reservations.reserve(id, fixed.map(portKey));
-    const allocated: PortConfig[] = [];
+    const conflicts = await this.#reservations.reserve(id, fixed.map(reservationKey));
+    const allocated: HostPortConfig[] = [];
     try {
-      const taken = fixed.find((port) => conflicts.has(portKey(port)));
+      const taken = fixed.find((port) => conflicts.has(reservationKey(port)));
       if (taken !== undefined) throw portInUse(taken);
-      for (const port of ports) allocated.push(port.PublishedPort ? port : await this.#allocateFreePort(id, port));
+      for (const port of ports)
+        allocated.push(port.PublishedPort ? port : await this.#allocateFreePort(id, port, [...fixed, ...allocated]));
     } catch (error) {
-      this.#reservations.release([...fixed, ...allocated].map(portKey).filter((key) => !conflicts.has(key)));
+      this.#reservations.release([...fixed, ...allocated].map(reservationKey).filter((key) => !conflicts.has(key)));
       throw error;
     }
     this.hostPorts.set(id, allocated);
@@ -94,7 +95,7 @@ export class TaskAllocator implements LocalAllocations {
 
   /** Releases the task's allocations and returns whether it had any. */
   release(id: TaskId): boolean {
-    this.#reservations.release((this.hostPorts.get(id) ?? []).map(portKey));
+    this.#reservations.release((this.hostPorts.get(id) ?? []).map(reservationKey));
     this.#usedAddresses.delete(this.defaultBridgeAddresses.get(id) ?? this.#recoveredAddresses.get(id) ?? '');
     this.#recoveredAddresses.delete(id);
     this.#recoveredPorts.delete(id);
@@ -107,9 +108,10 @@ export class TaskAllocator implements LocalAllocations {
     this.keepHostConfigured = false;
   }
 
-  #restorePorts(id: TaskId, ports: readonly PortConfig[]): void {
+  /** Takes over the ports that an earlier daemon allocated. */
+  restorePorts(id: TaskId, ports: readonly HostPortConfig[]): void {
     this.hostPorts.set(id, ports);
-    for (const port of ports) this.#reservations.restore(id, portKey(port));
+    for (const port of ports) this.#reservations.restore(id, reservationKey(port));
   }
 
   #freeAddress(): string {
@@ -125,16 +127,33 @@ export class TaskAllocator implements LocalAllocations {
     this.#usedAddresses.add(address);
   }
 
-  async #allocateFreePort(id: TaskId, port: PortConfig): Promise<PortConfig> {
+  async #allocateFreePort(id: TaskId, port: HostPortConfig, own: readonly HostPortConfig[]): Promise<HostPortConfig> {
+    const { Protocol = 'tcp', Range } = port;
     // Retry, because another process may bind the chosen port first.
-    for (let attemptsLeft = MAX_ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
-      const allocated = { ...port, PublishedPort: await this.#findFreePort(port.Protocol ?? 'tcp') };
-      if ((await this.#reservations.reserve(id, [portKey(allocated)])).size === 0) return allocated;
+    const attempts = Range === undefined ? MAX_ATTEMPTS : Range[1] - Range[0] + 1;
+    for (let attempt = 0; attempt < attempts; attempt++) {
+      const allocated = {
+        ...port,
+        PublishedPort: Range === undefined ? await this.#findFreePort(Protocol) : Range[0] + attempt,
+      };
+      const key = reservationKey(allocated);
+      if (own.some((other) => reservationKey(other) === key)) continue;
+      if ((await this.#reservations.reserve(id, [key])).size === 0) return allocated;
     }
     throw portInUse(port);
   }
 }
 
-function portInUse({ Protocol: protocol = 'tcp', PublishedPort: port = 0 }: PortConfig): Error {
+/** Returns the name under which netd binds a port. Node.js cannot bind SCTP ports, so each has one owner on all addresses. */
+function reservationKey(port: HostPortConfig): string {
+  return port.HostIp === undefined || port.Protocol === 'sctp' ? portKey(port) : `${portKey(port)}@${port.HostIp}`;
+}
+
+function portInUse({ Protocol: protocol = 'tcp', PublishedPort: port = 0, HostIp, Range }: HostPortConfig): Error {
+  if (HostIp !== undefined || Range !== undefined)
+    return networkError('host-address-port-in-use', {
+      address: HostIp ?? '0.0.0.0',
+      ports: `${Range?.join('-') ?? port}/${protocol}`,
+    });
   return networkError('host-port-in-use', { port, protocol });
 }

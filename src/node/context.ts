@@ -39,6 +39,8 @@ export interface NodeConfig {
   readonly labels: readonly string[];
   /** The addresses or subnets at which ports are published, besides loopback. If empty, all addresses are used. */
   readonly publishAddresses: readonly string[];
+  /** The network of a standalone container that names none, on the embedded engine. */
+  readonly defaultNetwork: 'bridge' | 'none';
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 

@@ -71,6 +71,30 @@ export const nodeError = defineErrors({
     kind: 'conflict',
     message: ({ reason }: { reason: string }) => `this node does not support overlay networks: ${reason}`,
   },
+  'container-network-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) => `network ${name} not found`,
+  },
+  'container-endpoint-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'local-network-name-taken': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `network with name ${name} already exists`,
+  },
+  'local-network-overlaps': {
+    kind: 'forbidden',
+    message: ({ name, range }: { name: string; range: string }) =>
+      `Pool overlaps with other one on this address space: ${range} is in use on this node, so create network ${name} with another subnet`,
+  },
+  'local-network-in-use': {
+    kind: 'forbidden',
+    message: ({ name, id, containers }: { name: string; id: string; containers: readonly string[] }) =>
+      `error while removing network: network ${name} id ${id} has active endpoints: stop or disconnect ${containers.join(', ')}`,
+  },
+  'local-networks-unsupported': {
+    kind: 'notImplemented',
+    message: ({ reason }: { reason: string }) =>
+      `containers on this node can use only the networks host and none: ${reason}`,
+  },
   'network-config-missing': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>

@@ -127,7 +127,9 @@ export class Daemon {
 
   async #writeConfiguration(): Promise<string> {
     const file = join(this.directory, 'ruche.json');
-    await writeFile(file, JSON.stringify({ group: 'root', ...this.#options.configuration }));
+    // Standalone containers must not create links or firewall rules in the host's own namespace.
+    const defaultNetwork = this.#options.network === undefined ? 'none' : 'bridge';
+    await writeFile(file, JSON.stringify({ group: 'root', defaultNetwork, ...this.#options.configuration }));
     return file;
   }
 

@@ -18,6 +18,7 @@ import { Router } from '../http/router.ts';
 import { createHttpServer, type HttpOptions } from '../http/server.ts';
 import { createEmbeddedBackend } from './backend.ts';
 import type { LocalImages } from './local-images.ts';
+import type { NetworkStores } from './networks.ts';
 
 type Server = ReturnType<typeof createServer>;
 let server: Server;
@@ -70,11 +71,10 @@ function engine(overrides: Partial<LocalEngine>): LocalEngine {
 
 async function serve(overrides: { containers?: Partial<LocalEngine>; images?: Partial<LocalImages> }): Promise<number> {
   const log = { warn: () => undefined, error: () => undefined };
-  const configNetworks = { all: [], change: async () => undefined };
   const backend = createEmbeddedBackend(
     engine(overrides.containers ?? {}),
     (overrides.images ?? {}) as LocalImages,
-    configNetworks,
+    {} as NetworkStores,
   );
   const options: HttpOptions = {
     router: new Router(engineRoutes(backend)),

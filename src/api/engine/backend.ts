@@ -10,7 +10,7 @@ import { diskUsageHandlers } from './disk-usage.ts';
 import { execHandlers, startExecUpgraded } from './exec.ts';
 import { imageHandlers } from './images.ts';
 import type { LocalImages } from './local-images.ts';
-import type { ConfigNetworkStore } from './networks.ts';
+import type { NetworkStores } from './networks.ts';
 import { handleLocalNetworkRequest } from './networks.ts';
 import { volumeHandlers } from './volumes.ts';
 
@@ -34,7 +34,7 @@ const unsupportedHandlers: EngineHandlers = {
 export function createEmbeddedBackend(
   engine: LocalEngine,
   images: LocalImages,
-  configNetworks: ConfigNetworkStore,
+  networks: NetworkStores,
 ): EngineBackend {
   const handlers: EngineHandlers = {
     ...diskUsageHandlers(engine, images),
@@ -58,6 +58,6 @@ export function createEmbeddedBackend(
         ...(upgrade && { upgrade }),
       };
     },
-    requestNetworks: (request) => handleLocalNetworkRequest({ engine, configNetworks }, request),
+    requestNetworks: (request) => handleLocalNetworkRequest(engine, networks, request),
   };
 }

@@ -105,9 +105,6 @@ async function inspect(engine: LocalEngine, exchange: Exchange): Promise<Contain
 }
 
 /** The warning for a standalone container with the default network mode. Docker Engine would connect it to a bridge. */
-const LOOPBACK_ONLY_WARNING =
-  "This container has only a loopback interface: the embedded engine does not yet provide networking for standalone containers. Use --network host to share the host's network.";
-
 async function create(
   engine: LocalEngine,
   images: Pick<LocalImages, 'requirePlatform'>,
@@ -121,8 +118,12 @@ async function create(
   const request = { ...body, Image, ...(StopTimeout !== undefined && { StopTimeout: Number(StopTimeout) }) };
   const name = exchange.query.get('name') ?? '';
   const Id = await engine.createContainer(name, request, { signal: exchange.signal });
-  const isLoopbackOnly = ['', 'default'].includes(request.HostConfig?.NetworkMode ?? '');
-  return json({ Id, Warnings: isLoopbackOnly ? [LOOPBACK_ONLY_WARNING] : [] }, 201);
+  const { NetworkMode, PortBindings = {} } = request.HostConfig ?? {};
+  const discardsPorts = NetworkMode === 'host' && Object.keys(PortBindings).length > 0;
+  return json(
+    { Id, Warnings: discardsPorts ? ['Published ports are discarded when using host network mode'] : [] },
+    201,
+  );
 }
 
 async function pause(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {

@@ -5,4 +5,4 @@
 
 export { createEmbeddedBackend } from './backend.ts';
 export type { LocalImages } from './local-images.ts';
-export type { ConfigNetwork, ConfigNetworkStore } from './networks.ts';
+export type { BridgeNetwork, BridgeNetworkStore, ConfigNetwork, ConfigNetworkStore } from './networks.ts';

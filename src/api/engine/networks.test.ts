@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LocalEngine } from '../../engine/index.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
-import type { ConfigNetwork, ConfigNetworkStore } from './networks.ts';
+import type { BridgeNetworkStore, ConfigNetwork, ConfigNetworkStore } from './networks.ts';
 import { handleLocalNetworkRequest } from './networks.ts';
 
 // The handler uses only this method.
@@ -17,11 +17,18 @@ const configNetworks: ConfigNetworkStore = {
   },
 };
 
+const bridges: BridgeNetworkStore = {
+  all: [{ Id: 'b'.repeat(64), Created: '', Spec: { Name: 'bridge' }, pools: [], mtu: 0 }],
+  add: () => Promise.reject(new Error('unexpected call')),
+  remove: () => Promise.reject(new Error('unexpected call')),
+};
+
 const request = (method: LocalNetworkRequest['method'], path: string, query = '', body?: object) => {
   const text = body === undefined ? undefined : JSON.stringify(body);
   const { signal } = new AbortController();
   return handleLocalNetworkRequest(
-    { engine, configNetworks },
+    engine,
+    { configNetworks, bridges },
     { method, path: `/networks${path}`, query, body: text, apiMinor: 51, signal },
   );
 };
@@ -37,7 +44,7 @@ test('creates, inspects and removes a config-only network', async () => {
   const IPAM = { Config: [{ Subnet: '192.0.2.0/24' }] };
   await request('POST', '/create', '', { ...config, IPAM });
   await expect(request('POST', '/create', '', config)).rejects.toMatchObject({ code: 'network-name-taken' });
-  await expect(request('POST', '/create', '', { ...config, Internal: true })).rejects.toMatchObject({
+  await expect(request('POST', '/create', '', { ...config, Name: 'other', Internal: true })).rejects.toMatchObject({
     kind: 'forbidden',
   });
   expect(await request('GET', '/lan')).toMatchObject({ ...config, Driver: 'null', Scope: 'local', IPAM });
@@ -45,11 +52,19 @@ test('creates, inspects and removes a config-only network', async () => {
   await expect(request('GET', '/lan')).rejects.toMatchObject({ kind: 'notFound' });
 });
 
-test('rejects other networks, unknown drivers and manual connects', async () => {
-  await expect(request('POST', '/create', '', { Name: 'n' })).rejects.toMatchObject({ code: 'not-implemented' });
+test.each([
+  ['--driver macvlan', { Driver: 'macvlan' }],
+  ['--config-from', { ConfigFrom: { Network: 'lan' } }],
+  ['--opt com.docker.network.bridge.enable_icc', { Options: { 'com.docker.network.bridge.enable_icc': 'false' } }],
+])('rejects a local network with %s', async (flag, settings) => {
+  await expect(request('POST', '/create', '', { Name: 'n', ...settings })).rejects.toThrow(
+    `${flag} is not implemented`,
+  );
+});
+
+test('rejects unknown drivers', async () => {
   const unknown = { kind: 'notFound', message: 'plugin "nosuch" not found' };
   await expect(request('POST', '/create', '', { Name: 'n', Driver: 'nosuch' })).rejects.toMatchObject(unknown);
-  await expect(request('POST', '/host/connect', '', {})).rejects.toMatchObject({ code: 'not-implemented' });
 });
 
 test('filters the network list', async () => {

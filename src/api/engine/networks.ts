@@ -1,16 +1,23 @@
-import { baseError } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { controlError } from '../../control/index.ts';
 import { type LocalEngine, localNetworkId } from '../../engine/index.ts';
-import { acceptNetworkSpec, modelError, type NetworkSpec } from '../../model/index.ts';
+import {
+  acceptNetworkSpec,
+  decodeJson,
+  MTU_OPTION,
+  modelError,
+  type NetworkSpec,
+  networkConnectSchema,
+} from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { anyValue, type Filters, hasAllLabels, matchesNamePattern, parseFilters } from '../http/filters.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
+import { matchesLabelFilters, pruneCutoff } from '../swarm/networks/remove.ts';
 import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-network.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
 
-/** The predefined networks: a link to the host, the host's own network stack, and loopback only. */
+/** The predefined networks besides the default bridge: the host's own network stack, and loopback only. */
 const predefinedNetworks = [
-  { Name: 'bridge', Driver: 'bridge' },
   { Name: 'host', Driver: 'host' },
   { Name: 'none', Driver: 'null' },
 ] as const;
@@ -18,54 +25,143 @@ const predefinedNetworks = [
 /** The network drivers built into Docker. For any other driver, Docker reports that the plugin was not found. */
 const knownDrivers = new Set(['', 'default', 'bridge', 'host', 'null', 'none', 'macvlan', 'ipvlan', 'overlay']);
 
-export interface LocalNetworkPorts {
-  readonly engine: LocalEngine;
-  readonly configNetworks: ConfigNetworkStore;
+/** Bridge options that are accepted with these values, which describe what every bridge does. */
+const defaultOptions: Readonly<Record<string, string>> = {
+  'com.docker.network.bridge.enable_icc': 'true',
+  'com.docker.network.bridge.enable_ip_masquerade': 'true',
+  'com.docker.network.enable_ipv4': 'true',
+};
+
+/** A local bridge network. */
+export interface BridgeNetwork extends ConfigNetwork {
+  readonly Id: string;
+  /** The allocated subnets and their gateways. */
+  readonly pools: NonNullable<NonNullable<NetworkSpec['IPAM']>['Config']>;
+  readonly mtu: number;
 }
 
+export interface BridgeNetworkStore {
+  /** Includes the default bridge. */
+  readonly all: readonly BridgeNetwork[];
+  /** Creates a network and returns its ID. Rejects if its name or subnet is in use. */
+  add(spec: NetworkSpec, created: string): Promise<string>;
+  /** Rejects with `local-network-in-use` if a container is running on the network. */
+  remove(network: BridgeNetwork): Promise<void>;
+}
+
+export interface NetworkStores {
+  readonly configNetworks: ConfigNetworkStore;
+  readonly bridges: BridgeNetworkStore;
+}
+
+const isPredefined = (name = '') => ['bridge', 'host', 'none'].includes(name);
+
 /**
- * Handles a network request for the embedded engine. It exposes the predefined networks, config-only networks, and the
- * swarm networks that local containers are attached to. Tasks that name no network are on `bridge`. Users can create
- * only config-only networks.
+ * Handles a network request for the embedded engine. It exposes the predefined networks, local bridges, config-only
+ * networks, and the swarm networks that local containers are attached to. Tasks that name no network are shown on `bridge`.
  */
 export async function handleLocalNetworkRequest(
-  { engine, configNetworks }: LocalNetworkPorts,
+  engine: LocalEngine,
+  stores: NetworkStores,
   request: LocalNetworkRequest,
 ): Promise<unknown> {
-  const [, , name = '', ...extraSegments] = request.path.split('/').map(decodeURIComponent);
-  const query = new URLSearchParams(request.query.slice(1));
-  if (extraSegments.length > 0)
-    throw baseError('not-implemented', { what: `manually ${extraSegments[0]}ing containers (docker network)` });
+  const { bridges, configNetworks } = stores;
+  const [, , name = '', action] = request.path.split('/').map(decodeURIComponent);
+  const filters = parseFilters(new URLSearchParams(request.query.slice(1)));
+  const local = [
+    ...bridges.all.map(describeBridge),
+    ...predefinedNetworks.map(describe),
+    ...configNetworks.all.map(describeConfig),
+  ];
+  if (action !== undefined) {
+    const { Container = '', EndpointConfig = {} } = decodeJson(networkConnectSchema, request.body ?? '{}');
+    const [id, network] = [engine.findContainer(Container), find(local, name)?.Name ?? name];
+    return await (action === 'connect'
+      ? engine.connectNetwork(id, network, EndpointConfig)
+      : engine.disconnectNetwork(id, network));
+  }
   if (request.method === 'POST')
-    return name === 'prune' ? { NetworksDeleted: null } : await create(configNetworks, request);
+    return await (name === 'prune' ? prune(bridges, filters) : create(stores, local, request));
   // The summaries are in Engine API format.
   const running = (await engine.listContainerSummaries({ all: false, filters: {} })) as readonly ListedContainer[];
   const joined = joinedNetworks(running);
-  const swarmNetworks = joined.filter(({ Name }) => !predefinedNetworks.some((predefined) => predefined.Name === Name));
-  const all = [...predefinedNetworks.map(describe), ...configNetworks.all.map(describeConfig), ...swarmNetworks];
-  if (name === '') return applyFilters(all, parseFilters(query));
+  const swarmNetworks = joined.filter(({ Id }) => !local.some((network) => network.Id === Id));
+  const all = [...local, ...swarmNetworks];
+  if (name === '') return applyFilters(all, filters, new Set(joined.map(({ Id }) => Id)));
   const network = find(all, name);
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id: name });
-  if (request.method === 'DELETE') {
-    if (swarmNetworks.includes(network)) throw apiError('worker-not-manager');
-    if (!network.ConfigOnly) throw apiError('network-predefined', { name: network.Name });
-    return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
-  }
-  return { ...network, Containers: joined.find(({ Id }) => Id === network.Id)?.Containers ?? {} };
+  if (request.method === 'GET')
+    return { ...network, Containers: joined.find(({ Id }) => Id === network.Id)?.Containers ?? {} };
+  if (swarmNetworks.includes(network)) throw apiError('worker-not-manager');
+  if (isPredefined(network.Name)) throw apiError('network-predefined', { name: network.Name });
+  const bridge = bridges.all.find(({ Id }) => Id === network.Id);
+  if (bridge !== undefined) return await bridges.remove(bridge);
+  return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
 }
 
-async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: LocalNetworkRequest): Promise<object> {
+async function create(
+  { bridges, configNetworks }: NetworkStores,
+  existing: readonly ApiNetwork[],
+  { body = '{}' }: LocalNetworkRequest,
+): Promise<object> {
   const spec = JSON.parse(body) as NetworkSpec; // The API has already validated this body.
-  const { ConfigOnly, Driver = '', Name = '' } = spec;
-  if (ConfigOnly === true) {
-    if (predefinedNetworks.some((existing) => existing.Name === Name))
-      throw apiError('network-name-taken', { name: Name });
-    await addConfigNetwork(configNetworks, spec, new Date().toISOString());
-    return { Id: localNetworkId(Name), Warning: '' };
-  }
+  const { ConfigOnly, Name: name = '' } = spec;
+  if (isPredefined(name) || name === 'default') throw apiError('network-name-reserved', { name });
+  if (existing.some(({ Name }) => Name === name)) throw apiError('network-name-taken', { name });
+  const created = new Date().toISOString();
+  if (ConfigOnly !== true) return { Id: await bridges.add(acceptBridgeSpec(spec), created), Warning: '' };
+  await addConfigNetwork(configNetworks, spec, created);
+  return { Id: localNetworkId(name), Warning: '' };
+}
+
+/** Validates the spec of a local network, and rejects the settings that would have no effect. */
+function acceptBridgeSpec(spec: NetworkSpec): NetworkSpec {
+  const { ConfigFrom, Driver = '', EnableIPv4, IPAM, Name = '', Options = {} } = spec;
   if (!knownDrivers.has(Driver)) throw modelError('network-driver-unknown', { name: Driver });
-  const what = `creating local networks (docker network create --driver ${Driver || 'bridge'})`;
-  throw baseError('not-implemented', { what });
+  if (!/^\w[\w.-]*$/.test(Name)) throw modelError('network-name-invalid', { name: Name });
+  const options = Object.entries(Options).filter(([name, value]) => defaultOptions[name] !== value);
+  const flag = [
+    !['', 'default', 'bridge'].includes(Driver) && `--driver ${Driver}`,
+    ConfigFrom?.Network && '--config-from',
+    EnableIPv4 === false && '--ipv4=false',
+    Object.keys(IPAM?.Options ?? {}).length > 0 && '--ipam-opt',
+    ...options.map(([name]) => name !== MTU_OPTION && `--opt ${name}`),
+  ].find(Boolean);
+  if (flag) throw apiError('embedded-engine-unsupported', { what: `creating a local network with ${flag}` });
+  // The stricter rules for the names of swarm networks do not apply.
+  return {
+    ...acceptNetworkSpec({ ...spec, Name: 'local', Driver: 'bridge', Options: Object.fromEntries(options) }),
+    Name,
+  };
+}
+
+async function prune(bridges: BridgeNetworkStore, filters: Filters): Promise<object> {
+  const before = pruneCutoff(filters, Date.now());
+  const NetworksDeleted: string[] = [];
+  for (const network of bridges.all) {
+    const { Name = '' } = network.Spec;
+    if (isPredefined(Name) || !matchesLabelFilters(filters, network) || Date.parse(network.Created) >= before) continue;
+    try {
+      await bridges.remove(network);
+      NetworksDeleted.push(Name);
+    } catch (error) {
+      if (!(error instanceof RucheError && error.code === 'local-network-in-use')) throw error;
+    }
+  }
+  return { NetworksDeleted };
+}
+
+function describeBridge({ Id, Created, Spec, pools }: BridgeNetwork): ApiNetwork {
+  const { Attachable = false, Internal = false, Labels = {}, Name = '', Options = {} } = Spec;
+  const base = syntheticNetwork({ Name, Id, Scope: 'local', Driver: 'bridge', ipamDriver: 'default', Options, Labels });
+  return {
+    ...base,
+    Created,
+    Attachable,
+    Internal,
+    EnableIPv6: pools.length > 1,
+    IPAM: { ...base.IPAM, Config: pools },
+  };
 }
 
 function describe({ Name, Driver }: (typeof predefinedNetworks)[number]) {
@@ -82,15 +178,19 @@ function describeConfig({ Created, Spec }: ConfigNetwork): ApiNetwork {
   return { ...base, Created, EnableIPv6, IPAM: { ...base.IPAM, Config: IPAM?.Config ?? [] }, ConfigOnly: true };
 }
 
-function applyFilters(all: readonly ApiNetwork[], filters: Filters): readonly ApiNetwork[] {
+function applyFilters(all: readonly ApiNetwork[], filters: Filters, inUse: ReadonlySet<string>): readonly ApiNetwork[] {
   return all.filter(
-    ({ Name, Id, Driver, Scope, Labels, ConfigOnly }) =>
+    ({ Name, Id, Driver, Scope, Labels }) =>
       anyValue(filters, 'name', (value) => matchesNamePattern(Name, value)) &&
       anyValue(filters, 'id', (value) => Id.includes(value)) &&
       anyValue(filters, 'driver', (value) => Driver === value) &&
       anyValue(filters, 'scope', (value) => Scope === value) &&
-      anyValue(filters, 'type', (value) => value === (ConfigOnly || Scope === 'swarm' ? 'custom' : 'builtin')) &&
-      anyValue(filters, 'dangling', (value) => ['0', 'false'].includes(value)) &&
+      anyValue(filters, 'type', (value) => value === (isPredefined(Name) ? 'builtin' : 'custom')) &&
+      anyValue(
+        filters,
+        'dangling',
+        (value) => ['0', 'false'].includes(value) === (isPredefined(Name) || inUse.has(Id)),
+      ) &&
       hasAllLabels(filters.get('label'), Labels),
   );
 }

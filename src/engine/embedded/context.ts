@@ -1,5 +1,6 @@
 import type { Clock, Random, Semaphore } from '../../base/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
+import type { ContainerNetworking } from '../interface/networking.ts';
 import type { AutoRemover } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
 import type { Restarter } from './containers/restarter.ts';
@@ -30,6 +31,8 @@ export interface EngineContext {
   readonly host: HostInfo;
   readonly runDirectory: string;
   readonly resolveBindSource?: ResolveBindSource | undefined;
+  /** Set after recovery. Without it, standalone containers can use only the networks `host` and `none`. */
+  networking?: ContainerNetworking | undefined;
   readonly files: FileWorker;
   readonly journal: Journal;
   readonly containers: ContainerTable;

@@ -22,6 +22,7 @@ import type {
   UnpackOptions,
   WaitCondition,
 } from '../interface/local.ts';
+import type { ContainerNetworking, EndpointSettings } from '../interface/networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from '../interface/volumes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import type { Container } from './containers/container.ts';
@@ -30,6 +31,7 @@ import { handleExit, sweep } from './containers/exit.ts';
 import { toContainerInspect } from './containers/inspect.ts';
 import { pruneContainers, writableLayerSizes } from './containers/prune.ts';
 import { recover } from './containers/recover.ts';
+import { connectNetwork, disconnectNetwork, restoreSandboxes } from './containers/sandbox.ts';
 import { startContainer } from './containers/start.ts';
 import { containerStats } from './containers/stats.ts';
 import {
@@ -82,6 +84,11 @@ export interface EmbeddedEngine extends LocalEngine {
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
 }
 
+interface NetworkingOptions {
+  /** Opens the networks of standalone containers. It is called after recovery and before any container can start. */
+  readonly openNetworking?: (engine: EmbeddedEngine) => Promise<ContainerNetworking>;
+}
+
 function toEngineImage(image: ResolvedImage): EngineImage {
   const { id, repoDigests, config } = image;
   return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
@@ -116,11 +123,13 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     this.startParallelism = maxConcurrentStarts(context.host);
   }
 
-  async open(): Promise<void> {
+  async open({ openNetworking }: NetworkingOptions): Promise<void> {
     const { exits, volumes, log } = this.#context;
     await volumes.load();
     await this.#execs.recover();
     await recover(this.#context);
+    this.#context.networking = await openNetworking?.(this);
+    await restoreSandboxes(this.#context);
     exits.watch(
       (id) => {
         handleExit(this.#context, id).catch((cause: unknown) =>
@@ -261,6 +270,14 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async updateContainer(id: ContainerId, update: HostConfig): Promise<void> {
     return updateContainer(this.#context, this.#require(id), update);
+  }
+
+  async connectNetwork(id: ContainerId, network: string, settings: EndpointSettings): Promise<void> {
+    return connectNetwork(this.#context, this.#require(id), network, settings);
+  }
+
+  async disconnectNetwork(id: ContainerId, network: string): Promise<void> {
+    return disconnectNetwork(this.#context, this.#require(id), network);
   }
 
   exportContainer(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array> {
@@ -410,8 +427,10 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
  * @throws {RucheError} If a prerequisite is missing: root, runc, conmon or the seccomp profile. The message explains
  *   the fix.
  */
-export async function createEmbeddedEngine(options: EmbeddedEngineOptions): Promise<EmbeddedEngine> {
+export async function createEmbeddedEngine(
+  options: EmbeddedEngineOptions & NetworkingOptions,
+): Promise<EmbeddedEngine> {
   const engine = new EmbeddedEngineImpl(await createContext(options), options);
-  await engine.open();
+  await engine.open(options);
   return engine;
 }

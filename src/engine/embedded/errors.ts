@@ -65,7 +65,7 @@ export const embeddedError = defineErrors({
   'container-host-gateway': {
     kind: 'notImplemented',
     message: ({ entry }: { entry: string }) =>
-      `--add-host ${entry} cannot work, because this container has only a loopback interface: use --network host, or run it as a service`,
+      `--add-host ${entry} cannot work, because this container has only a loopback interface: connect it to a network`,
   },
   'container-host-entry-invalid': {
     kind: 'invalid',
@@ -130,6 +130,37 @@ export const embeddedError = defineErrors({
     kind: 'internal',
     message: ({ reason }: { reason: string }) =>
       `failed to create shim task: OCI runtime create failed: ${reason}: unknown`,
+  },
+  'container-network-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'container-network-exclusive': {
+    kind: 'invalid',
+    message: ({ mode }: { mode: string }) =>
+      `the network mode ${mode} cannot be changed or combined with other networks: create the container with the networks that it needs`,
+  },
+  'container-network-of-task': {
+    kind: 'forbidden',
+    message: ({ name }: { name: string }) =>
+      `container ${name} belongs to a service: change its networks with \`docker service update\``,
+  },
+  'container-network-owner-stopped': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `cannot join network of a non running container: ${name}`,
+  },
+  'container-overlay-attached': {
+    kind: 'conflict',
+    message: ({ name, network }: { name: string; network: string }) =>
+      `${name} is already attached to network ${network}`,
+  },
+  'container-already-connected': {
+    kind: 'forbidden',
+    message: ({ name, network }: { name: string; network: string }) =>
+      `endpoint with name ${name} already exists in network ${network}`,
+  },
+  /** Docker's wording depends on the container's state. */
+  'container-not-connected': {
+    kind: 'internal',
+    message: ({ id, network, isRunning }: { id: string; network: string; isRunning: boolean }) =>
+      `container ${id} is not connected to ${isRunning ? '' : 'the '}network ${network}`,
   },
   'container-network-removed': {
     kind: 'conflict',

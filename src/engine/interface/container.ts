@@ -1,4 +1,5 @@
 import type { ContainerId, Healthcheck, Integer, Mount } from '../../model/index.ts';
+import type { EndpointSettings } from './networking.ts';
 
 /**
  * The configuration of a new container, in the shape of the Engine API's `POST /containers/create` body. Both engines
@@ -28,18 +29,22 @@ export interface ContainerCreate {
   /** Container paths that get an anonymous volume, as sent by `docker run -v /path`. */
   readonly Volumes?: Readonly<Record<string, unknown>>;
   readonly MacAddress?: string;
+  readonly NetworkDisabled?: boolean;
   /** Keyed by port and protocol, for example `80/tcp`. */
   readonly ExposedPorts?: Readonly<Record<string, object>>;
   readonly HostConfig?: HostConfig;
-  /** Endpoint settings for each network. Ruche's own engines do not support them yet. */
-  readonly NetworkingConfig?: { readonly EndpointsConfig?: Readonly<Record<string, object | null>> };
+  /** Endpoint settings for each network. */
+  readonly NetworkingConfig?: { readonly EndpointsConfig?: Readonly<Record<string, EndpointSettings | null>> };
 }
 
 export interface HostConfig {
   readonly NetworkMode?: string;
   /** Height and width of the client's terminal. */
   readonly ConsoleSize?: readonly Integer[];
-  readonly PortBindings?: Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }>>>;
+  readonly PortBindings?: Readonly<
+    Record<string, ReadonlyArray<{ readonly HostIp?: string; readonly HostPort?: string }>>
+  >;
+  readonly PublishAllPorts?: boolean;
   readonly Memory?: Integer;
   readonly MemorySwap?: Integer;
   readonly MemorySwappiness?: Integer;

@@ -2,6 +2,7 @@ import type { ContainerId } from '../../model/index.ts';
 import type { HostConfig } from './container.ts';
 import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
+import type { EndpointSettings } from './networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from './volumes.ts';
 
 /** A container event in the format of `GET /events`. */
@@ -91,6 +92,9 @@ export interface LocalEngine extends Engine, ExecEngine {
   /** Freezes all processes of the container until `unpauseContainer` is called. */
   pauseContainer(id: ContainerId): Promise<void>;
   unpauseContainer(id: ContainerId): Promise<void>;
+  /** Connects a standalone container to the network with this name or ID. A stopped container joins it when it starts. */
+  connectNetwork(id: ContainerId, network: string, settings: EndpointSettings): Promise<void>;
+  disconnectNetwork(id: ContainerId, network: string): Promise<void>;
   renameContainer(id: ContainerId, name: string): Promise<void>;
   /** Changes resource limits and the restart policy. Fields with a zero value are unchanged. */
   updateContainer(id: ContainerId, update: HostConfig): Promise<void>;

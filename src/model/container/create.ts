@@ -125,6 +125,12 @@ const endpointSettingsSchema = struct('network.EndpointSettings', {
   DNSNames: list(string()),
 });
 
+/** The body of `POST /networks/{id}/connect` and `POST /networks/{id}/disconnect`. */
+export const networkConnectSchema = struct('network.ConnectOptions', {
+  Container: string(),
+  EndpointConfig: endpointSettingsSchema,
+});
+
 /** The body of `POST /containers/create`. */
 export const containerCreateSchema = struct('container.CreateRequest', {
   Hostname: string(),

@@ -97,6 +97,10 @@ export interface TaskInNetwork extends BaseRecord {
    * empty, only the task itself can reach its servers.
    */
   readonly NameServers?: readonly string[];
+  /** Set by the node itself for a standalone container that does not use the derived MAC address. */
+  readonly MacAddress?: string;
+  /** Set by the node itself for a standalone container. The lowest rank provides the default route. Defaults to `Interface`. */
+  readonly RouteRank?: number;
 }
 
 export interface ServiceInNetwork extends BaseRecord {

@@ -69,8 +69,10 @@ function taskChainName(task: string): string {
 export const DNS_RATE_LIMIT = 'limit rate over 5000/second burst 250 packets';
 
 /** @param forwarded The subnets to and from which the task may forward packets. */
-function antiSpoofingRules({ addresses }: LocalTask, forwarded: readonly string[]): readonly string[] {
-  const mac = deriveMac(addresses);
+function antiSpoofingRules(
+  { addresses, mac = deriveMac(addresses) }: LocalTask,
+  forwarded: readonly string[],
+): readonly string[] {
   const ipv4Addresses = addresses.filter(isIpv4).map(stripPrefixLength).join(', ');
   const ipv6Addresses = addresses.filter((address) => !isIpv4(address)).map(stripPrefixLength);
   return [

@@ -182,6 +182,15 @@ function findConflict(pools: readonly Pool[], ranges: readonly string[]): RucheE
 function newLease({ Driver }: NetworkRecord, inUse: readonly string[], context: BridgeContext): BridgeLease {
   const settings: NetworkSettings =
     Driver?.ConfigFrom === undefined ? (Driver ?? {}) : context.settingsOf(Driver.ConfigFrom);
+  return leaseFor(settings, inUse, freeSubnet);
+}
+
+/** Returns an empty lease for a bridge. Throws if its settings are unusable or its subnets overlap a range in `inUse`. */
+export function leaseFor(
+  settings: NetworkSettings,
+  inUse: readonly string[],
+  chooseSubnet: (inUse: readonly string[]) => string,
+): BridgeLease {
   checkAllocatable(settings);
   const { IPAM, Options = {}, EnableIPv6 } = settings;
   const { [MTU_OPTION]: mtu, ...others } = Options;
@@ -194,7 +203,7 @@ function newLease({ Driver }: NetworkRecord, inUse: readonly string[], context: 
   if (ipv4Pools.length > 1 || ipv6Pools.length > 1)
     throw unusable('a bridge can have only one subnet per address family');
   if (EnableIPv6 === true && ipv6Pools.length === 0) throw unusable('IPv6 on a bridge requires an IPv6 --subnet');
-  const pools = [...(ipv4Pools.length > 0 ? ipv4Pools : [{ Subnet: freeSubnet(inUse) }]), ...ipv6Pools].map(
+  const pools = [...(ipv4Pools.length > 0 ? ipv4Pools : [{ Subnet: chooseSubnet(inUse) }]), ...ipv6Pools].map(
     canonicalPool,
   );
   const conflict = findConflict(pools, inUse);

@@ -201,12 +201,15 @@ function buildHostPorts(
   return [...byTask].flatMap(([id, ports]) => {
     const address = addresses.get(id);
     if (address === undefined) return [];
-    return ports.map(({ Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0 }) => ({
-      protocol,
-      published,
-      address,
-      target,
-    }));
+    return ports.map(
+      ({ Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0, HostIp }) => ({
+        ...(HostIp !== undefined && HostIp !== '0.0.0.0' && { hostAddress: HostIp }),
+        protocol,
+        published,
+        address,
+        target,
+      }),
+    );
   });
 }
 
@@ -230,7 +233,7 @@ function chooseTaskRoutes(all: readonly GroupedRecords[], self: LocalNode): Task
       if (task.NodeID !== self.nodeId) continue;
       const { namespace, interface: number } = containerInterface(task, self);
       // External networks rank before internal ones.
-      const rank = (isExternal ? 0 : 1_000) + (network.Ingress ? -1 : number);
+      const rank = (isExternal ? 0 : 1_000) + (network.Ingress ? -1 : (task.RouteRank ?? number));
       if (rank < (found.get(namespace)?.rank ?? Number.POSITIVE_INFINITY))
         found.set(namespace, { network: network.Network, isExternal, rank });
     }
@@ -268,7 +271,7 @@ function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: Ta
 
 const buildLocalTask = memoize(
   (
-    { ID: id, Addresses: addresses, IsForwarding: isForwarding }: TaskInNetwork,
+    { ID: id, Addresses: addresses, IsForwarding: isForwarding, MacAddress: mac }: TaskInNetwork,
     namespace: string,
     index: number,
     hasDefaultRoute: boolean,
@@ -282,6 +285,7 @@ const buildLocalTask = memoize(
     interface: index,
     ...(ownsRoutes && { ownsRoutes }),
     ...(isForwarding && { isForwarding }),
+    ...(mac !== undefined && { mac }),
     ...(hasEngineResolver && { hasEngineResolver }),
     ...(otherNameServers && { otherNameServers }),
     addresses,

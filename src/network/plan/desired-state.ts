@@ -67,7 +67,15 @@ export interface LocalAllocations {
   /** The addresses of tasks without networks. */
   readonly defaultBridgeAddresses: ReadonlyMap<TaskId, string>;
   /** The host-mode ports of each task. */
-  readonly hostPorts: ReadonlyMap<TaskId, readonly PortConfig[]>;
+  readonly hostPorts: ReadonlyMap<TaskId, readonly HostPortConfig[]>;
+}
+
+/** A host-mode port. Only standalone containers use the additional fields. */
+export interface HostPortConfig extends PortConfig {
+  /** The IPv4 address of the host on which the port is published. Defaults to all addresses. */
+  readonly HostIp?: string;
+  /** The first and last port from which a free one is chosen. */
+  readonly Range?: readonly [number, number];
 }
 
 /** A task without networks. It has only a link to the host. */
@@ -82,6 +90,8 @@ export interface DefaultBridgeTask {
 export interface HostPort {
   readonly protocol: Protocol;
   readonly published: number;
+  /** Set if the port is published on only this address of the host. */
+  readonly hostAddress?: string;
   /** The task's address. */
   readonly address: string;
   readonly target: number;
@@ -138,6 +148,8 @@ export interface LocalTask {
   /** The index of the task's interface. Interfaces are numbered in the order of the task's networks. */
   readonly interface: number;
   readonly addresses: readonly string[];
+  /** Overrides the MAC address that is derived from the addresses. */
+  readonly mac?: string;
   /** Whether the task's default route uses this network. */
   readonly hasDefaultRoute: boolean;
   /** Whether the plan gives the task no default route, and it reaches the DNS server through this network. */

@@ -22,7 +22,8 @@ const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @isolated_links oifname @isolated_l
  * traffic, and allow inbound connections only through published ports.
  */
 export function hostRules(desired: DesiredNetworks): RuleSet {
-  const { dataPath, members, networks, hostPorts, publishAddresses = [], isolatedLinks = [] } = desired;
+  const { dataPath, members, networks, publishAddresses = [], isolatedLinks = [] } = desired;
+  const hostPorts = desired.hostPorts.filter(({ hostAddress }) => hostAddress === undefined);
   const members6 = members.filter((address) => !isIpv4(address));
   const { prerouting, output, chains } = dataPathRules(desired);
   const external = networks.filter(({ isInternal, nodeAddresses }) => !isInternal && nodeAddresses.length > 0);
@@ -102,7 +103,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
         'dns_responses',
         ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`),
       ],
-      ...publishedChains(mesh, publishAddresses, dataPath),
+      ...publishedChains(mesh, publishAddresses, dataPath, desired.hostPorts),
       ...hostPorts.map((port) => [hostPortChainName(port), hostPortRules(port)] as const),
     ]),
   };
@@ -137,6 +138,7 @@ function publishedChains(
   mesh: DesiredNetwork | undefined,
   addresses: readonly string[],
   { address, publicAddress }: DesiredNetworks['dataPath'],
+  hostPorts: readonly HostPort[],
 ): ReadonlyArray<readonly [string, readonly string[]]> {
   const publishRanges = ['127.0.0.0/8', ...addresses.filter(isIpv4)].join(', ');
   const addressMatch = addresses.length === 0 ? '' : `ip daddr { ${publishRanges} } `;
@@ -150,7 +152,8 @@ function publishedChains(
     .flatMap((match) => [
       ...(mesh === undefined ? [] : [`${match} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
       `${match} vmap @host_ports`,
-    ]);
+    ])
+    .concat(hostPorts.flatMap(singleAddressRules));
   return [
     ['published_prerouting', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
     ['published_output', ['type nat hook output priority -100;', ...rules]],
@@ -178,6 +181,13 @@ function keyOf({ protocol, published }: Pick<HostPort, 'protocol' | 'published'>
 
 function hostPortChainName({ protocol, published }: HostPort): string {
   return `host_${protocol}_${published}`;
+}
+
+/** Returns the rule for a port that is published on one address. That address overrides `publishAddresses`. */
+function singleAddressRules({ hostAddress, protocol, published, address, target }: HostPort): readonly string[] {
+  return hostAddress === undefined
+    ? []
+    : [`ip daddr ${hostAddress} ${protocol} dport ${published} dnat ip to ${address}:${target}`];
 }
 
 function hostPortRules({ protocol, address, target }: HostPort): readonly string[] {

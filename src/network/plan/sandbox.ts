@@ -106,7 +106,7 @@ export function taskItems(network: TaskNetwork, task: LocalTask): readonly Item[
   const device = interfaceName(task);
   const addresses = task.addresses.map((address): Item => ({ kind: 'address', device, address }));
   return [
-    { kind: 'link', type: 'veth', name: device, mtu: network.mtu, mac: deriveMac(task.addresses) },
+    { kind: 'link', type: 'veth', name: device, mtu: network.mtu, mac: task.mac ?? deriveMac(task.addresses) },
     ...addresses,
     ...otherSubnetRoutes(network.subnets, task.addresses, device),
     // Sandboxes route only IPv4 outward. Without an IPv6 default route, clients do not wait for IPv6 timeouts.

@@ -14,7 +14,7 @@ const KERNEL_FORWARD_HOST = '127.0.0.1';
 const MAX_CONNECTIONS_PER_PORT = 10_000;
 
 /** The bind errors for a port that another process uses or that this process may not bind. */
-const PORT_UNAVAILABLE_CODES: readonly unknown[] = ['EADDRINUSE', 'EACCES'];
+const PORT_UNAVAILABLE_CODES: readonly unknown[] = ['EADDRINUSE', 'EACCES', 'EADDRNOTAVAIL'];
 /** The bind errors on a host without IPv6. */
 const NO_IPV6_CODES: readonly unknown[] = ['EAFNOSUPPORT', 'EADDRNOTAVAIL'];
 
@@ -59,7 +59,7 @@ export class PortBinder implements NetdService {
   }
 
   /**
-   * Binds these ports and releases all others.
+   * Binds these ports and releases all others. A name such as `tcp/8080@127.0.0.1` binds only that IPv4 address.
    *
    * @param addresses The local addresses at which clients are served. An empty list means all addresses.
    * @returns The ports that other processes are using.
@@ -144,8 +144,9 @@ export class PortBinder implements NetdService {
 
   /** Returns false if the port is unavailable. */
   async #open(name: string): Promise<boolean> {
+    const [port, address] = [portOf(name), name.split('@')[1]];
     try {
-      this.adopt(name, await (name.startsWith('udp/') ? bindUdp(portOf(name)) : listenTcp(portOf(name))));
+      this.adopt(name, await (name.startsWith('udp/') ? bindUdp(port, address) : listenTcp(port, address)));
       return true;
     } catch (cause) {
       if (PORT_UNAVAILABLE_CODES.includes(errorCode(cause))) return false;
@@ -162,22 +163,23 @@ export async function freePort(protocol: string): Promise<number> {
   return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
-async function listenTcp(port: number): Promise<HandoffSocket> {
+async function listenTcp(port: number, address?: string): Promise<HandoffSocket> {
   const server = createServer({ allowHalfOpen: true });
-  await once(server.listen(port), 'listening');
+  await once(server.listen(port, address), 'listening');
   return server;
 }
 
-async function bindUdp(port: number, type: 'udp6' | 'udp4' = 'udp6'): Promise<HandoffSocket> {
+async function bindUdp(port: number, address?: string): Promise<HandoffSocket> {
+  const type = address === undefined ? 'udp6' : 'udp4';
   const socket = createSocket(type);
   try {
-    await once(socket.bind({ port, exclusive: true }), 'listening');
+    await once(socket.bind({ port, address, exclusive: true }), 'listening');
     return socket;
   } catch (cause) {
     // Node.js does not close the socket after a failed bind.
     socket.close();
     if (type === 'udp4' || !NO_IPV6_CODES.includes(errorCode(cause))) throw cause;
-    return bindUdp(port, 'udp4');
+    return bindUdp(port, '0.0.0.0');
   }
 }
 
@@ -201,5 +203,5 @@ function isSctp(name: string): boolean {
 }
 
 function portOf(name: string): number {
-  return Number(name.slice(name.indexOf('/') + 1));
+  return Number(name.split(/[/@]/)[1]);
 }

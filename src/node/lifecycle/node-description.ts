@@ -7,7 +7,7 @@ import {
   parseGenericResources,
   type RucheVersion,
 } from '../../model/index.ts';
-import { hostRanges, mtuAt, privateAddressFor } from '../../network/index.ts';
+import { hostRanges, MAX_RANGES, mtuAt, privateAddressFor } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
 
 const NANO = 1_000_000_000;
@@ -41,7 +41,7 @@ export function withInternal(
   return {
     ...described,
     Internal: {
-      Ranges: hostRanges(),
+      Ranges: [...hostRanges(), ...(network.status.localRanges?.() ?? [])].slice(0, MAX_RANGES),
       ...(ManagerAddr !== undefined && { ManagerAddr }),
       ...(DataPath !== undefined && { DataPath }),
       Ruche: rucheVersion(version),

@@ -67,7 +67,8 @@ export const classes: readonly DifferenceClass[] = [
       /^\.message$|\.Status\.Err$/.test(path) &&
       typeof docker === 'string' &&
       docker !== '' &&
-      String(ruche).startsWith(docker),
+      // The CLI appends a line to some errors.
+      String(ruche).startsWith(docker.replace(/\nexit status 1$/, '')),
   },
   {
     name: 'empty-value',
@@ -141,14 +142,17 @@ export const classes: readonly DifferenceClass[] = [
       field(/\.Networks\.d\d+-network\d+x\.IPAMConfig$/, /^\{"IPv4Address":"[^"]+"\}$/, /^(null|\{\})$/),
       field(/\.Networks\.bridge\.IPAMConfig$/, /^null$/, /^\{"IPv4Address":"<ip>"\}$/),
       field(/\.(NetworkSettings|bridge)\.Gateway$/, /^"<ip>"$/, /^""$/),
-      field(/\.(NetworkSettings|bridge)\.IPPrefixLen$/, /^16$/, /^32$/),
+      field(/\.(NetworkSettings|bridge)\.IPPrefixLen$/, /^16$/, /^(20|32)$/),
     ),
   },
   {
-    name: 'not-implemented',
+    name: 'port-conflict',
     engine: 'embedded',
-    request: /^POST \/(containers\/create|networks\/.*connect)|^docker (run|network disconnect)/,
-    matches: status(ANY, /^(501|125|1) .*is not implemented yet/),
+    request: /^\w+ \/containers\//,
+    matches: anyOf(
+      status(/^500 .*(port is already allocated|address already in use)/, /^409 .*port is already in use/),
+      field(/^\.State\.Error$/, /port is already allocated|address already in use/, /port is already in use/),
+    ),
   },
   {
     name: 'embedded-runtime',
@@ -157,11 +161,22 @@ export const classes: readonly DifferenceClass[] = [
     matches: anyOf(
       field(/^\.(HostnamePath|HostsPath|LogPath|ResolvConfPath)$/, /^""$/, /^"<path>"$/),
       field(/\.Networks\.(none|host)\.NetworkID$/, /^""$/, /^"<id64>"$/),
+      field(/\.Networks\.(bridge|d\d+-network\d+x)\.NetworkID$/, /^""$/, /^"<id/),
+      field(/-network\d+x\.Aliases$/, /^(null|\["\w+"\])$/, /^\["<short id of [^"]+"(,"\w+")*\]$/),
       field(/^\.State\.FinishedAt$/, /^"<time>"$/, /^"0001-/),
       field(/\.SandboxKey$/, /^"<path>"$/, /^""$/),
       ({ path, docker, ruche }) =>
         path === '.HostConfig.MaskedPaths' &&
         (docker as string[]).every((masked) => (ruche as string[]).includes(masked)),
+    ),
+  },
+  {
+    name: 'embedded-exposed-ports',
+    engine: 'embedded',
+    request: CONTAINER_READ,
+    matches: anyOf(
+      field(/^\.NetworkSettings\.Ports\.\d+\/(tcp|udp)$/, /^absent$/, /^null$/),
+      field(/\]\.Ports$/, /^\[\]$/, /^(?!.*PublicPort)/),
     ),
   },
   {
@@ -177,6 +192,7 @@ export const classes: readonly DifferenceClass[] = [
       message(/^"Renaming a container with the same name/, /is already named/),
       message(/^"Unrecognised filter value for health/, /^"Invalid filter 'health=/),
       message(/^"Cannot kill container: .* is not running/, /is not running/),
+      message(/^"Cannot kill container: .* No such container/, /^"No such container/),
       message(/is already paused/, /is already paused/),
       message(/^"cannot start a paused container/, /is paused: unpause it first/),
       message(/^"strconv\.ParseInt/, /^"could not parse since timestamp/),
@@ -195,34 +211,31 @@ export const classes: readonly DifferenceClass[] = [
   },
   {
     name: 'missing-network-wording',
-    engine: 'docker',
     request: /^\w+ \/(containers|networks)\/|^docker run/,
     matches: field(/^\.(message|State\.Error)$/, /Could not attach to network .* NotFound/, /network .* not found/),
   },
   {
     name: 'error-order',
-    request: /^POST \/services\/.*\/update|^GET \/containers\/.*\/logs/,
+    request: /^POST \/services\/.*\/update|^GET \/containers\/.*\/logs|^POST \/containers\/.*\/kill/,
     matches: anyOf(
       status(/^500 network .* not found$/, /^404 service .* not found$/),
       status(/^404 service .* not found$/, /^400 .*InvalidArgument/),
+      status(/^400 Invalid signal/, /^404 No such container/),
       status(/^404 No such container/, /^500 could not parse since/),
     ),
   },
   {
     name: 'early-attach-check',
-    engine: 'docker',
     request: /^POST \/(containers\/create|networks\/.*\/connect)|^docker run/,
     matches: status(/^20[01]/, /^403 .* not manually attachable$/),
   },
   {
     name: 'failed-run',
-    engine: 'docker',
     request: /^GET \/containers\/json/,
     matches: field(/^\.\[\/d\d+-finished\d+x created\]$/, /"NetworkMode":"[^"]*-network\d+x>?"/, /^absent$/),
   },
   {
     name: 'network-id-prefix',
-    engine: 'docker',
     request: /^POST \/(containers\/.*start|networks\/.*\/connect)|^docker run/,
     matches: status(/^(500|125) .*Could not attach to network <short id of .* NotFound/, /^(20[04]|0|3) /),
   },
@@ -268,7 +281,6 @@ export const classes: readonly DifferenceClass[] = [
   },
   {
     name: 'disconnect',
-    engine: 'docker',
     request: /^POST \/networks\/.*\/disconnect|^docker network disconnect/,
     matches: anyOf(
       message(/network <(short )?id of /, /(is not connected to (the )?network d\d|network d\S+ not found)/),

@@ -1,4 +1,4 @@
-import { inspectNetwork, listNetworks, removeNetwork } from './network-actions.ts';
+import { createNetwork, inspectNetwork, listNetworks, removeNetwork } from './network-actions.ts';
 import { type Actions, merge, type Scenario } from './scenario.ts';
 import { IMAGE } from './service-actions.ts';
 import { type Filters, reference } from './steps.ts';
@@ -200,4 +200,29 @@ export const attachedContainerActions: Actions = [
   [3, inspectNetwork],
   [2, listNetworks],
   [1, removeNetwork],
+];
+
+/** Docker has only about 30 automatic subnets for all seeds, so each bridge names its own. */
+export function createBridge(s: Scenario): void {
+  const subnet = s.newSubnet();
+  const IPAM = { Driver: 'default', Config: [{ Subnet: `${subnet}.0/24`, Gateway: `${subnet}.1` }] };
+  createNetwork(s, { Driver: 'bridge', Scope: 'local', IPAM, Internal: false });
+}
+
+export function createBridged(s: Scenario): void {
+  const PortBindings = { '80/tcp': [{ HostIp: s.pick(['0.0.0.0', '127.0.0.1']), HostPort: String(s.port()) }] };
+  const ports = s.chance(50) ? { ExposedPorts: { '80/tcp': {} }, HostConfig: { PortBindings } } : {};
+  const NetworkMode = s.pick(['default', s.name('network'), s.name('network')]);
+  create(s, merge({ HostConfig: { NetworkMode } }, ports) as object, 90);
+}
+
+export const bridgedContainerActions: Actions = [
+  ...commonActions,
+  [2, createBridged],
+  [1, (s) => runWithCli(s, 'bridge')],
+  [3, connect],
+  [3, disconnect],
+  [3, inspectNetwork],
+  [2, listNetworks],
+  [2, removeNetwork],
 ];

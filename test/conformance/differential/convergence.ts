@@ -132,7 +132,8 @@ export class Convergence {
       );
       const { body } = await apiCall(this.#socket, 'GET', `${API_PREFIX}/networks/${id}`);
       const listed = Object.keys((body as Network).Containers ?? {});
-      const expected = members.length === 0 ? [] : [`lb-${name}`, ...members.map(({ Id }) => Id)];
+      const balancer = (body as Network).Driver === 'bridge' ? [] : [`lb-${name}`];
+      const expected = members.length === 0 ? [] : [...balancer, ...members.map(({ Id }) => Id)];
       if (!isDeepStrictEqual(listed.sort(), expected.sort())) return `list ${expected} instead of ${listed} in ${name}`;
       const attached = attachments.filter(({ Spec }) => Spec.Networks?.some(({ Target }) => Target === id));
       const standalone = members.filter(({ Names }) => !Names[0]?.includes('.'));

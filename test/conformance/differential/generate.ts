@@ -1,6 +1,9 @@
 import {
   attachedContainerActions,
+  bridgedContainerActions,
   createAttached,
+  createBridge,
+  createBridged,
   createIsolated,
   isolatedContainerActions,
 } from './container-actions.ts';
@@ -46,8 +49,22 @@ function attachedContainers(s: Scenario): void {
   repeat(s, 14, attachedContainerActions);
 }
 
-/** Containers use most of the test's time, so half of the seeds start none. */
-const profiles = [objectsOnly, runningTasks, objectsOnly, isolatedContainers, objectsOnly, attachedContainers];
+function bridgedContainers(s: Scenario): void {
+  createBridge(s);
+  createBridge(s);
+  createBridged(s);
+  repeat(s, 14, bridgedContainerActions);
+}
+
+/** Containers use most of the test's time, so many seeds start none. */
+const profiles = [objectsOnly, bridgedContainers].flatMap((fifth) => [
+  objectsOnly,
+  runningTasks,
+  objectsOnly,
+  isolatedContainers,
+  fifth,
+  attachedContainers,
+]);
 
 /** Returns the calls of a seed. They depend only on the seed, and they end with a list of every kind of object. */
 export function generate(seed: number): Sequence {

@@ -18,7 +18,7 @@ const MAX_FAILURES = 4;
 /** Seeds mostly wait for containers, so several run concurrently. */
 const CONCURRENT_SEEDS = 6;
 /** A comparison ends early if only one server accepts a change. This bound keeps that from hollowing out the test. */
-const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };
+const MIN_COMPARED_FRACTION = 0.93;
 const MAX_REFERENCE_RUNS = 3;
 const MAX_LOST_RACES = 20;
 const TIMEOUT_MS = Math.max(15, repetitions(60)) * 60_000;
@@ -144,7 +144,6 @@ describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeo
     if (failures.length > 0) expect.fail(failures.join('\n\n'));
     if (seeds.length < SEED_COUNT) return;
     const total = sequences.flatMap(({ steps }) => steps).length;
-    for (const engine of engineKinds)
-      expect(compared[engine] / total, engine).toBeGreaterThan(MIN_COMPARED_FRACTION[engine]);
+    for (const engine of engineKinds) expect(compared[engine] / total, engine).toBeGreaterThan(MIN_COMPARED_FRACTION);
   });
 });

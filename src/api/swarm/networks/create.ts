@@ -27,7 +27,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, requireManager } from '../manager-access.ts';
-import { ingressNetwork } from './find.ts';
+import { findNetworkExact, ingressNetwork } from './find.ts';
 import { callLocalEngine, findLocal } from './local.ts';
 
 /** Network names that are reserved on every host. */
@@ -41,6 +41,7 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
   if (!isForSwarm(requested)) {
     // A misspelled `--scope swarm` would otherwise create a local network.
     if (badScope !== undefined) throw modelError('spec-unusable', { reason: `network: ${badScope}` });
+    checkFreeInSwarm(ports.swarm.manager()?.view(), requested);
     return json(await callLocalEngine(ports, exchange, { method: 'POST', body: requested }), 201);
   }
   requireManagerForNetwork(ports.swarm, requested);
@@ -56,6 +57,14 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
   const warning =
     waiting === undefined ? creationWarning(manager.view(), spec) : `the network has no subnet yet: ${waiting}`;
   return json({ Id: id, Warning: [warning, badScope].filter(Boolean).join('; ') }, 201);
+}
+
+/** On a manager, throws if a local bridge would have the name or the subnet of a swarm network. */
+function checkFreeInSwarm(view: View | undefined, spec: NetworkSpec): void {
+  const { ConfigOnly, Driver, Name: name = '' } = spec;
+  if (view === undefined || ConfigOnly === true || (Driver || 'bridge') !== 'bridge') return;
+  if (findNetworkExact(view, name) !== undefined) throw apiError('network-name-taken', { name });
+  checkSubnetsAndVxlanIdsFree(view, { ...spec, Driver: 'bridge' });
 }
 
 /** Config-only networks hold per-host settings, so they are always local. */

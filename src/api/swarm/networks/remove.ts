@@ -98,7 +98,7 @@ async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network
 }
 
 /** Only networks older than the result are pruned. `until` is a timestamp, Unix seconds, or a duration before now. */
-function pruneCutoff(filters: Filters, now: Instant): Instant {
+export function pruneCutoff(filters: Filters, now: Instant): Instant {
   const [text] = filters.get('until') ?? [];
   if (text === undefined) return Number.POSITIVE_INFINITY;
   const limit = parseUntilFilter(text, now);
@@ -107,7 +107,7 @@ function pruneCutoff(filters: Filters, now: Instant): Instant {
 }
 
 /** As in Docker, `label!` spares a network only if the network has all of those labels. */
-function matchesLabelFilters(filters: Filters, { Spec }: Network): boolean {
+export function matchesLabelFilters(filters: Filters, { Spec }: Pick<Network, 'Spec'>): boolean {
   const notLabels = filters.get('label!') ?? [];
   return (
     hasAllLabels(filters.get('label'), Spec.Labels) && !(notLabels.length > 0 && hasAllLabels(notLabels, Spec.Labels))

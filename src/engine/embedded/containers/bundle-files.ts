@@ -27,7 +27,7 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
   const { host } = context;
   const bundle = context.journal.bundle(record.id);
   const network = networkPlan(record);
-  const files = await networkFileSteps(bundle, record);
+  const files = await networkFileSteps(context, record);
   const plan: ContainerPlan = {
     id: record.id,
     rootPath: join(bundle, 'merged'),
@@ -64,35 +64,48 @@ export function workingDirectory(create: ContainerCreate, image: ImageRunConfig)
   return path;
 }
 
-function networkPlan({ create, networkNamespace }: ContainerRecord): ContainerPlan['network'] {
+function networkPlan({ create, networkNamespace, sandbox, sharedNetwork }: ContainerRecord): ContainerPlan['network'] {
+  if (sandbox !== undefined) return { kind: 'joined', path: sandbox.path };
+  if (sharedNetwork?.isHost === true) return { kind: 'host' };
+  if (sharedNetwork?.pid !== undefined) return { kind: 'joined', path: `/proc/${sharedNetwork.pid}/ns/net` };
   if (networkNamespace !== undefined) return { kind: 'joined', path: networkNamespace };
   return { kind: create.HostConfig?.NetworkMode === 'host' ? 'host' : 'own' };
 }
 
+/** Returns the steps that rewrite a running container's /etc/hosts in place. */
+export async function hostsFileSteps(context: EngineContext, record: ContainerRecord): Promise<readonly FileStep[]> {
+  const { paths, steps } = await networkFileSteps(context, record);
+  return steps.filter(({ path }) => path === paths.hosts);
+}
+
 async function networkFileSteps(
-  bundle: string,
-  { create, hostname, addresses = [] }: ContainerRecord,
+  { journal, networking }: EngineContext,
+  { id, create, hostname, addresses = [], endpoints, sandbox, sharedNetwork }: ContainerRecord,
 ): Promise<{ readonly paths: ContainerPlan['files']; readonly steps: readonly FileStep[] }> {
-  const config = create.HostConfig ?? {};
+  const config = { ...create.HostConfig, ...sandbox?.dns };
   const contents = networkFiles({
     hostname,
-    addresses,
+    addresses:
+      sandbox?.endpoints.flatMap((endpoint) => endpoint.addresses.map((cidr) => cidr.replace(/\/.*/, ''))) ?? addresses,
     domainname: create.Domainname ?? '',
     extraHosts: config.ExtraHosts ?? [],
     ...(config.NetworkMode === 'host' && { hostAddress: '127.0.0.1' }),
+    // Recovery has no `networking` yet, and the file is written again at each start.
+    ...(endpoints !== undefined && { hostAddress: networking?.hostAddress ?? '127.0.0.1' }),
     dns: config.Dns ?? [],
     dnsSearch: config.DnsSearch ?? [],
     dnsOptions: config.DnsOptions ?? [],
     hostResolvConf: (await readIfExists('/etc/resolv.conf')) ?? '',
   });
-  const paths = {
+  const pathsIn = (bundle: string) => ({
     hosts: join(bundle, 'files/hosts'),
     hostname: join(bundle, 'files/hostname'),
     resolvConf: join(bundle, 'files/resolv.conf'),
-  };
+  });
+  const paths = pathsIn(journal.bundle(id));
   const file = (path: string, text: string): FileStep => ({ kind: 'file', path, text, mode: 0o644 });
   return {
-    paths,
+    paths: pathsIn(journal.bundle(sharedNetwork?.filesOf ?? id)),
     steps: [
       file(paths.hosts, contents.hosts),
       file(paths.hostname, contents.hostname),

@@ -117,6 +117,11 @@ export class Container {
     this.#apply(next);
   }
 
+  /** Sets the network namespace of the next run. The transition to `starting` persists it. */
+  stageNetwork(fields: Pick<ContainerRecord, 'sandbox' | 'sharedNetwork'>): void {
+    this.#record = { ...this.#record, ...fields };
+  }
+
   #apply(record: ContainerRecord, announce?: () => void): void {
     this.#record = record;
     this.#recordExitCode(record.state);

@@ -8,6 +8,7 @@ import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
 import { logSettings } from '../logs/settings.ts';
+import { networkOwnerOf } from '../spec/endpoints.ts';
 import { inspectEnvironment, mergeEnvironment } from '../spec/environment.ts';
 import { mountRequests, validateRecursiveReadOnly } from '../spec/mounts.ts';
 import { parseSignal } from '../spec/signals.ts';
@@ -21,6 +22,7 @@ import { checkHostAccess } from './host-access.ts';
 import { inheritedMounts, resolveMounts } from './mounts.ts';
 import { type ContainerRecord, RECORD_VERSION } from './record.ts';
 import { validateRestartPolicy } from './restart-policy.ts';
+import { networkFields, updateDnsNames } from './sandbox.ts';
 
 /** Merges entrypoint and command as Docker does. Overriding the image's entrypoint also discards its command. */
 export function commandLine(create: ContainerCreate, image: ImageRunConfig): string[] {
@@ -49,13 +51,8 @@ function skeletonSteps(bundle: string, layers: readonly string[]): FileStep[] {
 }
 
 /** Validates the request before anything is created. */
-function validateRequest(
-  context: EngineContext,
-  create: ContainerCreate,
-  options: CreateOptions,
-  image: ResolvedImage,
-): void {
-  rejectUnsupported(create, options.networkNamespace !== undefined);
+function validateRequest(context: EngineContext, create: ContainerCreate, image: ResolvedImage): void {
+  rejectUnsupported(create);
   validateRecursiveReadOnly(create, context.host.kernel);
   validateRestartPolicy(create.HostConfig ?? {});
   checkEnvironment(create.Env ?? []);
@@ -70,8 +67,10 @@ async function newRecord(
   image: ResolvedImage,
 ): Promise<ContainerRecord> {
   const { config, layers } = image;
+  const owner = networkOwnerOf(create);
+  const sharedHostname = owner && context.containers.require(owner).record.hostname;
   const usesHostName = create.HostConfig?.NetworkMode === 'host' || create.HostConfig?.UTSMode === 'host';
-  const hostname = create.Hostname || (usesHostName ? context.host.hostname : id.slice(0, 12));
+  const hostname = create.Hostname || sharedHostname || (usesHostName ? context.host.hostname : id.slice(0, 12));
   const accounts = await imageAccounts(context, image.id, layers);
   const user = resolveUser(create.User || config.User || '', create.HostConfig?.GroupAdd ?? [], accounts);
   return {
@@ -112,6 +111,7 @@ async function createBundle(
 ): Promise<ContainerRecord> {
   const { record, bundle } = container;
   const { create, image } = record;
+  const network = options.networkNamespace === undefined ? await networkFields(context, record) : {};
   const requests = mountRequests(
     create,
     Object.keys(image.config.Volumes ?? {}),
@@ -126,6 +126,7 @@ async function createBundle(
   }
   const created: ContainerRecord = {
     ...record,
+    ...network,
     mounts,
     ...(options.networkNamespace === undefined ? {} : { networkNamespace: options.networkNamespace }),
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
@@ -158,7 +159,7 @@ export async function createContainer(
   const mounts: ResolvedMount[] = [];
   try {
     context.containers.reserveName(name, id);
-    validateRequest(context, create, options, image);
+    validateRequest(context, create, image);
     container = new Container(
       await newRecord(context, id, name, checkHostAccess(context, create), image),
       context.journal,
@@ -210,5 +211,6 @@ export function renameContainer(context: EngineContext, container: Container, na
     }
     containers.releaseName(oldName, id);
     events.emit(container.record, 'rename', { oldName: `/${oldName}` });
+    await updateDnsNames(context, container);
   });
 }

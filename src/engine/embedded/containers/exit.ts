@@ -43,7 +43,7 @@ async function finishRun(context: EngineContext, container: Container, exit: Exi
 }
 
 /** Marks a container as exited and notifies its watchers. If persisting fails, the sweep retries it. */
-export function recordExit(
+export async function recordExit(
   context: EngineContext,
   container: Container,
   phase: ExitedPhase,
@@ -51,7 +51,9 @@ export function recordExit(
 ): Promise<void> {
   const onWriteError = (cause: unknown) =>
     context.log.warn({ container: container.record.id, cause }, 'failed to persist container exit; will retry');
-  return container.markExited(phase, onWriteError, announce);
+  // A client that has seen the exit can reuse the container's ports and remove its networks.
+  await context.networking?.release(container.record.id);
+  await container.markExited(phase, onWriteError, announce);
 }
 
 /** Retries persisting an exit. The original failure was already logged. */

@@ -2,6 +2,7 @@ import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { JoinedNetwork } from '../../interface/engine.ts';
+import type { EndpointRequest, Sandbox } from '../../interface/networking.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import type { LogSettings } from '../logs/settings.ts';
@@ -36,6 +37,18 @@ export interface ContainerRecord {
   readonly addresses?: readonly string[];
   /** The networks that the container's network namespace is attached to. */
   readonly networks?: readonly JoinedNetwork[];
+  /** The networks of a standalone container. Absent in the network modes `host`, `none` and `container:NAME`. */
+  readonly endpoints?: readonly EndpointRequest[];
+  /** The sandbox of the current or last run of a container with `endpoints`. */
+  readonly sandbox?: Sandbox;
+  /** Set in the network mode `container:NAME`. The optional fields describe the current or last run. */
+  readonly sharedNetwork?: {
+    readonly owner: ContainerId;
+    readonly pid?: number;
+    readonly isHost?: boolean;
+    /** The container whose hosts file and resolv.conf are mounted. */
+    readonly filesOf?: ContainerId;
+  };
   readonly log: LogSettings;
   /** The number of restarts by the restart policy since a user last started the container. */
   readonly restartCount?: number;

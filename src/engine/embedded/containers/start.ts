@@ -1,6 +1,6 @@
 import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RucheError } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import { identify, killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
@@ -14,6 +14,7 @@ import { bundleFileSteps } from './bundle-files.ts';
 import type { Container } from './container.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
+import { prepareSandbox } from './sandbox.ts';
 
 /** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
@@ -171,7 +172,12 @@ async function rollBackStart(
   container.hasFailedToStart = true;
   try {
     await cleanUpRun(context, container, true);
-    const details = failure && { exitCode: failure.exitCode, error: failure.error.message };
+    // The agent retries a task's start after other errors, so they must not look like the container's result.
+    const isRecorded = failure !== undefined || !isTaskContainer(record);
+    const details =
+      isRecorded && error instanceof RucheError
+        ? { exitCode: failure?.exitCode ?? 128, error: error.message }
+        : undefined;
     await container.transition(phaseAfterFailedStart(before, details));
     context.autoRemover.removeIfDue(context, container);
   } catch (cleanupError) {
@@ -184,7 +190,7 @@ async function rollBackStart(
 async function startLocked(
   context: EngineContext,
   container: Container,
-  linked: Promise<void>,
+  network: ReturnType<typeof prepareSandbox>,
   restartCount?: number,
 ): Promise<void> {
   const { record } = container;
@@ -202,11 +208,33 @@ async function startLocked(
   const state = { kind: 'starting', bootId, at: timestamp(context.clock.now()) } as const;
   await container.amend({ state, ...(restartCount !== undefined && { restartCount }) });
   try {
+    const { linked } = await network;
     const phase = await run(context, container, bootId, linked);
     container.hasFailedToStart = false;
     await container.transition(phase, () => context.events.emit(container.record, 'start'));
   } catch (cause) {
     throw await rollBackStart(context, container, before, cause);
+  }
+}
+
+/** The sandbox may have to wait for a manager, so it is prepared before the start counts toward the limit. */
+async function startWithSandbox(
+  context: EngineContext,
+  container: Container,
+  signal: AbortSignal,
+  linked: Promise<void>,
+  restartCount?: number,
+): Promise<void> {
+  const network = prepareSandbox(context, container, linked);
+  // `startLocked` records a failure like that of any other step.
+  await Promise.allSettled([network]);
+  try {
+    await context.startLimiter.run(async () => {
+      signal.throwIfAborted();
+      await startLocked(context, container, network, restartCount);
+    });
+  } finally {
+    if (!container.isRunning) await context.networking?.release(container.record.id);
   }
 }
 
@@ -227,10 +255,7 @@ export function startContainer(
 ): Promise<void> {
   return container.lock.run(async () => {
     signal.throwIfAborted();
-    await context.startLimiter.run(async () => {
-      signal.throwIfAborted();
-      await startLocked(context, container, linked);
-    });
+    await startWithSandbox(context, container, signal, linked);
     const { restartCount, isStopped } = container.record;
     if (restartCount || isStopped) await container.amend({ restartCount: 0, isStopped: false });
   });
@@ -238,11 +263,9 @@ export function startContainer(
 
 /** Counts a restart and starts a container, if its restart policy still asks for that. Rejects if the start fails. */
 export function startByPolicy(context: EngineContext, container: Container, signal: AbortSignal): Promise<void> {
-  return container.lock.run(() =>
-    context.startLimiter.run(async () => {
-      signal.throwIfAborted();
-      if (container.isBeingRemoved || !isRestarting(container.record)) return;
-      await startLocked(context, container, Promise.resolve(), (container.record.restartCount ?? 0) + 1);
-    }),
-  );
+  return container.lock.run(async () => {
+    signal.throwIfAborted();
+    if (container.isBeingRemoved || !isRestarting(container.record)) return;
+    await startWithSandbox(context, container, signal, Promise.resolve(), (container.record.restartCount ?? 0) + 1);
+  });
 }

@@ -225,24 +225,16 @@ test('creates anonymous volumes for paths declared by the container or the image
 
 describe('unsupported fields are rejected with their CLI flag name', () => {
   test.each([
-    [
-      { HostConfig: { PortBindings: { '80/tcp': [{ HostPort: '80' }] } } },
-      '--publish (HostConfig.PortBindings) is not',
-    ],
     [{ HostConfig: { Runtime: 'kata' } }, '--runtime kata (HostConfig.Runtime) is not'],
-    [{ HostConfig: { NetworkMode: 'bridge' } }, '--network bridge (HostConfig.NetworkMode) is not'],
     [{ HostConfig: { LogConfig: { Type: 'syslog' } } }, '--log-driver syslog (HostConfig.LogConfig.Type) is not'],
     [{ HostConfig: { UnknownField: [1] } }, 'HostConfig.UnknownField is not'],
-    [{ MacAddress: '02:00:00:00:00:01' }, '--mac-address 02:00:00:00:00:01 (MacAddress) is not'],
-    [{ NetworkingConfig: { EndpointsConfig: { default: { IPAMConfig: { IPv4Address: '10.0.0.1' } } } } }, '--ip ('],
   ])('%j', (create, text) => {
     // Clients send fields that the engine's request type does not declare.
-    expect(() => rejectUnsupported({ Image: 'i', ...create } as ContainerCreate, false)).toThrow(text);
+    expect(() => rejectUnsupported({ Image: 'i', ...create } as ContainerCreate)).toThrow(text);
   });
   test('accepts fields with default values', () => {
     const HostConfig = { AutoRemove: false, RestartPolicy: { Name: 'no' }, VolumeDriver: 'local', Devices: [] };
-    const NetworkingConfig = { EndpointsConfig: { default: { IPAMConfig: null, Aliases: [] }, none: null } };
-    expect(() => rejectUnsupported({ Image: 'i', HostConfig, NetworkingConfig }, false)).not.toThrow();
+    expect(() => rejectUnsupported({ Image: 'i', HostConfig })).not.toThrow();
   });
 });
 
@@ -348,17 +340,15 @@ test('rejects unsupported fields by name unless they have zero values', () => {
     MaskedPaths: null,
     ReadonlyPaths: null,
   };
-  expect(() => rejectUnsupported({ Image: 'i', HostConfig: zero }, false)).not.toThrow();
+  expect(() => rejectUnsupported({ Image: 'i', HostConfig: zero })).not.toThrow();
   for (const [field, value] of Object.entries({
     OomKillDisable: true,
     BlkioWeight: 50,
-    PortBindings: { '80/tcp': [{ HostPort: '80' }] },
-    NetworkMode: 'container:x',
     // The CLI sends these for `--security-opt systempaths=unconfined`.
     MaskedPaths: [],
     ReadonlyPaths: [],
   }))
-    expect(() => rejectUnsupported({ Image: 'i', HostConfig: { [field]: value } }, false), field).toThrow(
+    expect(() => rejectUnsupported({ Image: 'i', HostConfig: { [field]: value } }), field).toThrow(
       `(HostConfig.${field})`,
     );
 });

@@ -1,10 +1,12 @@
-import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import { LOG_DRIVERS } from '../logs/settings.ts';
 
 /** The `HostConfig` fields that the engine supports. */
 const supportedFields = new Set([
   'NetworkMode',
+  'PortBindings',
+  'PublishAllPorts',
   'Memory',
   'MemorySwap',
   'MemorySwappiness',
@@ -77,19 +79,14 @@ const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.MaskedPaths': '--security-opt systempaths',
   'HostConfig.NetworkMode': '--network',
   'HostConfig.OomKillDisable': '--oom-kill-disable',
-  'HostConfig.PortBindings': '--publish',
-  'HostConfig.PublishAllPorts': '--publish-all',
   'HostConfig.ReadonlyPaths': '--security-opt systempaths',
   'HostConfig.Runtime': '--runtime',
   'HostConfig.StorageOpt': '--storage-opt',
   'HostConfig.UsernsMode': '--userns',
   'HostConfig.VolumeDriver': '--volume-driver',
-  'NetworkingConfig.Aliases': '--network-alias',
   'NetworkingConfig.DriverOpts': '--network driver-opt',
-  'NetworkingConfig.IPAMConfig': '--ip',
+  'NetworkingConfig.LinkLocalIPs': '--link-local-ip',
   'NetworkingConfig.Links': '--link',
-  'NetworkingConfig.MacAddress': '--mac-address',
-  MacAddress: '--mac-address',
 };
 
 /** For these fields, an empty list removes Docker's defaults, as with `--security-opt systempaths=unconfined`. */
@@ -112,27 +109,14 @@ export function rejectField(field: string, value: unknown): never {
 }
 
 /** Rejects every setting that the engine would otherwise silently ignore, and names it in the error. */
-export function rejectUnsupported(create: ContainerCreate, hasNamespace: boolean): void {
-  if (!isZeroValue(create.MacAddress)) rejectField('MacAddress', create.MacAddress);
-  rejectUnsupportedHostConfig(create.HostConfig ?? {}, hasNamespace);
-  for (const endpoint of Object.values(create.NetworkingConfig?.EndpointsConfig ?? {})) {
-    for (const [field, value] of Object.entries(endpoint ?? {}))
-      if (!isZeroValue(value)) rejectField(`NetworkingConfig.${field}`, value);
-  }
-}
-
-function rejectUnsupportedHostConfig(config: HostConfig, hasNamespace: boolean): void {
+export function rejectUnsupported({ HostConfig: config = {} }: ContainerCreate): void {
   for (const [field, requested] of Object.entries(config)) {
-    // The creator of the network namespace is responsible for publishing its ports.
-    if (hasNamespace && field === 'PortBindings') continue;
     const isUnset = pathListFields.includes(field)
       ? requested === null || requested === undefined
       : isZeroValue(requested);
     if (supportedFields.has(field) || isUnset || noopValues[field]?.includes(requested)) continue;
     rejectField(`HostConfig.${field}`, requested);
   }
-  const mode = config.NetworkMode ?? '';
-  if (!hasNamespace && !['', 'default', 'none', 'host'].includes(mode)) rejectField('HostConfig.NetworkMode', mode);
   const driver = config.LogConfig?.Type ?? '';
   if (!['', 'none', ...LOG_DRIVERS].includes(driver)) rejectField('HostConfig.LogConfig.Type', driver);
 }

@@ -10,22 +10,21 @@ import {
 } from '../../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
-import { NodeBridges } from '../../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import type { HostEngine } from '../node-engine.ts';
-import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
-import { overlayUnsupportedReason } from '../relayed-networks.ts';
-import { ConfigNetworks } from './config-networks.ts';
 import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
-import { taskNamespaces } from './task-namespaces.ts';
+import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
   const { configuration, clock, random, log, version } = context;
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
+  const publish = (event: ApiEvent) => {
+    for (const watcher of watchers) watcher(event);
+  };
   // The engine needs the image store to open, and the image store queries the engine for running containers. The first
   // query happens after both exist.
   const opened: { engine?: EmbeddedEngine } = {};
@@ -42,10 +41,9 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     clock,
     log,
     isRunning: (container) => opened.engine?.isContainerRunning(container) ?? true,
-    onEvent: (event) => {
-      for (const watcher of watchers) watcher(imageMessage(event, clock.now()));
-    },
+    onEvent: (event) => publish(imageMessage(event, clock.now())),
   });
+  const networking = Promise.withResolvers<EmbeddedNetworking>();
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
@@ -58,26 +56,14 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     resolveBindSource,
     cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
+    openNetworking: async (recovered) => {
+      networking.resolve(await openNetworking(context, recovered, ownerName(stateDirectory), publish));
+      return (await networking.promise).containers;
+    },
   });
   opened.engine = engine;
   await images.collectGarbage();
-  const owner = ownerName(stateDirectory);
-  const run: CommandRunner = (...program) => engine.runProgram(...program);
-  const { runDirectory, publishAddresses } = configuration;
-  const namespaces = { run, owner, runDirectory, publishAddresses, clock, log };
-  const unsupportedReason = overlayUnsupportedReason();
-  if (unsupportedReason !== undefined)
-    log.warn(
-      { reason: unsupportedReason },
-      'overlay networks are unavailable, published ports will not preserve client IP addresses, and tasks cannot reach other hosts',
-    );
-  const tunnelKeys = unsupportedReason === undefined ? await openTunnelKeys(namespaces) : undefined;
-  const configNetworks = await ConfigNetworks.open(join(stateDirectory, 'config-networks.json'));
-  const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
-    settingsOf: (name) => configNetworks.settingsOf(name),
-    hostRoutes,
-    log,
-  });
+  const { network, containers, configNetworks } = await networking.promise;
   return {
     engine,
     archives: imageArchives(images),
@@ -86,7 +72,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       tagsOf: async (id) => images.inspect(id).RepoTags,
       removeImage: async (reference) => void (await images.remove(reference)),
     },
-    apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
+    apiBackend: createEmbeddedBackend(engine, localImages(images), { configNetworks, bridges: containers }),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
       watchEvents: (listener) => {
@@ -100,8 +86,12 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     },
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
-    network: taskNamespaces({ ...namespaces, engine, unsupportedReason, tunnelKeys, configNetworks, bridges }),
+    network,
+    useAttachments: (port) => containers.useAttachments(port),
+    onNoSwarm: () => containers.onNoSwarm(),
     close: async () => {
+      // Network commands run through the engine's launcher.
+      await containers.close();
       await engine.close();
       await images.close();
     },

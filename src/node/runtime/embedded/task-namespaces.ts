@@ -5,6 +5,7 @@ import {
   DeviceLinks,
   hostAddressFor,
   type NodeBridges,
+  type NodeNetworks,
   recoverDefaultBridgeAddresses,
 } from '../../../network/index.ts';
 import { type OpenNetworksOptions, openNetworks } from '../node-networks.ts';
@@ -24,14 +25,20 @@ export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'loadAl
   readonly bridges: Pick<NodeBridges, 'addBridgeRecords' | 'confirm' | 'flush'>;
 }
 
+export interface TaskNamespaces extends AgentNetwork {
+  readonly dataPlane: DataPlane;
+  readonly networks: NodeNetworks;
+  /** Lists this daemon's network namespaces, without the owner's prefix. */
+  readonly listNamespaces: () => Promise<readonly string[]>;
+}
+
 /** Gives each task its own network namespace, connected to the task's networks. */
-export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): AgentNetwork {
+export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): TaskNamespaces {
   const prefix = `${options.owner}-`;
-  const listTasks = async () => {
-    const suffixes = (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
-    // These namespaces were named after task IDs.
-    return suffixes.filter(isId).map((id) => id as TaskId);
-  };
+  const listNamespaces = async () =>
+    (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
+  // These namespaces were named after task IDs.
+  const listTasks = async () => (await listNamespaces()).filter(isId).map((id) => id as TaskId);
   const loadAllocations = async () => {
     const tasks = await listTasks();
     const containers = await listTaskContainers(engine);
@@ -98,5 +105,5 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     leave: () => networks.leave(),
     close: () => networks.close(),
   };
-  return { tasks, dataPlane, status };
+  return { tasks, dataPlane, status, networks, listNamespaces };
 }
