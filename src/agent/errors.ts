@@ -21,6 +21,11 @@ export const agentError = defineErrors({
   },
   'mount-tmpfs-source': { kind: 'invalid', message: () => 'invalid tmpfs source, source must be empty' },
   'mount-type': { kind: 'invalid', message: ({ type }: { type: string }) => `invalid MountType: "${type}"` },
+  'volume-not-of-stack': {
+    kind: 'invalid',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `the existing volume ${name} ${reason}: declare it as external in the stack file, or use another name`,
+  },
   'volume-config-changed': {
     kind: 'conflict',
     message: ({ name, difference }: { name: string; difference: string }) =>

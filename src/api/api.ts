@@ -1,7 +1,10 @@
 import { setMaxListeners } from 'node:events';
 import type { Server } from 'node:http';
+import type { Server as HttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { addAbortSignal } from 'node:stream';
+import { EndpointListener } from './access/endpoint-listener.ts';
+import { AccessGate } from './access/gate.ts';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
@@ -17,6 +20,12 @@ import { explainNoLeader } from './swarm/manager-access.ts';
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;
 
+/** How often the HTTPS endpoint and its open requests are checked. A timer also notices expiry, snapshots and demotion. */
+const ACCESS_CHECK_MS = 1_000;
+
+/** Browsers use the HTTPS endpoint. They must not cache its responses or guess their types. */
+const browserHeaders = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' };
+
 /** This node's Docker Engine API server. */
 export interface Api {
   /**
@@ -30,7 +39,7 @@ export interface Api {
 }
 
 /**
- * Creates the API server. It serves nothing until `listen` is called.
+ * Creates the API server. It serves the HTTPS endpoint while the cluster enables it, and `listen` adds other listeners.
  *
  * @param createRoutes Tests pass a wrapper around the route table to observe which handlers are called.
  */
@@ -40,12 +49,24 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   // Every open stream listens to this signal.
   setMaxListeners(0, stopping.signal);
   const locator = new ContainerLocator(ports);
+  const gate = new AccessGate(ports, locator);
+  const endpoint = new EndpointListener(ports, (tls) => {
+    const options = { ...pipeline, standard: { ...standard, ...browserHeaders } };
+    return createHttpServer({ ...options, transport: { kind: 'https', tls } }) as HttpsServer;
+  });
+  const checkAccess = () => {
+    cancelCheck = ports.clock.after(ACCESS_CHECK_MS, checkAccess);
+    gate.sweep();
+    void endpoint.reconcile();
+  };
+  let cancelCheck = ports.clock.after(ACCESS_CHECK_MS, checkAccess);
   const pipeline: Pipeline = {
-    router: new Router(createRoutes(ports, journal).map((route) => withRemoteTasks(ports, locator, route))),
+    router: new Router(createRoutes(ports, journal, endpoint).map((route) => withRemoteTasks(ports, locator, route))),
     middleware: [
       ...(ports.middleware ?? []),
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
+      gate.middleware,
     ],
     explainError: (error, signal) => explainNoLeader(ports.swarm, error, signal),
     log: ports.log,
@@ -67,12 +88,14 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
     async close(graceMs = STOP_GRACE_MS) {
       journal.close();
       stopping.abort();
-      await Promise.all(
-        servers.splice(0).map(async ({ server, unbind }) => {
+      cancelCheck();
+      await Promise.all([
+        endpoint.close(),
+        ...servers.splice(0).map(async ({ server, unbind }) => {
           // Close immediately. A client whose exec stream was just cut must not get a response when it requests the exit code.
           await Promise.all([closeServer(server, graceMs), unbind()]);
         }),
-      );
+      ]);
     },
   };
 }

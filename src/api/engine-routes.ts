@@ -5,6 +5,7 @@ import {
   type Handler,
   type Resource,
   type Route,
+  type RouteInfo,
   unboundedRoute,
   type Verb,
 } from './http/route.ts';
@@ -105,7 +106,7 @@ export function engineRoutes(backend: EngineBackend | undefined): readonly Route
 }
 
 /** Reports whether a route is an engine endpoint whose response is not a single document. */
-export function isStreamingEndpoint({ method, path }: Route): boolean {
+export function isStreamingEndpoint({ method, path }: RouteInfo): boolean {
   const table: Readonly<Record<string, EngineEndpointInfo>> = endpoints;
   return table[`${method} ${path}`]?.response !== undefined;
 }

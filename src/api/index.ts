@@ -3,9 +3,20 @@
  * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
+ * - `access/` has the HTTPS endpoint, its users and their permissions.
  * - `v1/` is Ruche's own API, under `/ruche/v1`.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
+
+export type {
+  CredentialInfo,
+  EndpointInfo,
+  EndpointUpdate,
+  LoginOptions,
+  LoginRequest,
+  SessionInfo,
+  UserInfo,
+} from './access/schemas.ts';
 export { createApi } from './api.ts';
 export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';

@@ -32,8 +32,8 @@ function recorded<A extends unknown[], R>(name: string, handler: (...args: A) =>
 }
 
 /** The real route table, with handlers that record their calls. */
-const recordedRoutes: typeof routeTable = (ports, journal) => {
-  spy.routes = routeTable(ports, journal);
+const recordedRoutes: typeof routeTable = (...args) => {
+  spy.routes = routeTable(...args);
   return spy.routes.map((route) => ({
     ...route,
     handle: recorded(`${route.method} ${route.path}`, route.handle),
@@ -76,7 +76,10 @@ const backends = {
 type Client = https.RequestOptions;
 
 /** Each function starts a listener and returns the options to connect to it, and the caller that the pipeline should see. */
-const listeners: Record<Exclude<Caller['kind'], 'node'>, () => Promise<{ client: Client; caller: unknown }>> = {
+const listeners: Record<
+  Exclude<Caller['kind'], 'node' | 'https'>,
+  () => Promise<{ client: Client; caller: unknown }>
+> = {
   async unix() {
     const socketPath = join(directory, 'api.sock');
     await api.listen({ kind: 'unix', path: socketPath });

@@ -203,6 +203,8 @@ export interface ApiEvent {
   readonly from?: string;
   /** The position after this cluster event. Only clients that request resumable events receive it. */
   readonly cursor?: string;
+  /** The stack of a cluster event's object. It is used for access control and is not sent to clients. */
+  readonly stack?: string;
 }
 
 /** API connections between nodes, over the cluster's mutual TLS. */
@@ -258,6 +260,8 @@ export type BackupPort = (passphrase: string | undefined, signal: AbortSignal) =
 /** The API's dependencies. */
 export interface ApiPorts {
   readonly clock: Clock;
+  /** The time for certificates and the expiry of credentials. Defaults to `clock`. */
+  readonly wall?: Pick<Clock, 'now'>;
   readonly random: Random;
   readonly log: ApiLog;
   readonly swarm: SwarmControl;

@@ -1,3 +1,4 @@
+import type { EndpointListener } from './access/endpoint-listener.ts';
 import { engineRoutes } from './engine-routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
@@ -16,15 +17,15 @@ import { taskRoutes } from './swarm/tasks.ts';
 import { v1Routes } from './v1/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
-export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Route[] {
+export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
   return [
     ...systemRoutes(ports),
-    ...eventRoutes(journal),
+    ...eventRoutes(ports, journal),
     ...swarmRoutes(ports),
     ...nodeRoutes(ports),
     ...serviceRoutes(ports),
     ...taskRoutes(ports),
-    ...v1Routes(ports, journal.changes),
+    ...v1Routes(ports, journal.changes, endpoint),
     ...logRoutes(ports),
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),

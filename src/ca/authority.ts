@@ -14,15 +14,15 @@ export interface KeyedCertificate {
   readonly privateKey: string;
 }
 
-/** Creates a self-signed root CA with an ECDSA P-256 key, the common name `swarm-ca`, and a validity of 20 years. */
-export async function createRoot(now: Instant): Promise<KeyedCertificate> {
+/** Creates a self-signed root CA with an ECDSA P-256 key and a validity of 20 years. */
+export async function createRoot(now: Instant, commonName = 'swarm-ca'): Promise<KeyedCertificate> {
   const x509 = await loadX509();
   const keys = await webcrypto.subtle.generateKey(CURVE, true, ['sign', 'verify']);
   const certificate = await x509.X509CertificateGenerator.create(
     {
       serialNumber: newSerialNumber(),
-      subject: 'CN=swarm-ca',
-      issuer: 'CN=swarm-ca',
+      subject: `CN=${commonName}`,
+      issuer: `CN=${commonName}`,
       notBefore: new Date(now - CLOCK_TOLERANCE_MS),
       notAfter: new Date(now + ROOT_VALIDITY_MS),
       signingAlgorithm: SIGNATURE,

@@ -32,4 +32,10 @@ export class RateLimit {
     if (this.#refilledAt.size > MAX_KEYS && oldest !== undefined) this.#refilledAt.delete(oldest);
     return 0;
   }
+
+  /** Returns a token that `take` has consumed. */
+  refund(key: string): void {
+    const refilledAt = this.#refilledAt.get(key);
+    if (refilledAt !== undefined) this.#refilledAt.set(key, refilledAt - this.#rate.intervalMs);
+  }
 }

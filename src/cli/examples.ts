@@ -14,6 +14,21 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
+  'ruche endpoint enable': [
+    'ruche endpoint enable --name swarm.example.com',
+    'ruche endpoint enable --cert chain.pem --key key.pem',
+  ],
+  'ruche login': [
+    'ruche login https://swarm.example.com:2378 -u alice',
+    'ruche login manager1 --fingerprint sha256:... --token-file token',
+  ],
+  'ruche user create': [
+    'ruche user create alice --role operator --stack shop',
+    'ruche user create ci --role operator --stack shop --no-password',
+  ],
+  'ruche user grant': ['ruche user grant alice --role operator --stack shop --allow network:proxy'],
+  'ruche token create': ['ruche token create deploy --user ci --ttl 90d'],
+  'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
   'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],
   'ruche port-forward': [
     'ruche port-forward db 15432:5432',

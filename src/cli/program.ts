@@ -1,4 +1,7 @@
 import { Command } from 'commander';
+import { registerEndpoint, registerSso } from './access/endpoint.ts';
+import { registerLogin } from './access/login.ts';
+import { registerToken, registerUser } from './access/users.ts';
 import { registerBackup } from './backup.ts';
 import { registerCompletion } from './completion.ts';
 import { registerDialStdio } from './connection.ts';
@@ -30,6 +33,11 @@ export function createProgram(): Command {
     });
   registerDaemon(program);
   registerMembership(program);
+  registerEndpoint(program);
+  registerLogin(program);
+  registerUser(program);
+  registerToken(program);
+  registerSso(program);
   registerExec(program);
   registerPortForward(program);
   registerBackup(program);

@@ -101,6 +101,7 @@ async function start(
   const { clock, wall, random } = context;
   const api = createApi({
     clock,
+    wall,
     random,
     log,
     swarm,

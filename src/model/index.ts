@@ -5,6 +5,25 @@
  * - A missing field differs from a zero value. Defaults are only read through accessors.
  * - The package is pure: it uses no clock, randomness or I/O.
  */
+
+export {
+  type Grant,
+  grantSchema,
+  Permissions,
+  type Privilege,
+  type Role,
+  roles,
+  STACK_LABEL,
+  STACK_NAME,
+} from './access/grant.ts';
+export {
+  type Credential,
+  DEFAULT_HTTPS_PORT,
+  HTTPS_ENDPOINT_ID,
+  type HttpsEndpoint,
+  type SsoProvider,
+  type User,
+} from './access/kinds.ts';
 export {
   backupRequestSchema,
   type Cluster,

@@ -1,4 +1,5 @@
 import { assert } from '../base/index.ts';
+import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
 import type { ApiObject } from './json/api-form.ts';
@@ -29,6 +30,9 @@ const registry = {
   config: configKind,
   volume: volumeKind,
   volumeLocation: volumeLocationKind,
+  user: userKind,
+  credential: credentialKind,
+  endpoint: httpsEndpointKind,
 };
 
 type Registry = typeof registry;

@@ -181,6 +181,40 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Spec: { Availability: 'active' },
     Internal: { Revision: 1 },
   },
+  user: {
+    ID: 'user1',
+    ...meta,
+    Spec: { Name: 'alice', Grants: [{ Role: 'operator', Stack: 'shop', Allow: ['port:443'] }], Disabled: false },
+    Internal: {
+      Revision: 1,
+      PasswordHash: 'hash',
+      Sso: { Issuer: 'https://id.example', Subject: '1', Groups: ['ops'] },
+    },
+  },
+  credential: {
+    ID: 'credential1',
+    ...meta,
+    Spec: { UserID: 'user1', Type: 'token', Name: 'ci', ExpiresAt: 1 },
+    Internal: { Revision: 1, Digest: 'digest' },
+  },
+  endpoint: {
+    ID: 'https',
+    ...meta,
+    Spec: { Enabled: true, Port: 2378, Names: ['swarm.example.com'], GroupGrants: [] },
+    Internal: {
+      Revision: 1,
+      CACert: 'certificate',
+      CAKey: 'key',
+      Tls: { Certificate: 'certificate', Key: 'key' },
+      Sso: {
+        Issuer: 'https://id.example',
+        ClientID: 'ruche',
+        Scopes: [],
+        UsernameClaim: 'email',
+        GroupsClaim: 'groups',
+      },
+    },
+  },
   volumeLocation: {
     ID: 'service1:1',
     ...meta,

@@ -15,7 +15,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   agent: ['base', 'model', 'os', 'rpc', 'engine', 'network'],
   replication: ['base', 'os', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
-  api: ['base', 'model', 'store', 'control', 'engine'],
+  api: ['base', 'ca', 'model', 'store', 'control', 'engine'],
   sim: [
     'base',
     'model',
@@ -50,7 +50,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   client: ['base', 'os'],
   lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'client', 'node'],
-  cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
+  cli: ['base', 'ca', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 

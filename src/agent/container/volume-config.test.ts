@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkExistingVolume, configuredVolumes } from './volume-config.ts';
+import { checkExistingVolume, checkStackVolume, configuredVolumes, stackVolumes } from './volume-config.ts';
 
 const cifs = { type: 'cifs', device: '//a/b', o: 'password=old' };
 
@@ -29,4 +29,14 @@ test('rejects a plain volume in place of a configured one, and another driver', 
 test("accepts a plugin's volume that another node created", () => {
   const existing = { driver: 'rclone:latest', options: {} };
   expect(() => checkExistingVolume('data', { Name: 'rclone', Options: { size: '1' } }, existing)).not.toThrow();
+});
+
+test("a stack cannot claim another stack's volume, or one that leads to the host", () => {
+  const labels = (stack: string) => ({ 'com.docker.stack.namespace': stack });
+  const mount = { Type: 'volume', Source: 'shop_eu_data', VolumeOptions: { Labels: labels('shop') } } as const;
+  expect(stackVolumes([mount, { ...mount, VolumeOptions: {} }, { ...mount, Source: 'shared' }])).toEqual([mount]);
+  const check = (existing: object) => () => checkStackVolume(mount, { driver: 'local', options: {}, ...existing });
+  expect(check({ labels: labels('shop_eu') })).toThrow('belongs to stack shop_eu');
+  expect(check({ options: { type: 'none', o: 'bind', device: '/' } })).toThrow('host path');
+  expect(check({ labels: labels('shop'), options: cifs })).not.toThrow();
 });

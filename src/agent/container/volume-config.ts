@@ -1,5 +1,5 @@
 import type { EngineVolume } from '../../engine/index.ts';
-import type { Mount } from '../../model/index.ts';
+import { type Mount, STACK_LABEL } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 
 type DriverConfig = NonNullable<NonNullable<Mount['VolumeOptions']>['DriverConfig']>;
@@ -28,4 +28,23 @@ export function checkExistingVolume(name: string, { Name, Options }: DriverConfi
   );
   if (changed.length > 0)
     throw agentError('volume-config-changed', { name, difference: `different driver options (${changed.join(', ')})` });
+}
+
+/** Returns the volumes that a stack claims by name and label. Its operators can mount these without a privilege. */
+export function stackVolumes(mounts: readonly Mount[]): readonly Mount[] {
+  return mounts.filter(({ Source, VolumeOptions }) => {
+    const stack = VolumeOptions?.Labels?.[STACK_LABEL];
+    return stack !== undefined && Source?.startsWith(`${stack}_`);
+  });
+}
+
+/** Throws if an existing volume would give a stack more than its spec declares: another stack's data, or a host path. */
+export function checkStackVolume({ Source: name = '', VolumeOptions = {} }: Mount, existing: EngineVolume): void {
+  const owner = existing.labels?.[STACK_LABEL];
+  // The name `shop_eu_data` fits both of the stacks `shop` and `shop_eu`.
+  if (owner !== undefined && name.startsWith(`${owner}_`) && owner !== VolumeOptions.Labels?.[STACK_LABEL])
+    throw agentError('volume-not-of-stack', { name, reason: `belongs to stack ${owner}` });
+  const { device, type = '' } = existing.options;
+  if (device !== undefined && !/^(nfs4?|cifs|tmpfs)$/.test(type) && VolumeOptions.DriverConfig?.Options === undefined)
+    throw agentError('volume-not-of-stack', { name, reason: 'mounts a host path that the service does not declare' });
 }

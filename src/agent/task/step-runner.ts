@@ -17,7 +17,7 @@ import { bindSources, networkMode, withHostGateway } from '../container/host-con
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
 import { planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
-import { checkExistingVolume, configuredVolumes } from '../container/volume-config.ts';
+import { checkExistingVolume, checkStackVolume, configuredVolumes, stackVolumes } from '../container/volume-config.ts';
 import { withDeadline } from '../deadline.ts';
 import type { TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -331,9 +331,16 @@ export class StepRunner {
 
   async #checkVolumes(mounts: readonly Mount[], signal: AbortSignal): Promise<void> {
     const { clock, engine } = this.#options;
-    for (const [name, config] of configuredVolumes(mounts)) {
+    const find = (name: string) => {
       const deadline = { what: `inspecting volume ${name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
-      const existing = await withDeadline(clock, deadline, (inner) => engine.findVolume(name, inner));
+      return withDeadline(clock, deadline, (inner) => engine.findVolume(name, inner));
+    };
+    for (const mount of stackVolumes(mounts)) {
+      const existing = await find(mount.Source ?? '');
+      if (existing !== undefined) checkStackVolume(mount, existing);
+    }
+    for (const [name, config] of configuredVolumes(mounts)) {
+      const existing = await find(name);
       if (existing !== undefined) checkExistingVolume(name, config, existing);
     }
   }

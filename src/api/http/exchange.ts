@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable, type Writable } from 'node:stream';
-import type { NodeId } from '../../model/index.ts';
+import type { Credential, NodeId, Permissions, User } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { readRequestBody } from './body.ts';
 import type { Target } from './path.ts';
@@ -17,7 +17,23 @@ export type Caller =
   /** TCP without TLS, which is allowed only on the loopback interface. */
   | { readonly kind: 'tcp'; readonly address: string }
   /** TLS with a verified client certificate. `subject` is its distinguished name, for example `O=example, CN=alice`. */
-  | { readonly kind: 'tls'; readonly address: string; readonly subject: string };
+  | { readonly kind: 'tls'; readonly address: string; readonly subject: string }
+  /** The HTTPS endpoint, which anyone can reach. `fingerprint` is the SHA-256 digest of the client's certificate, in hex. */
+  | { readonly kind: 'https'; readonly address: string; readonly fingerprint: string | undefined };
+
+/** An authenticated user. The stored objects contain hashes, so log only their names and IDs. */
+export interface Identity {
+  readonly user: User;
+  readonly credential: Credential;
+  readonly permissions: Permissions;
+}
+
+/** Why access control rejected a request. The status alone does not show it, because a hidden object causes a 404. */
+export interface Denial {
+  readonly stage: 'authentication' | 'authorization';
+  /** It contains no credential, secret or environment value. */
+  readonly reason: string;
+}
 
 /** The result of routing a request. */
 export interface ResolvedRequest {
@@ -46,6 +62,12 @@ export class Exchange {
   params: Readonly<Record<string, string>>;
   /** The minor part of the client's API version, from 24 to 51. */
   readonly apiMinor: number;
+  /** The user of an `https` caller or of a successful login. Outer middleware can read it after `next`. */
+  identity: Identity | undefined;
+  /** The user that a password login names, if that user exists. Any other name could be a misplaced password. */
+  loginName: string | undefined;
+  /** Set if access control has rejected the request. Outer middleware can read it after `next`. */
+  denial: Denial | undefined;
   readonly #output: Writable;
   readonly #readUpgradeBody: Incoming['readUpgradeBody'];
   #query: URLSearchParams | undefined;

@@ -3,8 +3,10 @@
  * chain. This includes upgrades, unknown paths and invalid URLs. `dispatch`, at the end of the chain, is the only
  * caller of route handlers.
  */
+
 import type { IncomingMessage } from 'node:http';
 import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
+import { denialOf } from '../access/errors.ts';
 import { apiError } from '../errors.ts';
 import type { ApiLog, TimeRequest } from '../ports.ts';
 import type { Exchange, ResolvedRequest } from './exchange.ts';
@@ -82,6 +84,7 @@ export function runPipeline(pipeline: Pipeline, route: Route, exchange: Exchange
       if (middleware === undefined) return await dispatch(route, exchange, pipeline.stopping);
       return await middleware(exchange, () => run(index + 1));
     } catch (error) {
+      exchange.denial ??= denialOf(error);
       const explained = (await pipeline.explainError?.(error, exchange.signal)) ?? error;
       return errorResponse(explained, exchange, pipeline.log);
     }
@@ -134,7 +137,8 @@ const statusByKind: Readonly<Record<ErrorKind, number>> = {
 
 /** Converts an error to Docker's `{"message"}` response. Logs an unexpected error unless the client has left. */
 function errorResponse(error: unknown, exchange: Exchange, log: ApiLog): ApiResponse {
-  if (error instanceof RucheError) return json({ message: error.message }, statusByKind[error.kind]);
+  if (error instanceof RucheError)
+    return json({ message: error.message }, error.code === 'login-rate-limited' ? 429 : statusByKind[error.kind]);
   const { method, url } = exchange.request;
   if (!exchange.isClosed) log.error({ where: `${method} ${url}`, error }, 'API handler failed');
   return json({ message: messageOf(error) }, 500);

@@ -10,6 +10,8 @@ export type Resource =
   | 'plugin'
   | 'registry'
   | 'event'
+  /** The caller's own login. */
+  | 'session'
   /** The node and its engine as a whole: ping, version, info and disk usage. */
   | 'system'
   /** The request matches no endpoint. */

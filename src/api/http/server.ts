@@ -31,7 +31,9 @@ const KEEPALIVE_DELAY_MS = 15_000;
 const MAX_HEADER_BYTES = 64 * 1024;
 
 /** How clients connect to a listener. It determines the `Caller` of their requests. */
-export type Transport = { readonly kind: 'unix' | 'tcp' | 'node' } | { readonly kind: 'tls'; readonly tls: TlsOptions };
+export type Transport =
+  | { readonly kind: 'unix' | 'tcp' | 'node' }
+  | { readonly kind: 'tls' | 'https'; readonly tls: TlsOptions };
 
 export interface HttpOptions extends Pipeline {
   readonly transport: Transport;
@@ -70,11 +72,16 @@ export function createHttpServer(options: HttpOptions): Server {
   // A client without input half-closes a raw stream and then reads the output. Only plain HTTP allows that by default.
   const tlsSettings = { ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, allowHalfOpen: true };
   const server =
-    transport.kind === 'tls'
+    'tls' in transport
       ? https.createServer({ ...tlsSettings, ...transport.tls }, listener)
       : http.createServer(settings, listener);
   server.maxConnections = MAX_SOCKETS;
-  server.on(transport.kind === 'tls' ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
+  server.on('tls' in transport ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
+  // During a renegotiation, a socket reports a certificate before the client has proved that it has the key.
+  server.on('secureConnection', (socket: TLSSocket) => {
+    socket.disableRenegotiation();
+    identifyCaller(transport, socket);
+  });
   server.on('clientError', (error: Error, socket: Duplex) => {
     const response = activeResponses.get(socket);
     const isResponding = response?.headersSent === true && !response.writableFinished;
@@ -106,10 +113,16 @@ function identifyCaller({ kind }: Transport, socket: Socket): Caller {
   if (caller === undefined) {
     assert(kind !== 'node', 'a tunnel must be served with serveTunnel');
     const address = socket.remoteAddress ?? '';
-    caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: peerSubject(socket as TLSSocket) };
+    if (kind === 'https')
+      caller = { kind, address: address.replace(/^::ffff:/, ''), fingerprint: peerFingerprint(socket as TLSSocket) };
+    else caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: peerSubject(socket as TLSSocket) };
     callers.set(socket, caller);
   }
   return caller;
+}
+
+function peerFingerprint(socket: TLSSocket): string | undefined {
+  return socket.getPeerX509Certificate()?.fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
 function peerSubject(socket: TLSSocket): string {

@@ -8,6 +8,9 @@ const hopHeaders = new Set([
   ...['transfer-encoding', 'upgrade', 'host', 'expect'],
 ]);
 
+/** The credentials of a user are meant for Ruche only. */
+const credentialHeaders = new Set(['authorization', 'cookie']);
+
 /** Response headers that describe the engine. The proxy drops them, and the API server sends its own. */
 const engineHeaders = new Set([
   'api-version',
@@ -31,7 +34,7 @@ export function requestHeaders({ headersDistinct }: IncomingMessage, hasBody: bo
   ]);
   return filterHeaders(
     Object.fromEntries(headers),
-    (name) => !hopHeaders.has(name) && (hasBody || name !== 'content-length'),
+    (name) => !hopHeaders.has(name) && !credentialHeaders.has(name) && (hasBody || name !== 'content-length'),
   );
 }
 

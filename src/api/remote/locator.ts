@@ -18,6 +18,8 @@ export interface ContainerLocation {
   readonly task: { readonly id: TaskId; readonly serviceId: ServiceId } | undefined;
   /** For an exec instance, the error that cut off its stream. */
   readonly failure?: Error;
+  /** For an exec instance, the user who created it. */
+  readonly userId?: string;
 }
 
 /** Returns what the `id` parameter of a route names, or `undefined` if the route is not about one container. */
@@ -83,7 +85,9 @@ export class ContainerLocator {
       // Any container can have the label, for example from its image, but only one can have the task's name.
       const labeled = view.get('task', local.Config.Labels?.[TASK_ID_LABEL] ?? '');
       const isTask = labeled?.NodeID === membership.nodeId && local.Name === `/${taskName(view, labeled)}`;
-      return { container: reference, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
+      // A user's request must reach the container that was authorized, even if the name is reused in the meantime.
+      const container = exchange.identity === undefined ? reference : local.Id;
+      return { container, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
     }
     const task = findTask(view, reference);
     if (task === undefined) return undefined;

@@ -31,7 +31,7 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
     if (route.path === '/containers/{id}/exec' && response.status === 201) {
       const id = createdId(response);
       if (!/^[0-9a-f]{64}$/.test(id) || locator.hasExec(id)) throw apiError('exec-id-invalid');
-      locator.rememberExec(id, location);
+      locator.rememberExec(id, { ...location, ...(exchange.identity && { userId: exchange.identity.user.ID }) });
     }
     return response;
   };

@@ -1,8 +1,7 @@
-import type { Task, TaskTemplate } from '../../model/index.ts';
+import { STACK_LABEL, type Task, type TaskTemplate } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/** The label with which `docker stack deploy` marks the objects of a stack. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
+export { STACK_LABEL };
 
 /** Returns the stack of a service, network, secret or config, if it has one. */
 export function stackOf(object: {

@@ -39,14 +39,15 @@ export function feedOperation(ports: ApiPorts, history: ChangeHistory): Operatio
     },
     response: feedMessageSchema,
     contentType: CONTENT_TYPE,
-    route: unboundedRoute('GET /ruche/v1/feed', 'event', 'list', async ({ query, signal }) => {
+    route: unboundedRoute('GET /ruche/v1/feed', 'event', 'list', async ({ query, signal, identity }) => {
       const kinds = parseKinds(query.get('kinds'));
       const stacks = query.getAll('stack');
       const text = query.get('cursor');
       const cursor = text ? parseCursor(text) : undefined;
       // A manager that cannot catch up may be behind what the client has seen, so it sends a snapshot.
       const isCurrent = await tryCatchUp(ports.swarm, signal);
-      const includesStack = (stack = '') => stacks.length === 0 || stacks.includes(stack);
+      const includesStack = (stack = '') =>
+        (stacks.length === 0 || stacks.includes(stack)) && (identity?.permissions.views(stack) ?? true);
       const chunks = feed.follow({ cursor: isCurrent ? cursor : undefined, kinds, includesStack, signal });
       return {
         kind: 'stream',

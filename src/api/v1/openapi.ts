@@ -9,6 +9,8 @@ export interface Operation {
   readonly route: Route;
   /** The description of each query parameter. */
   readonly query?: Readonly<Record<string, string>>;
+  /** The schema of the JSON body. */
+  readonly request?: TSchema;
   /** For a stream, this is the schema of one line. */
   readonly response: TSchema;
   /** Defaults to `application/json`. */
@@ -29,7 +31,7 @@ export function openApiDocument(operations: readonly Operation[]): object {
   const content = (schema: TSchema, type = 'application/json') => ({ [type]: { schema: withReferences(schema) } });
   const schema = { type: 'string' };
   const paths: Record<string, object> = {};
-  for (const { id, summary, route, query = {}, response, contentType } of operations) {
+  for (const { id, summary, route, query = {}, request, response, contentType } of operations) {
     const operation = {
       operationId: id,
       summary,
@@ -37,6 +39,7 @@ export function openApiDocument(operations: readonly Operation[]): object {
         ...Array.from(route.path.matchAll(/\{(\w+)\}/g), ([, name]) => ({ name, in: 'path', required: true, schema })),
         ...Object.entries(query).map(([name, description]) => ({ name, in: 'query', description, schema })),
       ],
+      ...(request && { requestBody: { required: true, content: content(request) } }),
       responses: {
         200: { description: 'Success', content: content(response, contentType) },
         default: { description: 'Failure', content: content(errorSchema) },

@@ -1,3 +1,8 @@
+import { credentialOperations } from '../access/credentials.ts';
+import { endpointOperations } from '../access/endpoint.ts';
+import type { EndpointListener } from '../access/endpoint-listener.ts';
+import { loginOperations } from '../access/login.ts';
+import { userOperations } from '../access/users.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
@@ -10,7 +15,7 @@ import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
 
 /** Returns the routes of Ruche's own API. */
-export function v1Routes(ports: ApiPorts, history: ChangeHistory): readonly Route[] {
+export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: EndpointListener): readonly Route[] {
   const operations: readonly Operation[] = [
     {
       id: 'getOpenApi',
@@ -23,6 +28,10 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory): readonly Rout
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...usageOperations(ports),
+    ...endpointOperations(ports, endpoint),
+    ...userOperations(ports),
+    ...credentialOperations(ports),
+    ...loginOperations(ports),
   ];
   return operations.map((operation) => operation.route);
 }

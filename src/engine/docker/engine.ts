@@ -95,8 +95,14 @@ export class DockerEngine implements Engine, ImageArchives {
     const timeoutMs = this.#deadlines.queryMs;
     const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
     // The Engine API defines this shape.
-    const volume = found as { readonly Driver: string; readonly Options?: EngineVolume['options'] | null } | undefined;
-    return volume && { driver: volume.Driver, options: volume.Options ?? {} };
+    const volume = found as
+      | {
+          readonly Driver: string;
+          readonly Options?: EngineVolume['options'] | null;
+          readonly Labels?: EngineVolume['labels'] | null;
+        }
+      | undefined;
+    return volume && { driver: volume.Driver, options: volume.Options ?? {}, labels: volume.Labels ?? {} };
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {

@@ -161,8 +161,8 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
     signal.throwIfAborted();
-    const options = this.#context.volumes.optionsOf(name);
-    return options && { driver: 'local', options };
+    const volume = this.#context.volumes.settingsOf(name);
+    return volume && { driver: 'local', options: volume.options, labels: volume.labels };
   }
 
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {

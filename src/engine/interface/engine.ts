@@ -110,5 +110,6 @@ export type ResolveBindSource = (source: string) => Promise<string>;
 /** The driver and the driver options with which a volume was created. */
 export interface EngineVolume {
   readonly driver: string;
+  readonly labels?: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
 }

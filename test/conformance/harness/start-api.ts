@@ -53,7 +53,7 @@ export async function startApi(view?: View): Promise<{
   return { socket, request: createRequester(socket), faults, stop };
 }
 
-function createPorts(swarm: OneNodeSwarm, random: Random, faults: string[]): ApiPorts {
+export function createPorts(swarm: OneNodeSwarm, random: Random, faults: string[]): ApiPorts {
   const recordFault = (fields: Readonly<Record<string, unknown>>, event: string) => {
     const { error } = fields;
     faults.push(`${event}: ${error instanceof Error ? error.stack : JSON.stringify(fields)}`);

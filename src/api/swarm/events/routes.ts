@@ -1,31 +1,36 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
+import { isEventVisible } from '../../access/filters.ts';
 import { apiError } from '../../errors.ts';
 import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
-import type { ApiEvent } from '../../ports.ts';
+import type { ApiEvent, ApiPorts } from '../../ports.ts';
+import { requireManager } from '../manager-access.ts';
 import { parseCursor } from './history.ts';
 import type { EventJournal } from './journal.ts';
 import { extendedEventTypes } from './task-events.ts';
 
 /** `GET /events`: streams cluster events and this node's engine events as newline-delimited JSON. */
-export function eventRoutes(journal: EventJournal): readonly Route[] {
+export function eventRoutes({ swarm }: ApiPorts, journal: EventJournal): readonly Route[] {
   return [
     unboundedRoute('GET /events', 'event', 'list', async (exchange) => {
       const window = eventWindow(exchange.query);
       const filters = parseFilters(exchange.query);
-      const { signal } = exchange;
+      const { signal, identity } = exchange;
+      const matches = (event: ApiEvent) =>
+        eventMatches(filters, event) &&
+        (identity === undefined || isEventVisible(identity.permissions, requireManager(swarm).view(), event));
       const text = exchange.query.get('cursor');
       const isResumable = text !== null || filters.get('type')?.some((type) => extendedEventTypes.includes(type));
       const from = text ? parseCursor(text) : window.since === undefined ? 'head' : 'oldest';
       const cursor = isResumable ? await journal.startOf(from, signal) : undefined;
-      const events = journal.follow({ ...window, cursor, matches: (event) => eventMatches(filters, event), signal });
+      const events = journal.follow({ ...window, cursor, matches, signal });
       return { kind: 'stream', status: 200, contentType: 'application/json', chunks: jsonLines(events) };
     }),
   ];
 }
 
-async function* jsonLines(events: AsyncIterable<unknown>): AsyncGenerator<string> {
-  for await (const event of events) yield `${encodeJson(event)}\n`;
+async function* jsonLines(events: AsyncIterable<ApiEvent>): AsyncGenerator<string> {
+  for await (const { stack: _, ...event } of events) yield `${encodeJson(event)}\n`;
 }
 
 /** Filter keys that select an object by ID or name, or by a prefix of either. */

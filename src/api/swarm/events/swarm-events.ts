@@ -1,6 +1,7 @@
 import { kinds, nameOf, newVolumeNotice, type Task } from '../../../model/index.ts';
 import type { Changed, Commit, TableName, Tables } from '../../../store/index.ts';
 import type { ApiEvent } from '../../ports.ts';
+import { stackOf } from '../stacks.ts';
 
 /** Returns the events of one commit, in order. Each kind decides which of its changes are published. */
 export function eventsOfCommit({ changes, storeTime }: Commit): readonly ApiEvent[] {
@@ -12,7 +13,7 @@ export function eventsOfCommit({ changes, storeTime }: Commit): readonly ApiEven
   return events;
 }
 
-export type EventSubject = Pick<ApiEvent, 'Type' | 'Action' | 'Actor'>;
+export type EventSubject = Pick<ApiEvent, 'Type' | 'Action' | 'Actor' | 'stack'>;
 
 /** Returns the event that every client receives for a change, if there is one. */
 export function swarmEventOf(changed: Changed): EventSubject | undefined {
@@ -33,7 +34,12 @@ function objectEvent({ table, id, before, after }: Changed): EventSubject | unde
   const Attributes = attributesOf(table, before, after);
   if (Attributes === undefined) return undefined;
   const Action = before === undefined ? 'create' : after === undefined ? 'remove' : 'update';
-  return { Type: table, Action, Actor: { ID: id, Attributes } };
+  const object =
+    table === 'service' || table === 'network' || table === 'secret' || table === 'config'
+      ? (after ?? before)
+      : undefined;
+  const stack = object && stackOf(object);
+  return { Type: table, Action, Actor: { ID: id, Attributes }, ...(stack && { stack }) };
 }
 
 /** Docker has no task events, so a task that waits for its volumes or leaves them is reported on its service. */

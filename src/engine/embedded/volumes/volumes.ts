@@ -140,9 +140,9 @@ export class Volumes implements LocalVolumes {
       .map((record) => this.#toApiVolume(record));
   }
 
-  /** Returns the volume's driver options, or `undefined` if the volume does not exist. */
-  optionsOf(name: string): VolumeRecord['options'] | undefined {
-    return this.#store.find(name)?.options;
+  /** Returns the volume's driver options and labels, or `undefined` if the volume does not exist. */
+  settingsOf(name: string): Pick<VolumeRecord, 'options' | 'labels'> | undefined {
+    return this.#store.find(name);
   }
 
   inspect(name: string): LocalVolume {

@@ -1,0 +1,61 @@
+import { type CodeOf, defineErrors, RucheError } from '../../base/index.ts';
+import type { Denial } from '../http/exchange.ts';
+
+/** Errors of authentication, authorization and user management. They never contain a credential. */
+export const accessError = defineErrors({
+  'login-required': {
+    kind: 'unauthorized',
+    message: () => 'authentication is required; to log in, run: ruche login URL',
+  },
+  'credential-invalid': {
+    kind: 'unauthorized',
+    message: () => 'the credential is unknown, expired or revoked; to log in again, run: ruche login URL',
+  },
+  'login-failed': { kind: 'unauthorized', message: () => 'the user name or the password is incorrect' },
+  'login-rate-limited': {
+    kind: 'unauthorized',
+    message: ({ waitMs }: { waitMs: number }) => `too many failed logins; try again in ${Math.ceil(waitMs / 1_000)} s`,
+  },
+  'sso-failed': {
+    kind: 'unauthorized',
+    message: ({ reason }: { reason: string }) => `single sign-on failed: ${reason}`,
+  },
+  'sso-provider-unavailable': {
+    kind: 'unavailable',
+    message: ({ issuer, reason }: { issuer: string; reason: string }) =>
+      `cannot read the OpenID configuration of ${issuer} (${reason}); check that the managers can reach and trust it`,
+  },
+  'access-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => `permission denied: ${reason}` },
+  /** The message is the same as for an object that does not exist. */
+  'object-hidden': {
+    kind: 'notFound',
+    message: ({ object, id }: { object: string; id: string }) =>
+      object === 'container' || object === 'image' ? `No such ${object}: ${id}` : `${object} ${id} not found`,
+  },
+  'access-unconfirmed': {
+    kind: 'unavailable',
+    message: () =>
+      'this manager has no leader and may have missed a revocation, so users can only read; use another manager or the local socket',
+  },
+  'access-request-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'user-name-taken': { kind: 'conflict', message: ({ name }: { name: string }) => `user ${name} already exists` },
+});
+
+export const denied = (reason: string) => accessError('access-denied', { reason });
+export const invalid = (reason: string) => accessError('access-request-invalid', { reason });
+
+/** Returns the denial that an error stands for, or `undefined` if it has another cause. */
+export function denialOf(error: unknown): Denial | undefined {
+  if (!(error instanceof RucheError && error.code in accessError.definitions)) return undefined;
+  const { code, kind, message: reason, params } = error;
+  if (kind === 'unauthorized') return { stage: 'authentication', reason };
+  if (code === 'object-hidden')
+    return { stage: 'authorization', reason: `the ${params.object} is not in the user's stacks` };
+  return kind === 'forbidden' || code === 'access-unconfirmed' ? { stage: 'authorization', reason } : undefined;
+}
+
+declare module '../../base/index.ts' {
+  interface ErrorCodes {
+    access: CodeOf<typeof accessError>;
+  }
+}

@@ -1,0 +1,82 @@
+/** Removes the objects and values that a user may not see from responses. */
+import { buffer } from 'node:stream/consumers';
+import { assert } from '../../base/index.ts';
+import { type Permissions, SERVICE_ID_LABEL } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { type ApiResponse, json } from '../http/response.ts';
+import type { ApiEvent } from '../ports.ts';
+import { STACK_LABEL, stackOf, stackOfTask } from '../swarm/stacks.ts';
+import { accessError } from './errors.ts';
+
+/**
+ * Maps a response document, or each element of a list, to what the user may see. `undefined` hides it. The type of the
+ * parameter is the response format of the route.
+ */
+export type Filter = (document: never) => unknown;
+
+const REDACTED = '<redacted>';
+
+/** Filters a successful JSON response. Throws a 404 error if the whole document is hidden. */
+export async function applyFilter(response: ApiResponse, filter: Filter, exchange: Exchange): Promise<ApiResponse> {
+  if (response.status >= 300) return response;
+  if (response.kind === 'list') return { ...response, elements: filterEach(response.elements, filter) };
+  const document = await documentOf(response);
+  if (Array.isArray(document)) return { kind: 'list', status: 200, elements: filterEach(document, filter) };
+  const visible = filter(document as never);
+  if (visible !== undefined) return json(visible, response.status);
+  throw hidden(exchange);
+}
+
+/** Returns the error for a request that names an object outside the user's stacks. */
+export function hidden({ route, params }: Exchange): Error {
+  return accessError('object-hidden', { object: route.resource, id: params.id ?? params.name ?? '' });
+}
+
+function* filterEach(elements: Iterable<unknown>, filter: Filter): Generator<unknown> {
+  for (const element of elements) yield element === undefined ? undefined : filter(element as never);
+}
+
+async function documentOf(response: ApiResponse): Promise<unknown> {
+  if (response.kind === 'json') return response.body;
+  if (response.kind === 'text') return JSON.parse(response.text);
+  if (response.kind === 'bytes') return JSON.parse(response.body.toString());
+  assert(response.kind === 'stream', 'a filtered response is a JSON document', { kind: response.kind });
+  return JSON.parse((await buffer(response.chunks)).toString());
+}
+
+/** Copies a document without environment values and the options of volume and log drivers, which can have passwords. */
+export function redact(value: unknown, parent = ''): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value))
+    return value.map((item) => (parent === 'Env' ? String(item).replace(/=.*/s, `=${REDACTED}`) : redact(item)));
+  if (parent === 'Labels') return value;
+  const isDriver = parent === 'DriverConfig' || parent === 'LogDriver' || parent === 'LogConfig';
+  const copy: Record<string, unknown> = { ...value };
+  for (const key in copy) copy[key] = isDriver ? redactValues(copy[key]) : redact(copy[key], key);
+  return copy;
+}
+
+/** Replaces the values of a map. Anything else is returned unchanged. */
+export function redactValues(map: unknown): unknown {
+  if (typeof map !== 'object' || map === null) return map;
+  return Object.fromEntries(Object.keys(map).map((key) => [key, REDACTED]));
+}
+
+export function stackOfServiceId(view: View, id = ''): string | undefined {
+  const service = view.get('service', id);
+  return service && stackOf(service);
+}
+
+export function stackOfTaskId(view: View, id: string): string | undefined {
+  const task = view.get('task', id);
+  return task && stackOfTask(view, task, view.template(task.ServiceID, task.Internal.SpecVersion));
+}
+
+/** Reports whether a user may see an event. Everyone sees the events of nodes. */
+export function isEventVisible(permissions: Permissions, view: View, { Type, Actor, stack }: ApiEvent): boolean {
+  if (Type === 'node' || permissions.viewsAllStacks) return true;
+  if (Type === 'task' || Type === 'rollout') return permissions.views(Actor.Attributes[STACK_LABEL]);
+  if (Type === 'container') return permissions.views(stackOfServiceId(view, Actor.Attributes[SERVICE_ID_LABEL]));
+  return permissions.views(stack ?? (Type === 'service' ? stackOfServiceId(view, Actor.ID) : undefined));
+}

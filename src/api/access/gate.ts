@@ -1,0 +1,131 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type Instant, RucheError, unreachable } from '../../base/index.ts';
+import type { Caller, Exchange } from '../http/exchange.ts';
+import type { Middleware } from '../http/pipeline.ts';
+import type { ApiResponse } from '../http/response.ts';
+import type { ApiPorts } from '../ports.ts';
+import type { ContainerLocator } from '../remote/locator.ts';
+import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
+import { accessError, denied } from './errors.ts';
+import { applyFilter, type Filter } from './filters.ts';
+import { endpointOf, findIdentity, type Presented, presentedBy, requireIdentity, wallTime } from './identity.ts';
+import { adminOnly, type Rule, ruleFor } from './rules.ts';
+
+/** A manager that has had no leader for this long may have missed a revocation. An election takes much less time. */
+export const MAX_LEADERLESS_MS = 10_000;
+
+/** Path syntax that a Docker Engine might resolve to another route than the one that was authorized. */
+const AMBIGUOUS_PATH = /[#?\\%]|\/\.\.?(\/|$)/;
+
+/** Authenticates and authorizes the requests of users, and ends those whose permission has been withdrawn. */
+export class AccessGate {
+  readonly #ports: ApiPorts;
+  readonly #locator: ContainerLocator;
+  readonly #open = new Map<Exchange, Presented>();
+  #leaderSeenAt: Instant = Number.NEGATIVE_INFINITY;
+
+  constructor(ports: ApiPorts, locator: ContainerLocator) {
+    this.#ports = ports;
+    this.#locator = locator;
+  }
+
+  /** Sets `Exchange.identity`, which outer middleware can read once `next` has returned. */
+  readonly middleware: Middleware = (exchange, next) =>
+    isTrusted(exchange.caller) ? next() : this.#serve(exchange, next);
+
+  /** Disconnects the open requests whose credential is no longer valid, or whose user has lost a grant. */
+  sweep(): void {
+    const manager = this.#ports.swarm.manager();
+    if (manager?.leader() !== undefined) this.#leaderSeenAt = this.#ports.clock.now();
+    const view = manager?.view();
+    for (const [exchange, presented] of this.#open) {
+      // A pipelined request gets no `close` event if its connection ends before its turn.
+      if (exchange.request.socket.destroyed) this.#open.delete(exchange);
+      // A request that revokes its own credential still gets its response.
+      if (exchange.route.deadline !== 'unbounded' && exchange.request.complete) continue;
+      const current = view && endpointOf(view)?.Spec.Enabled && findIdentity(view, presented, wallTime(this.#ports));
+      const isIntact =
+        current &&
+        exchange.identity?.permissions.grants.every((grant) =>
+          current.permissions.grants.some((other) => isDeepStrictEqual(grant, other)),
+        );
+      if (!isIntact || this.#isUnconfirmed(exchange)) exchange.request.socket.destroy();
+    }
+  }
+
+  async #serve(exchange: Exchange, next: () => Promise<ApiResponse>): Promise<ApiResponse> {
+    const rule = ruleFor(exchange.route) ?? adminOnly;
+    const { origin, host } = exchange.request.headers;
+    if (origin !== undefined && URL.parse(origin)?.host !== host) throw denied('the request comes from another origin');
+    if (rule === 'public') return next();
+    const presented = presentedBy(exchange);
+    if (presented === undefined) throw accessError('login-required');
+    checkBrowser(exchange, presented);
+
+    const { swarm } = this.#ports;
+    const manager = requireManager(swarm);
+    const { index } = manager.view();
+    let filter: Filter | undefined;
+    try {
+      filter = await this.#authorize(exchange, presented, rule);
+    } catch (error) {
+      // The credential or the object may be newer than this manager's state. Only rejections pay for the read barrier.
+      if (error instanceof RucheError && manager.leader() !== undefined) await tryCatchUp(swarm, exchange.signal);
+      if (manager.view().index === index) throw error;
+      filter = await this.#authorize(exchange, presented, rule);
+    }
+    if (!exchange.isClosed) {
+      this.#open.set(exchange, presented);
+      exchange.once('close', () => this.#open.delete(exchange));
+    }
+    return filter === undefined ? next() : applyFilter(await next(), filter, exchange);
+  }
+
+  async #authorize(exchange: Exchange, presented: Presented, rule: Rule): Promise<Filter | undefined> {
+    const manager = requireManager(this.#ports.swarm);
+    const identify = () => requireIdentity(manager.view(), presented, wallTime(this.#ports));
+    const identity = identify();
+    const { user, permissions } = identity;
+    exchange.identity = identity;
+    if (this.#isUnconfirmed(exchange)) throw accessError('access-unconfirmed');
+    if (permissions.isAdmin) return undefined;
+    if (permissions.grants.length === 0 && exchange.route.resource !== 'session')
+      throw denied(`user ${user.Spec.Name} has no role; ask an administrator for one`);
+    if (AMBIGUOUS_PATH.test(exchange.target.path)) throw denied('the path contains reserved characters');
+    const filter = await rule({ exchange, permissions, view: () => manager.view(), locator: this.#locator });
+    // The rule may have waited for the body, which a client can delay until after a revocation.
+    if (exchange.hasBody && !isDeepStrictEqual(identify().permissions.grants, permissions.grants))
+      throw denied('your grants changed during the request; try again');
+    return filter;
+  }
+
+  #isUnconfirmed({ route: { verb } }: Exchange): boolean {
+    const { clock, swarm } = this.#ports;
+    if (verb === 'list' || verb === 'read' || swarm.manager()?.leader() !== undefined) return false;
+    return clock.now() - this.#leaderSeenAt > MAX_LEADERLESS_MS;
+  }
+}
+
+/** Reports whether being able to connect implies full access. */
+function isTrusted(caller: Caller): boolean {
+  switch (caller.kind) {
+    case 'unix':
+    case 'node':
+    case 'tcp':
+    case 'tls':
+      return true;
+    case 'https':
+      return false;
+    default:
+      return unreachable(caller);
+  }
+}
+
+/** Prevents cross-site request forgery. Browsers attach cookies and certificates to the requests of any page. */
+function checkBrowser({ request: { headers, method }, isUpgrade }: Exchange, { type }: Presented): void {
+  const site = headers['sec-fetch-site'];
+  if (site === 'cross-site' || site === 'same-site') throw denied('the request comes from another origin');
+  const isSafe = (method === 'GET' || method === 'HEAD') && !isUpgrade;
+  if (type === 'session' && !isSafe && headers.origin === undefined)
+    throw denied('a change with a session cookie requires an Origin header');
+}

@@ -1,0 +1,68 @@
+import { hash } from 'node:crypto';
+import type { Instant } from '../../base/index.ts';
+import {
+  type Credential,
+  type Grant,
+  HTTPS_ENDPOINT_ID,
+  type HttpsEndpoint,
+  Permissions,
+  type User,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Exchange, Identity } from '../http/exchange.ts';
+import type { ApiPorts } from '../ports.ts';
+import { accessError } from './errors.ts';
+
+/** The prefix makes browsers reject the cookie from other hosts of the domain. */
+export const SESSION_COOKIE = '__Host-ruche-session';
+const sessionPattern = new RegExp(`(?:^|; *)${SESSION_COOKIE}=([\\w-]+)`);
+
+/** A credential as a client has presented it. */
+export interface Presented {
+  readonly type: Credential['Spec']['Type'];
+  readonly digest: string;
+}
+
+export const digestOf = (secret: string | Buffer): string => hash('sha256', secret);
+export const wallTime = ({ clock, wall }: ApiPorts): Instant => (wall ?? clock).now();
+export const endpointOf = (view: View): HttpsEndpoint | undefined => view.get('endpoint', HTTPS_ENDPOINT_ID);
+
+/** Returns a request's bearer token, or else its session cookie, or else its client certificate. */
+export function presentedBy({ caller, request: { headers } }: Exchange): Presented | undefined {
+  if (headers.authorization !== undefined)
+    return { type: 'token', digest: digestOf(headers.authorization.replace(/^Bearer +/i, '')) };
+  const session = headers.cookie && sessionPattern.exec(headers.cookie)?.[1];
+  if (session) return { type: 'session', digest: digestOf(session) };
+  return caller.kind === 'https' && caller.fingerprint
+    ? { type: 'certificate', digest: caller.fingerprint }
+    : undefined;
+}
+
+/** Returns the owner of a credential, or `undefined` if the credential is not valid at the wall-clock time `now`. */
+export function findIdentity(view: View, { type, digest }: Presented, now: Instant): Identity | undefined {
+  const [credential] = view.find('credential', 'digest', digest);
+  // A certificate is public, so its content must not work as a token.
+  if (credential?.Spec.Type !== type || !isLive(view, credential, now)) return undefined;
+  const user = view.get('user', credential.Spec.UserID);
+  if (user === undefined || user.Spec.Disabled) return undefined;
+  return { user, credential, permissions: new Permissions(grantsOf(view, user)) };
+}
+
+/** Like `findIdentity`, but throws `credential-invalid`. */
+export function requireIdentity(view: View, presented: Presented, now: Instant): Identity {
+  const identity = findIdentity(view, presented, now);
+  if (identity === undefined) throw accessError('credential-invalid');
+  return identity;
+}
+
+export function isLive(view: View, { Spec: { ExpiresAt, TokenID } }: Credential, now: Instant): boolean {
+  return now < ExpiresAt && (TokenID === undefined || view.get('credential', TokenID) !== undefined);
+}
+
+/** Returns a user's grants. For a single sign-on user, they follow the current grants of the user's groups. */
+export function grantsOf(view: View, { Spec, Internal: { Sso } }: User): readonly Grant[] {
+  if (Sso === undefined) return Spec.Grants;
+  const endpoint = endpointOf(view);
+  if (endpoint?.Internal.Sso?.Issuer !== Sso.Issuer) return [];
+  return endpoint.Spec.GroupGrants.flatMap(({ Group, Grants }) => (Sso.Groups.includes(Group) ? Grants : []));
+}

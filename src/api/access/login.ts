@@ -1,0 +1,184 @@
+import { X509Certificate } from 'node:crypto';
+import { signEndpointCertificate } from '../../ca/index.ts';
+import { type Credential, type HttpsEndpoint, Permissions, type User } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Exchange, Identity } from '../http/exchange.ts';
+import { type ApiResponse, json } from '../http/response.ts';
+import { route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
+import { commit, consistentView, requireManager } from '../swarm/manager-access.ts';
+import type { Operation } from '../v1/openapi.ts';
+import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
+import { accessError, invalid } from './errors.ts';
+import { digestOf, endpointOf, grantsOf, requireIdentity, SESSION_COOKIE, wallTime } from './identity.ts';
+import { hashPassword, LoginLimiter, verifyPassword } from './passwords.ts';
+import { readRequest } from './requests.ts';
+import {
+  emptySchema,
+  type LoginRequest,
+  loginOptionsSchema,
+  loginSchema,
+  passwordChangeSchema,
+  type SessionInfo,
+  sessionSchema,
+  ssoStartSchema,
+} from './schemas.ts';
+import { authorizationUrl, completeSso } from './sso.ts';
+import { describeUser, findUser, savePassword } from './users.ts';
+
+/** The lifetime of a browser session, and of every single sign-on. */
+const SESSION_MS = 12 * 3_600_000;
+const CERTIFICATE_MS = 30 * 24 * 3_600_000;
+/** Anyone can send a login, so its body is kept small. */
+const MAX_LOGIN_BYTES = 16 * 1024;
+
+export function loginOperations(ports: ApiPorts): readonly Operation[] {
+  const limiter = new LoginLimiter(ports.clock);
+  const view = () => requireManager(ports.swarm).view();
+  return [
+    {
+      id: 'getLoginOptions',
+      summary: 'Get the ways to log in',
+      response: loginOptionsSchema,
+      route: route('GET /ruche/v1/login', 'session', 'read', () => {
+        const { Sso, Tls, CACert } = requireEndpoint(view()).Internal;
+        return json({ Sso: Sso !== undefined, ...(Tls === undefined && { CACertificate: CACert }) });
+      }),
+    },
+    {
+      id: 'startSso',
+      summary: "Get the address of the identity provider's login page",
+      query: {
+        redirect_uri: 'The address to which the provider returns the browser. It must be registered there.',
+        state: 'A random value that the client keeps for the login request.',
+        code_challenge: 'The SHA-256 digest, in base64url, of the random code verifier that the client keeps.',
+      },
+      response: ssoStartSchema,
+      route: route('GET /ruche/v1/login/sso', 'session', 'read', async (exchange) =>
+        json({
+          URL: await limiter.run(addressOf(exchange), undefined, () => authorizationUrl(view(), exchange.query)),
+        }),
+      ),
+    },
+    {
+      id: 'login',
+      summary: 'Exchange a password, a token or a single sign-on for a session cookie or a client certificate',
+      request: loginSchema,
+      response: sessionSchema,
+      route: route('POST /ruche/v1/login', 'session', 'create', (exchange) => login(ports, limiter, exchange)),
+    },
+    {
+      id: 'getSession',
+      summary: "Get the caller's user and credential",
+      response: sessionSchema,
+      route: route('GET /ruche/v1/session', 'session', 'read', (exchange) =>
+        json(describeSession(view(), callerOf(exchange))),
+      ),
+    },
+    {
+      id: 'logout',
+      summary: "Revoke the caller's credential",
+      response: emptySchema,
+      route: route('DELETE /ruche/v1/session', 'session', 'delete', async (exchange) => {
+        await revokeCredential(ports, exchange, callerOf(exchange).credential.ID);
+        return withCookie({}, '', 0);
+      }),
+    },
+    {
+      id: 'changePassword',
+      summary: "Change the caller's password",
+      request: passwordChangeSchema,
+      response: emptySchema,
+      route: route('POST /ruche/v1/session/password', 'session', 'update', async (exchange) => {
+        const { signal } = exchange;
+        const { user } = callerOf(exchange);
+        const { CurrentPassword, Password } = await readRequest(exchange, passwordChangeSchema);
+        await limiter.run(addressOf(exchange), user.Spec.Name, () => checkPassword(user, CurrentPassword, signal));
+        const hash = await hashPassword(Password, signal);
+        await commit(ports.swarm, signal, 'the user', (latest) => {
+          const current = findUser(latest, user.ID);
+          if (current.Internal.PasswordHash !== user.Internal.PasswordHash) throw accessError('login-failed');
+          return savePassword(latest, current, hash, exchange);
+        });
+        return json({});
+      }),
+    },
+  ];
+}
+
+async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange): Promise<ApiResponse> {
+  const { signal } = exchange;
+  const request = await readRequest(exchange, loginSchema, MAX_LOGIN_BYTES);
+  const manager = requireManager(ports.swarm);
+  const { CACert, CAKey } = requireEndpoint(manager.view()).Internal;
+  exchange.loginName = manager.view().byName('user', request.Username ?? '')[0]?.Spec.Name;
+  const address = addressOf(exchange);
+  const { user, token } = await limiter.run(address, request.Username, () => authenticate(ports, request, signal));
+
+  const { SigningRequest } = request;
+  const now = wallTime(ports);
+  const lifetimeMs = SigningRequest && user.Internal.Sso === undefined ? CERTIFICATE_MS : SESSION_MS;
+  const expiresAt = Math.min(now + lifetimeMs, token?.Spec.ExpiresAt ?? Number.POSITIVE_INFINITY);
+  const issue = async (Type: 'session' | 'certificate', proof: string | Buffer) => {
+    const fields = { Type, Name: `login from ${address}`, ExpiresAt: expiresAt, ...(token && { TokenID: token.ID }) };
+    const credential = await issueCredential(ports, user, { ...fields, Digest: digestOf(proof) }, signal);
+    exchange.identity = { user, credential, permissions: new Permissions(grantsOf(manager.view(), user)) };
+    return describeSession(manager.view(), exchange.identity);
+  };
+  if (SigningRequest === undefined) {
+    const secret = newSecret();
+    return withCookie(await issue('session', secret), secret, expiresAt - now);
+  }
+  const issuer = { certificate: CACert, privateKey: CAKey };
+  const Certificate = await signEndpointCertificate(
+    issuer,
+    SigningRequest,
+    { user: user.Spec.Name },
+    { now, expiresAt },
+  );
+  return json({ ...(await issue('certificate', new X509Certificate(Certificate).raw)), Certificate });
+}
+
+async function authenticate(
+  ports: ApiPorts,
+  { Username, Password, Token, Sso }: LoginRequest,
+  signal: AbortSignal,
+): Promise<{ readonly user: User; readonly token?: Credential }> {
+  if ([Username ?? Password, Token, Sso].filter(Boolean).length !== 1)
+    throw invalid('a login requires either Username and Password, or Token, or Sso');
+  const view = await consistentView(ports.swarm, signal);
+  if (Sso !== undefined) return { user: await completeSso(ports, Sso, signal) };
+  if (Token === undefined)
+    return { user: await checkPassword(view.byName('user', Username ?? '')[0], Password ?? '', signal) };
+  const { user, credential } = requireIdentity(view, { type: 'token', digest: digestOf(Token) }, wallTime(ports));
+  return { user, token: credential };
+}
+
+async function checkPassword(user: User | undefined, password: string, signal: AbortSignal): Promise<User> {
+  const isCorrect = await verifyPassword(password, user?.Internal.PasswordHash, signal);
+  if (!isCorrect || user === undefined || user.Spec.Disabled) throw accessError('login-failed');
+  return user;
+}
+
+function requireEndpoint(view: View): HttpsEndpoint {
+  const endpoint = endpointOf(view);
+  if (!endpoint?.Spec.Enabled) throw invalid('the HTTPS endpoint is disabled; run: ruche endpoint enable');
+  return endpoint;
+}
+
+function callerOf({ identity }: Exchange): Identity {
+  if (identity === undefined)
+    throw invalid('this connection has full access and no user; select a context from ruche login');
+  return identity;
+}
+
+const addressOf = ({ caller }: Exchange) => ('address' in caller ? caller.address : caller.kind);
+
+function describeSession(view: View, { user, credential }: Identity): SessionInfo {
+  return { User: describeUser(view, user), Credential: describeCredential(view, credential) };
+}
+
+function withCookie(body: object, secret: string, lifetimeMs: number): ApiResponse {
+  const cookie = `${SESSION_COOKIE}=${secret}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; Path=/; Secure; HttpOnly; SameSite=Strict`;
+  return { kind: 'json', status: 200, body, headers: { 'Set-Cookie': cookie } };
+}

@@ -1,0 +1,154 @@
+/**
+ * The allowlists of spec fields for operators. A field that is not named here requires the admin role, so a new field is
+ * safe until someone has reviewed it.
+ */
+import {
+  type ContainerSpec,
+  configReferences,
+  DEFAULT_DATA_PATH_PORT,
+  isClusterWide,
+  isPredefinedNetwork,
+  LOG_ATTRIBUTE_OPTIONS,
+  type Mount,
+  MTU_OPTION,
+  type NetworkSpec,
+  type Privilege,
+  type SecretSpec,
+  type ServiceSpec,
+  STACK_NAME,
+  secretReferences,
+  type TaskSpec,
+  taskNetworks,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { findNetwork } from '../swarm/networks/find.ts';
+import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
+import { endpointOf } from './identity.ts';
+
+/** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */
+export type Requirement = Privilege | { readonly field: string };
+
+const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
+
+const reviewedFields = {
+  service: words('Name Labels TaskTemplate Mode UpdateConfig RollbackConfig Networks EndpointSpec'),
+  task: words('ContainerSpec Resources RestartPolicy Placement Networks LogDriver ForceUpdate'),
+  container: words(`Image Labels Command Args Hostname Env Dir User Groups Privileges Init StopSignal TTY OpenStdin
+    ReadOnly Mounts StopGracePeriod Healthcheck Hosts DNSConfig Secrets Configs Sysctls CapabilityAdd CapabilityDrop
+    Ulimits OomScoreAdj`),
+  mount: words('Type Source Target ReadOnly BindOptions VolumeOptions TmpfsOptions'),
+  volume: words('NoCopy Labels Subpath DriverConfig'),
+  network: words('Name Labels CheckDuplicate Driver Scope EnableIPv4 EnableIPv6 IPAM Internal Attachable Options'),
+  payload: words('Name Labels Data Templating'),
+};
+
+const safeLabels = words(`ruche.dns.publish-unhealthy ruche.drain.order ruche.drain.timeout ruche.lb ruche.mesh
+  ruche.unreachable.timeout ruche.update.deadline ruche.volume.affinity`);
+const safeLogDrivers = words('default json-file local none');
+const safeLogOptions = words(`max-size max-file compress mode max-buffer-size ${LOG_ATTRIBUTE_OPTIONS.join(' ')}`);
+/** These limits let a process take scheduling priority over the node's own processes. */
+const priorityLimits = words('rtprio nice');
+/** The usual ports of the Docker API, the managers, the metrics and the DNS server. */
+const WELL_KNOWN_PORTS = [2375, 2376, 2377, 9323, 10_053];
+
+/** Yields the requirements of a service spec in its stored form. Its networks may be names or IDs. */
+export function* serviceRequirements(view: View, spec: ServiceSpec): Generator<Requirement> {
+  const stack = stackOf({ Spec: spec });
+  const { TaskTemplate: task = {} } = spec;
+  const { ContainerSpec: container = {} } = task;
+  yield* unreviewed(spec, reviewedFields.service);
+  yield* unreviewed(task, reviewedFields.task);
+  yield* unreviewed(container, reviewedFields.container);
+  for (const label of Object.keys({ ...spec.Labels, ...container.Labels }))
+    if (label.startsWith('ruche.') && !safeLabels.has(label)) yield `label:${label}`;
+  if ((container.Labels?.[STACK_LABEL] ?? stack) !== stack) yield `label:${STACK_LABEL}`;
+  for (const name of container.CapabilityAdd ?? []) yield `capability:${name.toUpperCase().replace(/^CAP_/, '')}`;
+  if (weakensSecurity(container)) yield 'security-options';
+  if (task.Resources?.Reservations?.GenericResources?.length) yield 'devices';
+  yield* logRequirements(task);
+  for (const mount of container.Mounts ?? []) yield* mountRequirements(mount, stack);
+  for (const { PublishedPort: port = 0 } of spec.EndpointSpec?.Ports ?? [])
+    if (port !== 0 && isReservedPort(view, port)) yield `port:${port}`;
+  yield* referenceRequirements(view, spec, stack);
+}
+
+/** Yields the requirements of a new network. Other drivers and chosen subnets can capture the traffic of a node. */
+export function* networkRequirements(spec: NetworkSpec): Generator<Requirement> {
+  yield* unreviewed(spec, reviewedFields.network);
+  const { Driver: ipamDriver, ...ipam } = spec.IPAM ?? {};
+  const hasOptions = Object.keys(spec.Options ?? {}).some((name) => name !== 'encrypted' && name !== MTU_OPTION);
+  if (spec.Driver !== 'overlay' || hasOptions || isSet(ipam) || (ipamDriver || 'default') !== 'default')
+    yield 'network-options';
+}
+
+/** Yields the requirements of a secret or config. */
+export function payloadRequirements(spec: SecretSpec): Iterable<Requirement> {
+  return unreviewed(spec, reviewedFields.payload);
+}
+
+function* unreviewed(object: object, reviewed: ReadonlySet<string>): Generator<Requirement> {
+  for (const [field, value] of Object.entries(object)) if (!reviewed.has(field) && isSet(value)) yield { field };
+}
+
+/** Go clients send the zero values of the fields that they do not use. */
+function isSet(value: unknown): boolean {
+  return typeof value === 'object' && value !== null ? Object.values(value).some(isSet) : Boolean(value);
+}
+
+function weakensSecurity({ Privileges = {}, OomScoreAdj = 0, Ulimits = [] }: ContainerSpec): boolean {
+  const { NoNewPrivileges: _, Seccomp, AppArmor, ...others } = Privileges;
+  return (
+    isSet(others) ||
+    [Seccomp, AppArmor].some((profile) => (profile?.Mode ?? 'default') !== 'default') ||
+    OomScoreAdj < 0 ||
+    Ulimits.some(({ Name = '' }) => priorityLimits.has(Name.toLowerCase()))
+  );
+}
+
+function* logRequirements({ LogDriver: { Name = 'default', Options = {} } = {} }: TaskSpec): Generator<Requirement> {
+  if (!safeLogDrivers.has(Name) || Object.keys(Options).some((name) => !safeLogOptions.has(name)))
+    yield `log-driver:${Name}`;
+}
+
+function* mountRequirements(mount: Mount, stack: string | undefined): Generator<Requirement> {
+  const { Type, Source = '', VolumeOptions = {}, TmpfsOptions } = mount;
+  yield* unreviewed(mount, reviewedFields.mount);
+  yield* unreviewed(VolumeOptions, reviewedFields.volume);
+  if (Type === 'bind') yield `bind:${Source}`;
+  else if (Type !== 'volume' && Type !== 'tmpfs') yield { field: `Mounts.Type=${Type}` };
+  if (TmpfsOptions?.Options?.some((option) => !/^(no)?exec$/.test(option.join('=')))) yield 'volume-options';
+  const { Name: driver = 'local', Options = {} } = VolumeOptions.DriverConfig ?? {};
+  if (driver !== 'local' || Object.keys(Options).length > 0) yield 'volume-options';
+  // Managers do not know the volumes of a node. The label makes the agent check a volume that already exists.
+  const isOwn =
+    STACK_NAME.test(stack ?? '') && Source.startsWith(`${stack}_`) && VolumeOptions.Labels?.[STACK_LABEL] === stack;
+  if (Type === 'volume' && Source !== '' && !isOwn) yield `volume:${Source}`;
+}
+
+function* referenceRequirements(view: View, spec: ServiceSpec, stack: string | undefined): Generator<Requirement> {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  for (const table of ['secret', 'config'] as const) {
+    // The handler rejects a reference whose name does not belong to its ID.
+    for (const { id, name } of (table === 'secret' ? secretReferences : configReferences)(container)) {
+      const object = view.get(table, id);
+      if (object === undefined || stackOf(object) !== stack) yield `${table}:${name}`;
+    }
+  }
+  for (const { Target = '' } of taskNetworks(spec)) {
+    const network = isPredefinedNetwork(Target) ? undefined : findNetwork(view, Target);
+    if (network === undefined || stackOf(network) !== stack) yield `network:${network?.Spec.Name ?? Target}`;
+    else if (!isClusterWide(network.Spec)) yield 'network-options';
+  }
+}
+
+function isReservedPort(view: View, port: number): boolean {
+  // The two ports after the VXLAN port carry encrypted networks.
+  const offset = port - (view.cluster()?.DataPathPort || DEFAULT_DATA_PATH_PORT);
+  return (
+    port < 1024 ||
+    WELL_KNOWN_PORTS.includes(port) ||
+    (offset >= 0 && offset <= 2) ||
+    port === endpointOf(view)?.Spec.Port ||
+    [...view.find('node', 'has', 'managerStatus')].some(({ ManagerStatus }) => ManagerStatus?.Addr.endsWith(`:${port}`))
+  );
+}

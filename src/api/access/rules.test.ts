@@ -1,0 +1,109 @@
+import type { RequestOptions } from 'node:https';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { json } from '../http/response.ts';
+import type { Route } from '../http/route.ts';
+import { byEndpoint, ruleFor } from './rules.ts';
+
+/** With this header, a request that passes access control gets this status instead of running its handler. */
+const PROBE = 'x-probe';
+const REACHED = 418;
+
+let api: AccessApi;
+beforeAll(async () => {
+  api = await startAccessApi((route) => ({
+    ...route,
+    handle: (exchange) => (exchange.header(PROBE) ? json({}, REACHED) : route.handle(exchange)),
+  }));
+});
+afterAll(() => api.stop());
+
+const nameOf = ({ method, path }: Route) => `${method} ${path}`;
+
+test('every route has a rule in rules.ts, and every rule for one endpoint has a route', () => {
+  expect(api.state.routes.filter((route) => ruleFor(route) === undefined).map(nameOf)).toEqual([]);
+  expect(api.state.routes.map(nameOf)).toEqual(expect.arrayContaining(Object.keys(byEndpoint)));
+});
+
+const levels = ['anonymous', 'viewer', 'operator', 'admin'] as const;
+const stackKinds = ['service', 'secret', 'config', 'network'];
+
+/** States the documented policy independently of the rules. Whatever it does not name is for administrators. */
+function lowestLevel(route: Route): (typeof levels)[number] {
+  const { path, resource, verb } = route;
+  if (path.startsWith('/ruche/v1/login')) return 'anonymous';
+  if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
+  if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
+  const readable = [
+    ...stackKinds,
+    'system',
+    'event',
+    'cluster',
+    'node',
+    'task',
+    'container',
+    'volume',
+    'image',
+    'plugin',
+  ];
+  if (['list', 'read', 'logs'].includes(verb) && readable.includes(resource)) return 'viewer';
+  const isOperation = verb === 'exec' || resource === 'registry' || /^\/containers.*\/(stop|kill|restart)$/.test(path);
+  return isOperation || stackKinds.includes(resource) ? 'operator' : 'admin';
+}
+
+/** Sends a valid request for an object of the stack `shop`, and reports whether it reaches its handler. */
+async function reaches(client: RequestOptions, { method, path, resource }: Route): Promise<boolean> {
+  const ids: Record<string, string> = {
+    service: 'shop_web',
+    task: 'shop_web.1',
+    container: 'shop_web.1',
+    network: 'shop_net',
+  };
+  let id = ids[resource] ?? 'shop_data';
+  if (path.startsWith('/exec/{id}')) {
+    const create = ['POST', `/containers/${id}/exec`, {}] as const;
+    id = (await api.send(client, ...create)).body.Id ?? (await api.root(...create)).Id;
+  }
+  const isUpdate = path.endsWith('/update') && stackKinds.includes(resource);
+  const query = isUpdate ? `?version=${(await api.root('GET', `/${resource}s/${id}`)).Version.Index}` : '';
+  const object = { Name: id, Labels: inStack('shop'), ...(resource === 'network' && { Driver: 'overlay' }) };
+  const body = method === 'POST' ? (resource === 'service' ? stackService(id) : object) : undefined;
+  const target = path.replace('{path:.*}', 'no/such').replace(/\{.*?\}/g, id) + query;
+  const { status, denial } = await api.send({ headers: { ...client.headers, [PROBE]: '1' } }, method, target, body);
+  expect(api.state.last?.route.path).toBe(path);
+  expect(denial === undefined, `${method} ${path}: ${status}`).toBe(status === REACHED);
+  return status === REACHED;
+}
+
+async function reachedRoutes(client: RequestOptions, routes: readonly Route[]): Promise<string[]> {
+  const reached: string[] = [];
+  for (const route of routes) if (await reaches(client, route)) reached.push(nameOf(route));
+  return reached;
+}
+
+test.each([
+  ['anonymous', undefined],
+  ['viewer', undefined],
+  ['viewer', 'shop'],
+  ['operator', undefined],
+  ['operator', 'shop'],
+  ['admin', undefined],
+] as const)('%s (stack: %s) reaches exactly the routes of that role', async (Role, Stack) => {
+  const client = Role === 'anonymous' ? {} : await api.user(`${Role}-${Stack}`, { Role, ...(Stack && { Stack }) });
+  const expected = api.state.routes.filter((route) => levels.indexOf(lowestLevel(route)) <= levels.indexOf(Role));
+  expect(await reachedRoutes(client, api.state.routes)).toEqual(expected.map(nameOf));
+});
+
+test('an operator of another stack reaches only those routes for an object that filter their response', async () => {
+  const routes = api.state.routes.filter(
+    ({ resource, verb }) =>
+      [...stackKinds, 'task', 'container'].includes(resource) && verb !== 'list' && verb !== 'unknown',
+  );
+  const reached = await reachedRoutes(await api.user('blogger', { Role: 'operator', Stack: 'blog' }), routes);
+  expect(reached).toEqual(['service', 'task', 'secret', 'config', 'network'].map((kind) => `GET /${kind}s/{id}`));
+});
+
+test('a user without a grant reaches only their own session', async () => {
+  const reached = await reachedRoutes(await api.user('nobody'), api.state.routes);
+  expect(reached).toEqual(api.state.routes.filter(({ resource }) => resource === 'session').map(nameOf));
+});

@@ -1,0 +1,135 @@
+/** What viewers and operators may do. Administrators pass every rule. */
+import type { Permissions, Privilege } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { Resource, RouteInfo, Verb } from '../http/route.ts';
+import type { ContainerLocator } from '../remote/locator.ts';
+import { denied } from './errors.ts';
+import type { Filter } from './filters.ts';
+import * as read from './read-rules.ts';
+import * as write from './write-rules.ts';
+
+export interface RuleContext {
+  readonly exchange: Exchange;
+  readonly permissions: Permissions;
+  readonly view: () => View;
+  readonly locator: ContainerLocator;
+}
+
+/** Throws to deny a request. Otherwise it returns the filter for the response, if there is anything to hide. */
+export type Rule = (context: RuleContext) => Filter | undefined | Promise<Filter | undefined>;
+
+function requiring(what: string, isMet: (permissions: Permissions) => boolean): Rule {
+  return ({ permissions, exchange: { route } }) => {
+    if (isMet(permissions)) return undefined;
+    throw denied(`${route.method} ${route.path} requires ${what}`);
+  };
+}
+
+const anyUser: Rule = () => undefined;
+export const adminOnly = requiring('the admin role', ({ isAdmin }) => isAdmin);
+const anyOperator = requiring('the operator role', ({ operatesAnyStack }) => operatesAnyStack);
+const allStacks = requiring('a role for all stacks', ({ viewsAllStacks }) => viewsAllStacks);
+const privilege = (name: Privilege) =>
+  requiring(`the admin role or the privilege ${name}`, (permissions) => permissions.allows(name));
+const [containers, images, nodes] = [privilege('containers'), privilege('images'), privilege('nodes')];
+
+/** The `containers` privilege covers every container, because its holder can start a privileged one anyway. */
+const containersOr =
+  (rule: Rule): Rule =>
+  (context) =>
+    context.permissions.allows('containers') ? undefined : rule(context);
+
+const payloadRules = (table: 'secret' | 'config') => ({
+  list: read.payloads(table),
+  read: read.payloads(table),
+  create: write.createPayload,
+  update: write.updatePayload(table),
+  delete: write.removePayload(table),
+});
+
+type Rules<Key extends string> = Readonly<Partial<Record<Key, Rule | 'public'>>>;
+
+const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
+  system: { read: anyUser },
+  event: { list: allStacks },
+  cluster: { read: allStacks, create: adminOnly, update: adminOnly, export: adminOnly },
+  node: { list: anyUser, read: anyUser, update: nodes, delete: nodes },
+  service: { list: read.services, read: read.service, logs: read.service, delete: write.removeService },
+  task: { list: read.tasks, read: read.task, logs: read.task },
+  secret: payloadRules('secret'),
+  config: payloadRules('config'),
+  network: {
+    list: read.networks,
+    read: read.networks,
+    create: write.createNetwork,
+    update: containers,
+    delete: write.removeNetwork,
+  },
+  container: {
+    list: containersOr(read.containers),
+    read: containersOr(read.container),
+    logs: containersOr(read.container),
+    exec: containersOr(write.enterContainer),
+    create: containers,
+    update: containers,
+    delete: containers,
+  },
+  volume: {
+    list: containersOr(read.volumes),
+    read: containersOr(read.volume),
+    create: containers,
+    update: containers,
+    delete: containers,
+  },
+  image: {
+    list: read.images,
+    read: read.images,
+    create: images,
+    update: images,
+    delete: images,
+    export: images,
+    build: images,
+  },
+  registry: { list: anyOperator, read: anyOperator },
+  plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
+  endpoint: { read: adminOnly, update: adminOnly },
+  user: { list: adminOnly, read: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },
+  // These handlers act on the caller's own account.
+  credential: { list: anyUser, create: anyUser, delete: anyUser },
+  session: { read: anyUser, update: anyUser, delete: anyUser },
+};
+
+/** The rules that depend on the format of one request or response. They take precedence. */
+export const byEndpoint: Rules<string> = {
+  'GET /ruche/v1/login': 'public',
+  'POST /ruche/v1/login': 'public',
+  'GET /ruche/v1/login/sso': 'public',
+  // These two handlers filter their own streams.
+  'GET /events': anyUser,
+  'GET /ruche/v1/feed': anyUser,
+  'GET /info': read.info,
+  'GET /swarm': read.swarm,
+  'GET /ruche/v1/status': read.status,
+  'GET /ruche/v1/usage': read.clusterUsage,
+  'GET /ruche/v1/nodes/{id}/usage': read.nodeUsage,
+  'GET /services/{id}': read.services,
+  'GET /tasks/{id}': read.tasks,
+  'POST /services/create': write.createService,
+  'POST /services/{id}/update': write.updateService,
+  'POST /networks/prune': adminOnly,
+  'GET /containers/{id}/top': containersOr(read.processes),
+  'POST /containers/{id}/exec': containersOr(write.createExec),
+  'POST /containers/{id}/stop': containersOr(write.enterContainer),
+  'POST /containers/{id}/kill': containersOr(write.enterContainer),
+  'POST /containers/{id}/restart': containersOr(write.enterContainer),
+  'POST /commit': containers,
+  'GET /system/df': containers,
+  // The history contains the values of `ENV` and `ARG` instructions.
+  'GET /images/{name:.*}/history': images,
+};
+
+/** Returns the rule of a route. Only administrators can use a route without one, and a test reports such a route. */
+export function ruleFor({ method, path, resource, verb }: RouteInfo): Rule | 'public' | undefined {
+  return verb === 'unknown' ? anyUser : (byEndpoint[`${method} ${path}`] ?? byResource[resource]?.[verb]);
+}

@@ -1,0 +1,164 @@
+/** The rules for changes and for entering containers. They check both the stored and the submitted object. */
+
+import { formatList } from '../../base/index.ts';
+import {
+  canonicalServiceSpec,
+  execCreateSchema,
+  type Meta,
+  networkCreateSchema,
+  type ServiceSpec,
+  secretSpecSchema,
+} from '../../model/index.ts';
+import type { Tables } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
+import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import { parseVersionParam } from '../http/query.ts';
+import { subjectOf } from '../remote/locator.ts';
+import { findObject } from '../swarm/lookup.ts';
+import { findNetwork } from '../swarm/networks/find.ts';
+import { readServiceSpec } from '../swarm/services/spec.ts';
+import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
+import { denied } from './errors.ts';
+import { hidden } from './filters.ts';
+import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
+import { locateVisible, pin } from './read-rules.ts';
+import type { Rule, RuleContext } from './rules.ts';
+
+type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
+
+/** Requires the operator role for the stack of a spec, and everything that the spec needs beyond that role. */
+function check(
+  { permissions }: RuleContext,
+  what: string,
+  Spec: Named,
+  requirements: Iterable<Requirement> = [],
+): undefined {
+  const stack = stackOf({ Spec });
+  if (!permissions.operatesAnyStack) throw denied('this request requires the operator role');
+  if (!permissions.operates(stack))
+    throw denied(
+      stack === undefined
+        ? `${what} belongs to no stack; use docker stack deploy, or set the label ${STACK_LABEL} to one of your stacks`
+        : `you are not an operator of stack ${stack}`,
+    );
+  const missing = new Set<string>();
+  for (const requirement of requirements) {
+    if (typeof requirement !== 'string')
+      throw denied(`${what} sets ${requirement.field}, which requires the admin role`);
+    if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
+  }
+  if (missing.size > 0)
+    throw denied(
+      `${what} requires privileges that you lack (${formatList([...missing])}); an administrator can add them with: ruche user grant --allow`,
+    );
+}
+
+/** Like `check`. It also keeps operators from taking the names that other stacks refer to. */
+function checkNew(context: RuleContext, Spec: Named, requirements: Iterable<Requirement>): undefined {
+  const what = `the ${context.exchange.route.resource}`;
+  check(context, what, Spec, requirements);
+  const prefix = `${stackOf({ Spec })}_`;
+  if (!context.permissions.operates(undefined) && !Spec.Name?.startsWith(prefix))
+    throw denied(`the name of ${what} must start with ${prefix}`);
+}
+
+function checkService(context: RuleContext, what: string, spec: ServiceSpec): undefined {
+  check(context, what, spec, serviceRequirements(context.view(), spec));
+}
+
+function findStored<T extends 'service' | 'secret' | 'config'>(context: RuleContext, table: T) {
+  const stored = findObject(context.view(), table, context.exchange.param('id'));
+  const object: Tables['service' | 'secret' | 'config'] = stored;
+  pin(context, object.ID, stackOf(object));
+  return stored;
+}
+
+/** The handler commits only at the client's version. That must be the version that was checked. */
+function checkVersion({ exchange }: RuleContext, table: 'service' | 'secret' | 'config', stored: Meta): undefined {
+  if (parseVersionParam(exchange.query, table) !== stored.Version.Index) throw apiError('update-out-of-sequence');
+}
+
+async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec> {
+  return canonicalServiceSpec(await readServiceSpec(exchange), exchange.apiMinor);
+}
+
+export const createService: Rule = async (context) => {
+  const spec = await submittedService(context);
+  return checkNew(context, spec, serviceRequirements(context.view(), spec));
+};
+
+export const updateService: Rule = async (context) => {
+  const submitted = await submittedService(context);
+  const stored = findStored(context, 'service');
+  checkService(context, 'the current spec of the service', stored.Spec);
+  checkService(context, 'the service', submitted);
+  if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
+    checkService(context, 'the previous spec of the service', stored.PreviousSpec);
+  return checkVersion(context, 'service', stored);
+};
+
+export const removeService: Rule = (context) =>
+  checkService(context, 'the service', findStored(context, 'service').Spec);
+
+export const createPayload: Rule = async (context) => {
+  const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
+  return checkNew(context, spec, payloadRequirements(spec));
+};
+
+export function updatePayload(table: 'secret' | 'config'): Rule {
+  return async (context) => {
+    const submitted = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
+    const stored = findStored(context, table);
+    for (const spec of [stored.Spec, submitted]) check(context, `the ${table}`, spec);
+    return checkVersion(context, table, stored);
+  };
+}
+
+export function removePayload(table: 'secret' | 'config'): Rule {
+  return (context) => check(context, `the ${table}`, findStored(context, table).Spec);
+}
+
+export const createNetwork: Rule = async (context) => {
+  const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
+  if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
+    return checkNew(context, spec, networkRequirements(spec));
+  if (context.permissions.allows('containers')) return undefined;
+  throw denied('a local network requires the admin role or the privilege containers; use --driver overlay');
+};
+
+export const removeNetwork: Rule = (context) => {
+  const { exchange, permissions, view } = context;
+  const network = findNetwork(view(), exchange.param('id'));
+  if (network === undefined) {
+    if (permissions.allows('containers')) return undefined;
+    throw hidden(exchange);
+  }
+  pin(context, network.ID, stackOf(network));
+  return check(context, 'the network', network.Spec, networkRequirements(network.Spec));
+};
+
+export const enterContainer: Rule = async (context) => {
+  const { exchange } = context;
+  const { location } = await locateVisible(context);
+  if (location === undefined) throw hidden(exchange);
+  const view = context.view();
+  const task = view.get('task', location.task?.id ?? '');
+  const service = task && view.get('service', task.ServiceID);
+  const template = task && view.template(task.ServiceID, task.Internal.SpecVersion);
+  if (service === undefined || template === undefined)
+    throw denied('a container without a service requires the admin role or the privilege containers');
+  checkService(context, 'the service', service.Spec);
+  // The task may still run an earlier spec.
+  const Labels = template.ServiceLabels ?? {};
+  checkService(context, 'the task', { Labels, TaskTemplate: template.Spec, EndpointSpec: template.EndpointSpec ?? {} });
+  // Inspecting a container reveals the IDs of its exec instances, which may be privileged.
+  if (subjectOf(exchange.route) === 'exec' && location.userId !== exchange.identity?.user.ID)
+    throw denied('the exec instance belongs to another user');
+  return undefined;
+};
+
+export const createExec: Rule = async (context) => {
+  const { Privileged } = await readDocument(context.exchange, execCreateSchema, MAX_SPEC_BYTES);
+  if (Privileged) throw denied('--privileged requires the admin role or the privilege containers');
+  return enterContainer(context);
+};

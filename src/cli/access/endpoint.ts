@@ -1,0 +1,131 @@
+import { readFile } from 'node:fs/promises';
+import { type Command, Option } from 'commander';
+import type { EndpointInfo, EndpointUpdate } from '../../api/index.ts';
+import { fetchApi } from '../../client/index.ts';
+import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
+import { resolveDaemon } from '../connection.ts';
+import { collect } from '../options.ts';
+import { alignColumns } from '../output.ts';
+import {
+  addGrants,
+  apiCommand,
+  type CommonFlags,
+  fingerprintOf,
+  formatGrants,
+  type GrantFlags,
+  print,
+  removeGrants,
+  withGrantOptions,
+  withRevokeOptions,
+} from './flags.ts';
+import { readSecret } from './prompt.ts';
+
+const ENDPOINT = '/ruche/v1/endpoint';
+
+interface EnableFlags extends CommonFlags {
+  readonly port?: string;
+  readonly name?: string[];
+  readonly cert?: string;
+  readonly key?: string;
+  readonly clusterCert?: true;
+}
+
+interface SsoFlags extends CommonFlags {
+  readonly issuer: string;
+  readonly clientId: string;
+  readonly clientSecretFile?: string;
+  readonly scopes: string;
+  readonly usernameClaim: string;
+  readonly groupsClaim: string;
+}
+
+export function registerEndpoint(program: Command): void {
+  const endpoint = program.command('endpoint').description('Manage the HTTPS endpoint for users');
+  apiCommand(endpoint, 'enable', 'Serve the API over HTTPS on all managers, or change the given settings')
+    .option('--port <port>', `TCP port (initially ${DEFAULT_HTTPS_PORT})`)
+    .option('--name <host>', 'DNS name or IP address by which clients reach the managers (repeatable)', collect)
+    .option('--cert <file>', 'Your own certificate chain in PEM format')
+    .option('--key <file>', 'Private key for --cert')
+    .addOption(
+      new Option('--cluster-cert', 'Return to certificates that the cluster issues').conflicts(['cert', 'key']),
+    )
+    .action(async (flags: EnableFlags) => {
+      const { port, name, cert, key, clusterCert } = flags;
+      if (!cert !== !key) throw new Error('--cert and --key must be used together');
+      const settings = {
+        Enabled: true,
+        ...(port !== undefined && { Port: Number(port) }),
+        ...(name && { Names: name }),
+        ...(cert && key && { Tls: { Certificate: await readFile(cert, 'utf8'), Key: await readFile(key, 'utf8') } }),
+        ...(clusterCert && { Tls: null }),
+      };
+      await update(flags, () => settings);
+    });
+  apiCommand(endpoint, 'disable', 'Close the endpoint, keeping its settings and users').action((flags: CommonFlags) =>
+    update(flags, () => ({ Enabled: false })),
+  );
+  apiCommand(endpoint, 'show', 'Print the addresses, the single sign-on settings and the login command').action(
+    async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), ENDPOINT)),
+  );
+}
+
+export function registerSso(program: Command): void {
+  const sso = program.command('sso').description('Manage single sign-on with OpenID Connect');
+  apiCommand(sso, 'enable', 'Set the identity provider')
+    .requiredOption('--issuer <url>', 'Issuer URL of the provider')
+    .requiredOption('--client-id <id>', 'Client ID of the cluster')
+    .option('--client-secret-file <file>', 'File with the client secret, or - for stdin')
+    .option('--scopes <list>', 'Comma-separated scopes in addition to openid', 'profile,email')
+    .option('--username-claim <claim>', 'Claim with the user name', 'preferred_username')
+    .option('--groups-claim <claim>', 'Claim with the groups', 'groups')
+    .action(async (flags: SsoFlags) => {
+      const Sso = {
+        Issuer: flags.issuer,
+        ClientID: flags.clientId,
+        ...(flags.clientSecretFile && { ClientSecret: await readSecret(flags.clientSecretFile) }),
+        Scopes: flags.scopes.split(',').filter(Boolean),
+        UsernameClaim: flags.usernameClaim,
+        GroupsClaim: flags.groupsClaim,
+      };
+      await update(flags, () => ({ Sso }));
+    });
+  apiCommand(sso, 'disable', 'Remove the identity provider, and the access of its users').action((flags: CommonFlags) =>
+    update(flags, () => ({ Sso: null })),
+  );
+  const changeGroup = (change: typeof addGrants) => (Group: string, flags: GrantFlags) =>
+    update(flags, ({ GroupGrants }) => {
+      const Grants = change(GroupGrants.find((entry) => entry.Group === Group)?.Grants ?? [], flags);
+      const others = GroupGrants.filter((entry) => entry.Group !== Group);
+      return { GroupGrants: Grants.length === 0 ? others : [...others, { Group, Grants }] };
+    });
+  withGrantOptions(
+    apiCommand(sso, 'grant <group>', 'Give a group a role, replacing the grant for the same stack'),
+  ).action(changeGroup(addGrants));
+  withRevokeOptions(apiCommand(sso, 'revoke <group>', "Remove a group's grants")).action(changeGroup(removeGrants));
+}
+
+async function update(flags: CommonFlags, change: (current: EndpointInfo) => EndpointUpdate): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const current = await fetchApi<EndpointInfo>(daemon, ENDPOINT);
+  show(flags, await fetchApi(daemon, ENDPOINT, { body: { ...change(current), Version: current.Version } }));
+}
+
+function show(flags: CommonFlags, info: EndpointInfo): void {
+  const { Enabled, URLs, CACertificate, Sso, GroupGrants } = info;
+  const rows = [
+    ['Endpoint:', Enabled ? URLs.join(', ') : 'disabled'],
+    ['Single sign-on:', Sso?.Issuer ?? 'disabled'],
+    ...GroupGrants.map(({ Group, Grants }) => [`Group ${Group}:`, formatGrants(Grants)]),
+  ];
+  const trust = CACertificate === undefined ? '' : ` --fingerprint ${fingerprintOf(CACertificate)}`;
+  print(
+    flags,
+    info,
+    ...alignColumns(rows),
+    ...(Enabled ? ['\nUsers log in with:\n', `    ruche login ${URLs[0]}${trust}`] : []),
+  );
+  if (info.Error !== undefined)
+    throw new Error(
+      `this manager cannot serve the endpoint (${info.Error}); free the port, or run: ruche endpoint enable --port PORT`,
+    );
+}

@@ -1,0 +1,61 @@
+import { hash, X509Certificate } from 'node:crypto';
+import { type Command, Option } from 'commander';
+import { type Grant, type Role, roles } from '../../model/index.ts';
+import { type ConnectionOptions, withConnection } from '../connection.ts';
+import { collect } from '../options.ts';
+
+export interface CommonFlags extends ConnectionOptions {
+  readonly json?: true;
+}
+
+export interface GrantFlags extends CommonFlags {
+  readonly role: Role;
+  readonly stack?: readonly string[];
+  readonly allow?: readonly string[];
+}
+
+/** Adds a subcommand that calls the API and can print JSON. */
+export function apiCommand(parent: Command, usage: string, description: string): Command {
+  return withConnection(parent.command(usage).description(description).option('--json', 'Print the result as JSON'));
+}
+
+export function print({ json }: CommonFlags, result: unknown, ...lines: readonly string[]): void {
+  process.stdout.write(`${json ? JSON.stringify(result, undefined, 2) : lines.join('\n')}\n`);
+}
+
+export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
+
+export function withGrantOptions(command: Command): Command {
+  return command
+    .addOption(new Option('--role <role>', 'Role to grant').choices(roles).makeOptionMandatory())
+    .option('--stack <name>', 'Limit the role to a stack (repeatable)', collect)
+    .option(
+      '--allow <privilege>',
+      'Privilege for an operator, such as network:proxy or port:443 (repeatable)',
+      collect,
+    );
+}
+
+export function withRevokeOptions(command: Command): Command {
+  return command.option('--stack <name>', 'Remove only the grant for this stack (repeatable)', collect);
+}
+
+/** Adds the grants of the options. Each replaces the grant for the same stack. */
+export function addGrants(grants: readonly Grant[], { role: Role, stack, allow }: GrantFlags): Grant[] {
+  const grant = { Role, ...(allow && { Allow: [...allow] }) };
+  const added: Grant[] = stack?.map((Stack) => ({ ...grant, Stack })) ?? [grant];
+  return [...grants.filter(({ Stack }) => !added.some((other) => other.Stack === Stack)), ...added];
+}
+
+/** Removes the grants for some stacks, or all grants. Throws if there is nothing to remove, which suggests a typo. */
+export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlags, 'stack'>): Grant[] {
+  if (grants.length === 0 || stack?.some((name) => !grants.some(({ Stack }) => Stack === name)))
+    throw new Error(`there is no such grant; the current grants are: ${formatGrants(grants)}`);
+  return stack === undefined ? [] : grants.filter(({ Stack = '' }) => !stack.includes(Stack));
+}
+
+export function formatGrants(grants: readonly Grant[]): string {
+  const format = ({ Role, Stack, Allow = [] }: Grant) =>
+    [Stack === undefined ? Role : `${Role} of ${Stack}`, ...Allow].join(' +');
+  return grants.map(format).join(', ') || 'none';
+}

@@ -1,0 +1,157 @@
+import { hash, randomBytes, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { type Command, Option } from 'commander';
+import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
+import { messageOf } from '../../base/index.ts';
+import { newSigningRequest } from '../../ca/index.ts';
+import { type DaemonAddress, fetchApi, LoginContext } from '../../client/index.ts';
+import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
+import { resolveDaemon } from '../connection.ts';
+import { printable } from '../output.ts';
+import { apiCommand, type CommonFlags, fingerprintOf, formatGrants, print } from './flags.ts';
+import { prompt, readSecret } from './prompt.ts';
+
+const LOGIN = '/ruche/v1/login';
+const SESSION = '/ruche/v1/session';
+/** Identity providers accept only registered addresses, so the port is fixed. */
+const CALLBACK = new URL('http://127.0.0.1:8250/callback');
+const SSO_TIMEOUT_MS = 300_000;
+
+interface LoginFlags {
+  readonly username?: string;
+  readonly passwordFile?: string;
+  readonly tokenFile?: string;
+  readonly fingerprint?: string;
+  readonly caFile?: string;
+  readonly name: string;
+}
+
+export function registerLogin(program: Command): void {
+  program
+    .command('login <url>')
+    .description("Log in to a cluster's HTTPS endpoint and create a docker context")
+    .option('-u, --username <name>', 'Log in with a password (default: use single sign-on if the cluster has it)')
+    .option('--password-file <file>', 'File with the password, or - for stdin (default: prompt)')
+    .addOption(
+      new Option('--token-file <file>', 'File with an API token, or - for stdin').conflicts([
+        'username',
+        'passwordFile',
+      ]),
+    )
+    .addOption(new Option('--fingerprint <digest>', "Fingerprint of the endpoint's CA").conflicts('caFile'))
+    .option('--ca-file <file>', "CA certificate that has signed the endpoint's certificate")
+    .option('--name <name>', 'Name of the docker context', 'ruche')
+    .action(login);
+  apiCommand(program, 'whoami', 'Print your user and grants').action(async (flags: CommonFlags) => {
+    const session = await fetchApi<SessionInfo>(await resolveDaemon(flags), SESSION);
+    print(flags, session, describeSession(session));
+  });
+  apiCommand(program, 'logout', 'Revoke the certificate of a docker context').action(async (flags: CommonFlags) => {
+    print(flags, await fetchApi(await resolveDaemon(flags), SESSION, { method: 'DELETE' }), 'You are logged out.');
+  });
+}
+
+async function login(address: string, flags: LoginFlags): Promise<void> {
+  const url = parseEndpoint(address);
+  const context = new LoginContext(flags.name, url.href);
+  const ca = await chooseCa(url, flags, context);
+  const daemon = { url, tls: { ca } };
+  const proof = await collectProof(daemon, flags);
+  const { request: SigningRequest, privateKey: key } = await newSigningRequest();
+  const session = await fetchApi<Required<SessionInfo>>(daemon, LOGIN, { body: { ...proof, SigningRequest } });
+  context.save({ ca, cert: session.Certificate, key });
+  process.stdout.write(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
+}
+
+/** Converts a URL or a host to a `tcp://` address. */
+function parseEndpoint(address: string): URL {
+  const authority = /^(?:https:\/\/)?([^/@?#]+)\/?$/.exec(address)?.[1];
+  const url = authority && URL.parse(`tcp://${authority}`);
+  if (!url) throw new Error(`invalid endpoint "${address}"; use https://HOST:PORT`);
+  url.port ||= String(address.startsWith('https://') ? 443 : DEFAULT_HTTPS_PORT);
+  return url;
+}
+
+/** Returns the CA that verifies the endpoint before it receives a credential, or `undefined` for the public CAs. */
+async function chooseCa(
+  url: URL,
+  { caFile, fingerprint }: LoginFlags,
+  context: LoginContext,
+): Promise<string | undefined> {
+  if (caFile !== undefined) return readFile(caFile, 'utf8');
+  const { CACertificate } = await fetchApi<LoginOptions>({ url, tls: { rejectUnauthorized: false } }, LOGIN);
+  if (CACertificate === undefined) {
+    if (fingerprint === undefined) return undefined;
+    throw new Error("the endpoint does not use the cluster's CA; omit --fingerprint, or use --ca-file");
+  }
+  // The fingerprint covers only the first certificate, so any others are dropped.
+  const ca = new X509Certificate(CACertificate).toString();
+  const actual = fingerprintOf(ca);
+  const known = context.trustedCa();
+  if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;
+  const advice = 'an administrator can print the correct one with: ruche endpoint show';
+  if (fingerprint !== undefined) throw new Error(`the endpoint has another fingerprint; ${advice}`);
+  if (known !== undefined)
+    throw new Error(
+      `the context "${context.name}" trusts another CA; use --name for a second cluster, or --fingerprint to replace it`,
+    );
+  process.stderr.write(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
+  if (/^y(es)?$/i.test(await prompt('Trust it? [y/N] ', '--fingerprint'))) return ca;
+  throw new Error('the login was canceled');
+}
+
+async function collectProof(
+  daemon: DaemonAddress,
+  { tokenFile, username, passwordFile }: LoginFlags,
+): Promise<LoginRequest> {
+  const { Sso } = await fetchApi<LoginOptions>(daemon, LOGIN).catch((error: Error) => {
+    const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException;
+    if (!/CERT|SIGNATURE/.test(code)) throw error;
+    const advice = code.includes('ALTNAME')
+      ? 'an administrator can add this name with: ruche endpoint enable --name'
+      : 'name its CA with --ca-file';
+    throw new Error(`cannot verify the endpoint's certificate (${messageOf(error.cause)}); ${advice}`);
+  });
+  if (tokenFile !== undefined) return { Token: await readSecret(tokenFile) };
+  if (Sso && username === undefined && passwordFile === undefined) return signOn(daemon);
+  return {
+    Username: username ?? (await prompt('User name: ', '--username')),
+    Password: await (passwordFile
+      ? readSecret(passwordFile)
+      : prompt('Password: ', '--password-file', { isHidden: true })),
+  };
+}
+
+/** Sends the user to the identity provider, and waits until the browser returns with the result. */
+async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
+  const State = randomBytes(32).toString('base64url');
+  const CodeVerifier = randomBytes(32).toString('base64url');
+  const query = new URLSearchParams({
+    redirect_uri: CALLBACK.href,
+    state: State,
+    code_challenge: hash('sha256', CodeVerifier, 'base64url'),
+  });
+  const start = await fetchApi<{ URL: string }>(daemon, `${LOGIN}/sso?${query}`);
+  const { promise, resolve, reject } = Promise.withResolvers<string>();
+  const server = createServer((request, response) => {
+    const url = URL.parse(request.url ?? '', CALLBACK.href);
+    if (url?.searchParams.get('state') !== State) return void response.writeHead(404).end();
+    response.writeHead(200, { 'Content-Type': 'text/plain' });
+    response.end('You can close this page and return to the terminal.\n', () => resolve(url.href));
+  });
+  await once(server.listen(Number(CALLBACK.port), CALLBACK.hostname), 'listening');
+  const timer = setTimeout(() => reject(new Error('the browser did not return in time; log in again')), SSO_TIMEOUT_MS);
+  process.stderr.write(`To log in, open this address in a browser on this machine:\n\n    ${printable(start.URL)}\n\n`);
+  try {
+    return { Sso: { CallbackURL: await promise, State, CodeVerifier } };
+  } finally {
+    clearTimeout(timer);
+    server.close().closeAllConnections();
+  }
+}
+
+function describeSession({ User, Credential }: SessionInfo): string {
+  return printable(`You are logged in as ${User.Name} (${formatGrants(User.Grants)}) until ${Credential.ExpiresAt}.`);
+}

@@ -1,0 +1,31 @@
+import { readFile } from 'node:fs/promises';
+import { createInterface } from 'node:readline/promises';
+import { Writable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+
+/** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
+export async function prompt(question: string, option: string, { isHidden = false } = {}): Promise<string> {
+  if (!process.stdin.isTTY) throw new Error(`the standard input is not a terminal; use ${option}`);
+  const output = isHidden ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr;
+  const terminal = createInterface({ input: process.stdin, output, terminal: true });
+  if (isHidden) process.stderr.write(question);
+  try {
+    return await terminal.question(question);
+  } finally {
+    terminal.close();
+    if (isHidden) process.stderr.write('\n');
+  }
+}
+
+/** Reads a secret from a file, or from the standard input for `-`, without its final newline. */
+export async function readSecret(file: string): Promise<string> {
+  return (file === '-' ? await text(process.stdin) : await readFile(file, 'utf8')).replace(/\r?\n$/, '');
+}
+
+/** Reads a new password from a file, or prompts for it twice. */
+export async function readNewPassword(file: string | undefined): Promise<string> {
+  if (file !== undefined) return readSecret(file);
+  const password = await prompt('New password: ', '--password-file', { isHidden: true });
+  if (password === (await prompt('Repeat it: ', '--password-file', { isHidden: true }))) return password;
+  throw new Error('the passwords differ');
+}

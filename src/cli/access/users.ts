@@ -1,0 +1,124 @@
+import { type Command, Option } from 'commander';
+import type { CredentialInfo, UserInfo } from '../../api/index.ts';
+import { fetchApi } from '../../client/index.ts';
+import { parseDuration } from '../../model/index.ts';
+import { resolveDaemon } from '../connection.ts';
+import { alignColumns } from '../output.ts';
+import {
+  addGrants,
+  apiCommand,
+  type CommonFlags,
+  formatGrants,
+  type GrantFlags,
+  print,
+  removeGrants,
+  withGrantOptions,
+  withRevokeOptions,
+} from './flags.ts';
+import { prompt, readNewPassword } from './prompt.ts';
+
+const USERS = '/ruche/v1/users';
+const CREDENTIALS = '/ruche/v1/credentials';
+
+interface PasswordFlags extends CommonFlags {
+  readonly passwordFile?: string;
+}
+
+export function registerUser(program: Command): void {
+  const user = program.command('user').description('Manage the users of the HTTPS endpoint');
+  const passwordFile = ['--password-file <file>', 'File with the password, or - for stdin (default: prompt)'] as const;
+  withGrantOptions(apiCommand(user, 'create <name>', 'Create a user'))
+    .option(...passwordFile)
+    .addOption(new Option('--no-password', 'Create a user that has only tokens').conflicts('passwordFile'))
+    .action(async (Name: string, flags: GrantFlags & PasswordFlags & { password: boolean }) => {
+      const Password = flags.password ? await readNewPassword(flags.passwordFile) : undefined;
+      const body = { Name, Grants: addGrants([], flags), Password };
+      printUsers(flags, await fetchApi<UserInfo>(await resolveDaemon(flags), USERS, { body }));
+    });
+  apiCommand(user, 'ls', 'List the users').action(async (flags: CommonFlags) => {
+    const users = await fetchApi<UserInfo[]>(await resolveDaemon(flags), USERS);
+    printUsers(
+      flags,
+      users.sort((a, b) => a.Name.localeCompare(b.Name)),
+    );
+  });
+  withGrantOptions(
+    apiCommand(user, 'grant <name>', 'Give a user a role, replacing the grant for the same stack'),
+  ).action((name: string, flags: GrantFlags) =>
+    updateUser(name, flags, ({ Grants }) => ({ Grants: addGrants(Grants, flags) })),
+  );
+  withRevokeOptions(apiCommand(user, 'revoke <name>', "Remove a user's grants")).action(
+    (name: string, flags: GrantFlags) =>
+      updateUser(name, flags, ({ Grants }) => ({ Grants: removeGrants(Grants, flags) })),
+  );
+  apiCommand(user, 'passwd [name]', "Set a user's password, or change your own")
+    .option(...passwordFile)
+    .action(setPassword);
+  apiCommand(user, 'disable <name>', 'Block a user and end their connections').action(
+    (name: string, flags: CommonFlags) => updateUser(name, flags, () => ({ Disabled: true })),
+  );
+  apiCommand(user, 'enable <name>', 'Unblock a user').action((name: string, flags: CommonFlags) =>
+    updateUser(name, flags, () => ({ Disabled: false })),
+  );
+  apiCommand(user, 'rm <name>', 'Remove a user and their credentials').action(removeFrom(USERS));
+}
+
+export function registerToken(program: Command): void {
+  const token = program.command('token').description('Manage API tokens and other credentials');
+  apiCommand(token, 'create <name>', 'Create an API token and print it once')
+    .option('--user <name>', 'Owner of the token, whose roles it has (default: you)')
+    .option('--ttl <duration>', 'Lifetime, such as 12h or 90d', '30d')
+    .action(async (Name: string, flags: CommonFlags & { user?: string; ttl: string }) => {
+      const body = { Name, User: flags.user, TTLSeconds: parseTtl(flags.ttl) };
+      const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
+      print(flags, created, created.Token);
+    });
+  apiCommand(token, 'ls', 'List the valid tokens, client certificates and browser sessions').action(
+    async (flags: CommonFlags) => {
+      const found = await fetchApi<CredentialInfo[]>(await resolveDaemon(flags), CREDENTIALS);
+      const rows = found.map(({ ID, User, Type, Name, ExpiresAt }) => [ID, User, Type, Name, ExpiresAt]);
+      print(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES'], ...rows]));
+    },
+  );
+  apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom(CREDENTIALS));
+}
+
+function removeFrom(collection: string) {
+  return async (id: string, flags: CommonFlags) => {
+    await fetchApi(await resolveDaemon(flags), `${collection}/${encodeURIComponent(id)}`, { method: 'DELETE' });
+    print(flags, { Removed: id }, id);
+  };
+}
+
+async function setPassword(name: string | undefined, flags: PasswordFlags): Promise<void> {
+  const CurrentPassword =
+    name === undefined
+      ? await prompt('Current password: ', 'a terminal, or name a user', { isHidden: true })
+      : undefined;
+  const Password = await readNewPassword(flags.passwordFile);
+  if (name !== undefined) return updateUser(name, flags, () => ({ Password }));
+  await fetchApi(await resolveDaemon(flags), '/ruche/v1/session/password', { body: { CurrentPassword, Password } });
+  print(flags, {}, 'Your password has changed, and your other logins have ended.');
+}
+
+async function updateUser(name: string, flags: CommonFlags, change: (user: UserInfo) => object): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const user = await fetchApi<UserInfo>(daemon, `${USERS}/${encodeURIComponent(name)}`);
+  const body = { ...change(user), Version: user.Version };
+  printUsers(flags, await fetchApi<UserInfo>(daemon, `${USERS}/${user.ID}`, { body }));
+}
+
+function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {
+  const rows = [result]
+    .flat()
+    .map(({ Name, Login, Disabled, Grants }) => [Name, Disabled ? 'disabled' : Login, formatGrants(Grants)]);
+  print(flags, result, ...alignColumns([['NAME', 'LOGIN', 'GRANTS'], ...rows]));
+}
+
+/** Converts a duration, or a number of days, to seconds. */
+function parseTtl(value: string): number {
+  if (/^\d+d$/.test(value)) return Number.parseInt(value, 10) * 86_400;
+  const nanoseconds = parseDuration(value);
+  if (nanoseconds === undefined) throw new Error(`invalid --ttl "${value}"; use a duration such as 12h or 90d`);
+  return Math.ceil(nanoseconds / 1e9);
+}

@@ -1,0 +1,103 @@
+import * as Type from 'typebox';
+
+export const roles = ['viewer', 'operator', 'admin'] as const;
+export type Role = (typeof roles)[number];
+
+/** The privileges that can be narrowed to one value, as in `port:443`. Without a value, they cover all values. */
+const valuedPrivileges = [
+  'bind',
+  'capability',
+  'config',
+  'label',
+  'log-driver',
+  'network',
+  'port',
+  'secret',
+  'volume',
+] as const;
+const plainPrivileges = [
+  'devices',
+  'network-options',
+  'security-options',
+  'volume-options',
+  'containers',
+  'images',
+  'nodes',
+] as const;
+
+/** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */
+export type Privilege = `${(typeof valuedPrivileges)[number]}:${string}` | (typeof plainPrivileges)[number];
+
+/** The label with which `docker stack deploy` marks the objects of a stack. */
+export const STACK_LABEL = 'com.docker.stack.namespace';
+export const STACK_NAME = /^[a-zA-Z0-9][\w.-]{0,62}$/;
+
+const grantFields = {
+  Role: Type.Unsafe<Role>({ type: 'string', enum: roles, description: 'viewer, operator or admin' }),
+  /** Without a stack, the grant covers all stacks and the objects that belong to none. */
+  Stack: Type.Optional(Type.String({ pattern: STACK_NAME.source, description: 'a stack name' })),
+  Allow: Type.Optional(
+    Type.Array(
+      Type.String({
+        pattern: `^((${valuedPrivileges.join('|')})(:.{1,255})?|${plainPrivileges.join('|')})$`,
+        description: `one of ${[...valuedPrivileges.map((name) => `${name}[:VALUE]`), ...plainPrivileges].join(', ')}`,
+      }),
+      { maxItems: 100 },
+    ),
+  ),
+};
+
+export const grantSchema = Type.Object(grantFields, {
+  title: 'Grant',
+  // A misspelled `Stack` must not result in a grant for all stacks.
+  additionalProperties: false,
+  description: 'an object with only Role, Stack and Allow',
+});
+export type Grant = Type.Static<typeof grantSchema>;
+
+/** What a list of grants permits. The stack `undefined` stands for the objects outside stacks. */
+export class Permissions {
+  readonly grants: readonly Grant[];
+
+  constructor(grants: readonly Grant[]) {
+    this.grants = grants;
+  }
+
+  get isAdmin(): boolean {
+    return this.grants.some(({ Role }) => Role === 'admin');
+  }
+
+  get viewsAllStacks(): boolean {
+    return this.views(undefined);
+  }
+
+  get operatesAnyStack(): boolean {
+    return this.grants.some(({ Role }) => Role !== 'viewer');
+  }
+
+  views(stack: string | undefined): boolean {
+    return this.grants.some((grant) => covers(grant, stack));
+  }
+
+  operates(stack: string | undefined): boolean {
+    return this.grants.some((grant) => grant.Role !== 'viewer' && covers(grant, stack));
+  }
+
+  /** Reports whether the privilege is granted for the objects of a stack. */
+  allowsIn(stack: string | undefined, privilege: Privilege): boolean {
+    return this.grants.some((grant) => covers(grant, stack) && includes(grant, privilege));
+  }
+
+  /** Reports whether any grant has the privilege. */
+  allows(privilege: Privilege): boolean {
+    return this.grants.some((grant) => includes(grant, privilege));
+  }
+}
+
+function covers({ Stack }: Grant, stack: string | undefined): boolean {
+  return Stack === undefined || Stack === stack;
+}
+
+function includes({ Role, Allow = [] }: Grant, privilege: Privilege): boolean {
+  return Role === 'admin' || Allow.some((allowed) => allowed === privilege || allowed === privilege.split(':')[0]);
+}
