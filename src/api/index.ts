@@ -20,6 +20,7 @@ export type {
 export { createApi } from './api.ts';
 export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
+export { engineVersion } from './http/path.ts';
 export type {
   ApiEvent,
   ApiPorts,

@@ -6,6 +6,17 @@ export const MAX_API_MINOR = 51;
 export const MIN_API_VERSION = `1.${MIN_API_MINOR}`;
 export const MAX_API_VERSION = `1.${MAX_API_MINOR}`;
 
+/** The Docker Engine release that introduced `MAX_API_VERSION`. */
+const DOCKER_RELEASE = '28.3.0';
+
+/**
+ * Returns the engine version that clients see, such as `28.3.0+ruche.0.1.0`. Tools compare it with Docker's releases to
+ * enable features. The suffix is build metadata, because version ranges exclude a prerelease suffix.
+ */
+export function engineVersion(rucheVersion: string): string {
+  return `${DOCKER_RELEASE}+ruche.${rucheVersion}`;
+}
+
 /** A parsed request target. */
 export interface Target {
   /** The percent-decoded path without the version prefix. Routes are matched against it. */

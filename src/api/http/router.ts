@@ -30,6 +30,8 @@ export class Router {
   }
 
   find(method: string, path: string): RouteMatch | undefined {
+    // This is the only path that Docker also serves with a trailing slash.
+    if (path === '/networks/') return this.find(method, '/networks');
     for (const { route, pattern, names } of this.#routes.get(bucketKey(method, path)) ?? []) {
       const match = pattern.exec(path);
       if (match === null) continue;

@@ -32,10 +32,12 @@ export async function forwardNetworkRequest(
 ): Promise<unknown> {
   const { method, query, body, signal } = request;
   let { path } = request;
-  const parsed: unknown = body === undefined ? undefined : parseExact(body);
+  let parsed: unknown = body === undefined ? undefined : parseExact(body);
   if (path === '/networks/create') {
     const { negotiated } = await connection.versions(signal);
     rejectUnsupportedFields(parsed, createFields, negotiated);
+    // Before API 1.44, an engine accepts a name that is in use unless this field is set. Newer clients omit it.
+    parsed = { ...(parsed as object), CheckDuplicate: true };
   }
   const connectedNetwork = /^\/networks\/([^/]+)\/connect$/.exec(path)?.[1];
   if (connectedNetwork !== undefined) {
@@ -51,6 +53,9 @@ export async function forwardNetworkRequest(
     const network = decodeURIComponent(connectedNetwork);
     const name = (await nameServerFor?.([network]))?.names.get(network);
     if (name !== undefined) rejectSecondEndpoint(inspected, name);
+    const previous = name === undefined ? undefined : endpointOf(inspected, name);
+    if (name !== undefined && previous !== undefined)
+      return await replaceEndpoint(connection, name, { request: parsed, previous }, signal);
     // The engine does not look up the network of a stopped container, so it would store an ID that it cannot use.
     if (name !== undefined) path = `/networks/${encodeURIComponent(name)}/connect`;
   }
@@ -70,10 +75,43 @@ export async function forwardNetworkRequest(
   }
 }
 
+function endpointOf(container: unknown, network: string): unknown {
+  return getField(getField(getField(container, 'NetworkSettings'), 'Networks'), network);
+}
+
+/**
+ * Replaces the endpoint settings of a stopped container, as Docker does on a swarm network. The engine treats the network
+ * as a local one, so it would ignore a second `connect`. If it rejects the new settings, the previous ones are restored.
+ */
+async function replaceEndpoint(
+  connection: EngineConnection,
+  network: string,
+  { request, previous }: { readonly request: unknown; readonly previous: unknown },
+  signal: AbortSignal,
+): Promise<void> {
+  signal.throwIfAborted();
+  const Container = getField(request, 'Container');
+  // The calls continue if the client disconnects, so that the container does not lose its network.
+  const post = (action: string, body: unknown) =>
+    connection.call({
+      method: 'POST',
+      path: `/networks/${encodeURIComponent(network)}/${action}`,
+      body,
+      timeoutMs: TIMEOUT_MS,
+      signal: new AbortController().signal,
+    });
+  await post('disconnect', { Container });
+  try {
+    await post('connect', request);
+  } catch (error) {
+    await post('connect', { Container, EndpointConfig: previous });
+    throw error;
+  }
+}
+
 /** The engine would report a name conflict with status 403, because it treats the network as a local one. */
 function rejectSecondEndpoint(container: unknown, network: string): void {
-  const endpoint = getField(getField(getField(container, 'NetworkSettings'), 'Networks'), network);
-  if (isZero(getField(endpoint, 'EndpointID'))) return;
+  if (isZero(getField(endpointOf(container, network), 'EndpointID'))) return;
   throw apiError('container-already-attached', { name: String(getField(container, 'Name')).slice(1), network });
 }
 

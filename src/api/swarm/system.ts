@@ -4,7 +4,7 @@ import type { Cluster } from '../../model/index.ts';
 import { present } from '../../model/index.ts';
 import { storeError, type View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
+import { engineVersion, MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
@@ -130,7 +130,7 @@ function swarmHeader(membership: SwarmMembership, isManager: boolean): string {
   return isManager ? 'active/manager' : 'active/worker';
 }
 
-/** `GET /version`: lists Ruche as the first component, followed by the components that it depends on. */
+/** `GET /version`: lists the engine first, as clients expect, then Ruche and the components that it depends on. */
 function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {
   const build = ports.engineInfo.version();
   const common = {
@@ -145,12 +145,13 @@ function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {
     Os: 'linux',
   };
   return {
-    Platform: { Name: 'Ruche' },
+    Platform: { Name: `Ruche ${build.version}` },
     Components: [
-      { Name: 'Engine', Version: build.version, Details: { ...common, Experimental: 'false' } },
+      { Name: 'Engine', Version: engineVersion(build.version), Details: { ...common, Experimental: 'false' } },
+      { Name: 'Ruche', Version: build.version },
       ...build.components,
     ],
-    Version: build.version,
+    Version: engineVersion(build.version),
     ...common,
   };
 }

@@ -84,7 +84,7 @@ function volumeNames(template: TaskTemplate, task: Task, node: Node | undefined)
   const context = {
     Service: { ID: task.ServiceID, Name: template.ServiceName, Labels: template.ServiceLabels ?? {} },
     Node: { ID: nodeId, Hostname, Platform: { Architecture, OS } },
-    Task: { ID: task.ID, Name: '', Slot: task.Slot === 0 ? nodeId : String(task.Slot) },
+    Task: { ID: task.ID, Name: '', Slot: task.Slot === 0 && !task.Internal.HasSlot ? nodeId : String(task.Slot) },
   };
   try {
     return distinct(expandContainer({ Mounts: unexpanded }, context).Mounts ?? []);

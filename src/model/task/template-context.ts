@@ -5,15 +5,28 @@ import type { NodeDescription } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import type { Task } from './task.ts';
 
-/** Returns the values that the templates in a task's spec can refer to. */
+/**
+ * Returns the values that the templates in a task's spec can refer to. `HasSlot` distinguishes slot 0 of a replicated job
+ * from a global task, whose slot is its node's ID.
+ */
 export function taskTemplateContext(
-  { ID, ServiceID, Slot, NodeID }: Pick<Task, 'ID' | 'ServiceID' | 'Slot'> & { readonly NodeID: NodeId },
+  {
+    ID,
+    ServiceID,
+    Slot,
+    NodeID,
+    HasSlot,
+  }: Pick<Task, 'ID' | 'ServiceID' | 'Slot'> & { readonly NodeID: NodeId; readonly HasSlot?: boolean | undefined },
   { ServiceName, ServiceLabels = {} }: TaskTemplate,
   { Hostname = '', Platform }: NodeDescription,
 ): TemplateContext {
   return {
     Service: { ID: ServiceID, Name: ServiceName, Labels: ServiceLabels },
     Node: { ID: NodeID, Hostname, Platform: { Architecture: Platform?.Architecture ?? '', OS: Platform?.OS ?? '' } },
-    Task: { ID, Name: taskDisplayName({ ID, Slot, NodeID, ServiceName }), Slot: Slot === 0 ? NodeID : String(Slot) },
+    Task: {
+      ID,
+      Name: taskDisplayName({ ID, Slot, NodeID, ServiceName }),
+      Slot: Slot === 0 && !HasSlot ? NodeID : String(Slot),
+    },
   };
 }

@@ -48,6 +48,8 @@ const assignedTask = object(
   {
     NetworksAttachments: list(object({ Network: networkId, Addresses: list(text) })),
     GenericResources: list(plainObject<GenericResource>()),
+    /** Set on the tasks of replicated jobs, whose slots start at 0. */
+    HasSlot: bool,
   },
 );
 /** The fields of a task that its node needs to run it. */

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { engineVersion } from '../../../src/api/index.ts';
 import { findLab, hostPaths, type Lab } from '../../../src/lab/index.ts';
 import type { Node, Service } from '../../../src/model/index.ts';
 import { apiCall, apiCallOk } from '../../support/api-call.ts';
@@ -180,7 +181,7 @@ test('a rolling upgrade keeps tasks and writes, and a downgrade is rejected once
   const versions = ((await apiCallOk(socketOf('node1'), 'GET', '/nodes')) as Node[]).map(
     ({ Description }) => Description?.Engine?.EngineVersion,
   );
-  expect(versions).toEqual(hosts.map(() => NEXT_VERSION));
+  expect(versions).toEqual(hosts.map(() => engineVersion(NEXT_VERSION)));
 
   const { log } = hostPaths(runningLab, { name: 'node2' });
   const raised = "the swarm's feature level was raised";

@@ -68,6 +68,14 @@ describe.each(engineKinds)('container options on the %s engine', (engine) => {
       await expect(run('--rm', script)).rejects.toThrow(/permission denied/);
     });
 
+  // With a Docker Engine, the result depends on its version of runc.
+  if (engine === 'embedded')
+    test('a tmpfs gets its mode even if the directory exists', async () => {
+      const mounts = '--mount type=tmpfs,dst=/tmp,tmpfs-mode=700 --tmpfs /new:mode=1770';
+      expect(await run(`--name modes ${mounts}`, 'stat -c %a /tmp /new')).toBe('700\n1770');
+      expect(await ok('start --attach modes')).toBe('700\n1770');
+    });
+
   test('--device adds a device with its permissions', async () => {
     await run('--device /dev/fuse:/dev/other', '[ -c /dev/other ] && : <>/dev/other');
     await expect(run('--device /dev/fuse:/dev/other:r', ': >/dev/other')).rejects.toThrow(/not permitted/);

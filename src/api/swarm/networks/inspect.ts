@@ -23,6 +23,12 @@ export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promi
   const id = exchange.param('id');
   const isVerbose = strictFlag(exchange.query, 'verbose');
   const scope = exchange.query.get('scope') ?? '';
+  if (!['', 'local', 'swarm'].includes(scope)) {
+    // Only a plugin of a Docker Engine can provide a network with another scope, such as `global`.
+    const network = await findLocal(ports, exchange, id);
+    if (network?.Scope !== scope) throw controlError('object-not-found', { object: 'network', id });
+    return json(network);
+  }
   const view =
     ports.swarm.manager() === undefined || scope === 'local'
       ? undefined

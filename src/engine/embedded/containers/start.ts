@@ -15,6 +15,7 @@ import type { Container } from './container.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
 import { prepareSandbox } from './sandbox.ts';
+import { applyTmpfsModes } from './tmpfs-modes.ts';
 
 /** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
@@ -137,6 +138,7 @@ async function run(
   await context.volumes.mount(container.record);
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
+  await applyTmpfsModes(outcome.pid, container.record.mounts);
   // The monitor has created the log file by now.
   await startLogRotation(context, container);
   await container.runBeforeStartHooks((cause) =>

@@ -135,7 +135,11 @@ function hostnameOf(view: View, task: Task, NodeID: NodeId): string | undefined 
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   const text = template?.Spec.ContainerSpec?.Hostname;
   if (template === undefined || !text) return undefined;
-  const context = taskTemplateContext({ ...task, NodeID }, template, view.get('node', NodeID)?.Description ?? {});
+  const context = taskTemplateContext(
+    { ...task, NodeID, HasSlot: task.Internal.HasSlot },
+    template,
+    view.get('node', NodeID)?.Description ?? {},
+  );
   try {
     const hostname = expandTemplate(text, context);
     return hostname === '' || hostname.length > MAX_HOSTNAME_LENGTH ? undefined : hostname;

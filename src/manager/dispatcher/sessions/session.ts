@@ -321,6 +321,7 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
     ID: task.ID,
     ServiceID: task.ServiceID,
     Slot: task.Slot,
+    ...(task.Internal.HasSlot && { HasSlot: true }),
     NodeID: nodeId,
     SpecVersion: task.Internal.SpecVersion,
     DesiredState: task.DesiredState,

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
+import { engineVersion } from '../../../api/index.ts';
 import {
   type ImageEvent,
   type Images,
@@ -19,7 +20,8 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
-  const { configuration, clock, random, log, version } = context;
+  const { configuration, clock, random, log } = context;
+  const version = engineVersion(context.version);
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
   const publish = (event: ApiEvent) => {

@@ -29,11 +29,16 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     Containers: containers.length,
     ContainersRunning: running,
     ContainersPaused: count('paused'),
-    ContainersStopped: containers.length - running,
+    ContainersStopped: containers.length - running - count('paused'),
     Images: images.list().length,
     Driver: 'overlay2',
     DriverStatus: [],
-    Plugins: { Volume: ['local'], Network: ['host', 'null'], Authorization: null, Log: ['json-file', 'local', 'none'] },
+    Plugins: {
+      Volume: ['local'],
+      Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
+      Authorization: null,
+      Log: ['json-file', 'local', 'none'],
+    },
     MemoryLimit: true,
     SwapLimit: engine.host.canLimitSwap,
     CpuCfsPeriod: true,
@@ -53,6 +58,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     OSType: 'linux',
     Architecture: node.Platform?.Architecture ?? '',
     IndexServerAddress: 'https://index.docker.io/v1/',
+    RegistryConfig: registryConfig(configuration),
     NCPU: Number(node.Resources?.NanoCPUs ?? 0) / 1e9,
     MemTotal: Number(node.Resources?.MemoryBytes ?? 0),
     DockerRootDir: configuration.stateDirectory,
@@ -68,6 +74,21 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     // Docker reports a commit hash here. Clients print any value, so the version is used.
     RuncCommit: { ID: runcVersion, Expected: runcVersion },
     SecurityOptions: engine.host.securityOptions,
+  };
+}
+
+/** Returns the registry settings in Docker's format. Registries on loopback addresses are always insecure. */
+function registryConfig({ insecureRegistries, registryMirrors: Mirrors }: NodeConfig): object {
+  const { ranges = [], hosts = [] } = Object.groupBy(insecureRegistries, (entry) =>
+    entry.includes('/') ? 'ranges' : 'hosts',
+  );
+  return {
+    InsecureRegistryCIDRs: ['::1/128', '127.0.0.0/8', ...ranges],
+    IndexConfigs: {
+      ...Object.fromEntries(hosts.map((Name) => [Name, { Name, Mirrors: [], Secure: false, Official: false }])),
+      'docker.io': { Name: 'docker.io', Mirrors, Secure: true, Official: true },
+    },
+    Mirrors,
   };
 }
 
