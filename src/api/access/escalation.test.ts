@@ -184,6 +184,22 @@ describe('an operator', () => {
     ).toBe(403);
   });
 
+  test('cannot send stored registry credentials to another registry', async () => {
+    const withAuth = { headers: { ...operator.headers, 'x-registry-auth': btoa('{}') } };
+    const from = (Image: string) => stackService('shop_private', { Image });
+    const path = () => updatePath('/services/shop_private');
+    await api.send(withAuth, 'POST', '/services/create', from('registry.example/app:1'));
+    expect((await api.send(operator, 'POST', await path(), from('registry.example/app:2'))).status).toBe(200);
+    await expectDenied('another registry', 'POST', await path(), from('evil.example/app'));
+    expect((await api.send(withAuth, 'POST', await path(), from('evil.example/app'))).status).toBe(200);
+    await expectDenied(
+      'another registry',
+      'POST',
+      `${await path()}&registryAuthFrom=previous-spec`,
+      from('evil.example/app'),
+    );
+  });
+
   test('cannot pass options to ps or disguise a route', async () => {
     await expectDenied('options for ps', 'GET', '/containers/shop_web.1/top?ps_args=axe');
     await expectDenied('reserved characters', 'GET', '/distribution/%2e%2e/containers/solo/json');

@@ -6,6 +6,7 @@ import {
   execCreateSchema,
   type Meta,
   networkCreateSchema,
+  type Service,
   type ServiceSpec,
   secretSpecSchema,
 } from '../../model/index.ts';
@@ -16,7 +17,7 @@ import { parseVersionParam } from '../http/query.ts';
 import { subjectOf } from '../remote/locator.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { findNetwork } from '../swarm/networks/find.ts';
-import { readServiceSpec } from '../swarm/services/spec.ts';
+import { readServiceSpec, registryCredentials } from '../swarm/services/spec.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import { hidden } from './filters.ts';
@@ -94,8 +95,29 @@ export const updateService: Rule = async (context) => {
   checkService(context, 'the service', submitted);
   if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
     checkService(context, 'the previous spec of the service', stored.PreviousSpec);
+  else checkRegistry(context, stored, submitted);
   return checkVersion(context, 'service', stored);
 };
+
+/** An update keeps the stored registry credentials, which may be someone else's. They must not go to another registry. */
+function checkRegistry(
+  { exchange }: RuleContext,
+  { Spec, PreviousSpec, Internal }: Service,
+  submitted: ServiceSpec,
+): void {
+  const [kept, source] =
+    exchange.query.get('registryAuthFrom') === 'previous-spec'
+      ? [Internal.PreviousCredentials, PreviousSpec]
+      : [Internal.Credentials, Spec];
+  if (kept !== undefined && registryCredentials(exchange) === undefined && registryOf(source) !== registryOf(submitted))
+    throw denied('the service has credentials for another registry; replace them with --with-registry-auth');
+}
+
+/** Returns the registry host of a service's image, or an empty string if the image names none. */
+function registryOf(spec: ServiceSpec | undefined): string {
+  const [first = '', ...path] = (spec?.TaskTemplate?.ContainerSpec?.Image ?? '').split('/');
+  return path.length > 0 && /[.:A-Z]|^localhost$/.test(first) ? first : '';
+}
 
 export const removeService: Rule = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
