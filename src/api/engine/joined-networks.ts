@@ -6,6 +6,7 @@ import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-n
 export type ListedContainer = {
   readonly Id: string;
   readonly Names: readonly string[];
+  readonly State?: string;
   readonly HostConfig: { readonly NetworkMode: string };
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, ListedEndpoint>> };
 };

@@ -80,11 +80,11 @@ export async function handleLocalNetworkRequest(
       ? engine.connectNetwork(id, network, EndpointConfig)
       : engine.disconnectNetwork(id, network));
   }
-  if (request.method === 'POST')
-    return await (name === 'prune' ? prune(bridges, filters) : create(stores, local, request));
+  if (request.method === 'POST' && name !== 'prune') return await create(stores, local, request);
   // The summaries are in Engine API format.
   const running = (await engine.listContainerSummaries({ all: false, filters: {} })) as readonly ListedContainer[];
-  const joined = joinedNetworks(running);
+  if (request.method === 'POST') return await prune(bridges, filters, running);
+  const joined = joinedNetworks(running.filter(({ State }) => State !== 'restarting'));
   const swarmNetworks = joined.filter(({ Id }) => !local.some((network) => network.Id === Id));
   const all = [...local, ...swarmNetworks];
   if (name === '') return applyFilters(all, filters, new Set(joined.map(({ Id }) => Id)));
@@ -135,12 +135,19 @@ function acceptBridgeSpec(spec: NetworkSpec): NetworkSpec {
   };
 }
 
-async function prune(bridges: BridgeNetworkStore, filters: Filters): Promise<object> {
+async function prune(
+  bridges: BridgeNetworkStore,
+  filters: Filters,
+  running: readonly ListedContainer[],
+): Promise<object> {
+  // A restarting container has no endpoint, but it could never start again without its network.
+  const needed = new Set(running.flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings.Networks)));
   const before = pruneCutoff(filters, Date.now());
   const NetworksDeleted: string[] = [];
   for (const network of bridges.all) {
     const { Name = '' } = network.Spec;
     if (isPredefined(Name) || !matchesLabelFilters(filters, network) || Date.parse(network.Created) >= before) continue;
+    if (needed.has(Name)) continue;
     try {
       await bridges.remove(network);
       NetworksDeleted.push(Name);

@@ -34,10 +34,16 @@ function create(s: Scenario, networking: object, startPercent = 75): void {
     { StopSignal: 'SIGTERM', StopTimeout: 30 },
     { HostConfig: { Memory: 64 << 20, ReadonlyRootfs: true } },
     { HostConfig: { Tmpfs: { '/data': '' } } },
+    { HostConfig: { RestartPolicy: { Name: 'unless-stopped' }, CpuShares: 512, CpusetCpus: '0' } },
+    { HostConfig: { Devices: [{ PathOnHost: '/dev/zero', PathInContainer: '/dev/blank', CgroupPermissions: 'r' }] } },
   ];
   const base = { Image: s.pick([IMAGE, 'busybox']), Cmd: LOGGING_COMMAND, Labels: s.labels() };
   s.post('/containers/create', { query: { name }, body: merge(base, ...s.some(parts, 0, 2), networking) });
   if (s.chance(startPercent)) s.post(`/containers/${name}/start`);
+  if (s.chance(25))
+    s.post(`/containers/${name}/update`, {
+      body: s.pick([{ CpuShares: 256 }, { RestartPolicy: { Name: 'on-failure', MaximumRetryCount: 2 } }]),
+    });
 }
 
 export function createIsolated(s: Scenario): void {
@@ -80,6 +86,7 @@ function createInvalid(s: Scenario): void {
       'relative mount target': { HostConfig: { Mounts: [{ Type: 'tmpfs', Target: 'data' }] } },
       'malformed extra host': { HostConfig: { ExtraHosts: ['db'] } },
       'restart policy': { HostConfig: { RestartPolicy: { Name: 'always' } } },
+      privileged: { HostConfig: { Privileged: true, PidMode: 'host', UTSMode: 'host' } },
       'invalid name': {},
     }),
   );

@@ -281,3 +281,16 @@ test(
     expect(await errorOf('run --rm -p 8001:80 busybox true')).toMatch(/already in use/);
   },
 );
+
+test('a restarting container keeps its network from being pruned, and its retries while a network is missing', async () => {
+  const count = async () => Number(await docker('inspect --format {{.RestartCount}} loop'));
+  await docker('network create needed');
+  await docker('run -d --name loop --network needed --restart on-failure:99 busybox false');
+  await expect.poll(count, { timeout: 60_000 }).toBeGreaterThan(2);
+  expect(await docker('network prune --force')).toBe('');
+  await expect.poll(() => errorOf('network rm needed'), { timeout: 60_000 }).toBe('');
+  expect(await docker('network ls')).not.toContain('needed');
+  const before = await count();
+  await expect.poll(() => daemon.output, { timeout: 60_000 }).toContain('network needed not found');
+  expect(await count()).toBe(before);
+});

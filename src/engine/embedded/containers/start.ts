@@ -231,6 +231,9 @@ async function startWithSandbox(
   // `startLocked` records a failure like that of any other step.
   await Promise.allSettled([network]);
   try {
+    // After a reboot, the network may not be available yet. That must not use up a limited number of retries.
+    if (restartCount !== undefined && container.record.create.HostConfig?.RestartPolicy?.MaximumRetryCount)
+      await network;
     await context.startLimiter.run(async () => {
       signal.throwIfAborted();
       await startLocked(context, container, network, restartCount);
