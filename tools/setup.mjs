@@ -5,6 +5,11 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 
+const imageTools = [
+  ['buildah', 'builds images', ['/usr/bin/buildah']],
+  ['docker-registry', 'receives pushed images', ['/usr/bin/docker-registry']],
+];
+
 /**
  * The Debian and Ubuntu packages for each purpose, as `[name, description, files]`. A package counts as installed if
  * any of its files exists, so the check also works on other distributions.
@@ -30,12 +35,15 @@ const packages = {
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
   ],
   full: [
+    ...imageTools,
+    ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
     ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],
   ],
   bench: [
+    ...imageTools,
     ['etcd-server', 'provides the baseline for the Raft benchmark', ['/usr/bin/etcd']],
     ['wrk', 'generates HTTP load in network benchmarks', ['/usr/bin/wrk']],
     ['iperf3', 'measures throughput in network benchmarks', ['/usr/bin/iperf3']],
@@ -48,6 +56,8 @@ const prerequisites = { build: [], start: [], test: ['start'], full: ['start', '
 /** Packages that start a system service when they are installed. Ruche does not need the service and disables it. */
 const services = {
   'etcd-server': 'etcd',
+  'docker-registry': 'docker-registry',
+  'redis-server': 'redis-server',
   'nginx-light': 'nginx',
   'postgresql-15': 'postgresql',
   'openssh-server': 'ssh',

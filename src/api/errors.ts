@@ -40,6 +40,11 @@ export const apiError = defineErrors({
     message: () => 'the request body must be a single JSON object',
   },
   'disk-usage-type': { kind: 'invalid', message: ({ type }: { type: string }) => `unknown object type: ${type}` },
+  'buildkit-unsupported': {
+    kind: 'notImplemented',
+    message: () =>
+      'the embedded engine builds images without BuildKit: run "export DOCKER_BUILDKIT=0", then use "docker build" or "docker compose build"',
+  },
   'embedded-engine-unsupported': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) =>

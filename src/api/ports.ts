@@ -225,6 +225,8 @@ export interface ContainersPort {
 
 /** Implements the container, image and volume endpoints: either the embedded engine or a proxy to a Docker Engine. */
 export interface EngineBackend {
+  /** The `Builder-Version` of the ping: 1 for the classic build API, or 2 for BuildKit. The default is 2. */
+  readonly builderVersion?: '1' | '2';
   /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
   handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
   /** Serves the engine's local networks. Resolves with the response body, or rejects with the engine's error. */

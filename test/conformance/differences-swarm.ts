@@ -45,7 +45,7 @@ export const swarmDifferences: readonly Difference[] = [
     calls: [/^ping on manager/],
     expectedMismatches: [
       versionHeader,
-      'header builder-version: expected undefined got 2',
+      /^header builder-version: expected undefined got [12]$/,
       'header swarm: expected undefined got active/manager',
     ],
     reason: `${newerApiReason}; the Swarm and Builder-Version headers match newer engines`,

@@ -15,7 +15,7 @@ export const twoNodesDifferences: readonly Difference[] = [
     calls: ['worker: ping'],
     expectedMismatches: [
       versionHeader,
-      'header builder-version: expected undefined got 2',
+      /^header builder-version: expected undefined got [12]$/,
       'header swarm: expected undefined got active/worker',
     ],
     reason: `${newerApiReason}; the Swarm and Builder-Version headers match newer engines`,

@@ -17,7 +17,7 @@ export const differences: readonly Difference[] = [
     calls: [/^no swarm: ping/],
     expectedMismatches: [
       versionHeader,
-      'header builder-version: expected undefined got 2',
+      /^header builder-version: expected undefined got [12]$/,
       'header swarm: expected undefined got inactive',
     ],
     reason: `${newerApiReason}; the Swarm and Builder-Version headers match newer engines, and CLI 28 reads them`,

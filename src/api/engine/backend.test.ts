@@ -364,7 +364,7 @@ describe('containers', () => {
     ['/containers/c1/wait?condition=never', 400],
     ['/containers/create', 400],
     ['/containers/c1/exec', 400],
-    ['/build', 501],
+    ['/build?version=2', 501],
   ])('an invalid or unsupported POST %s returns %i with a message', async (path, status) => {
     const port = await serve({});
     const response = await call(port, 'POST', path, '{}');

@@ -5,6 +5,7 @@ import { failWith, type RouteHandlers } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
 import { archiveHandlers } from './archive.ts';
 import { attachStreaming, attachUpgraded } from './attach.ts';
+import { refuseBuildKitCalls } from './buildkit.ts';
 import { containerHandlers } from './containers.ts';
 import { diskUsageHandlers } from './disk-usage.ts';
 import { execHandlers, startExecUpgraded } from './exec.ts';
@@ -15,18 +16,17 @@ import { handleLocalNetworkRequest } from './networks.ts';
 import { volumeHandlers } from './volumes.ts';
 
 const unsupported = (what: string) => failWith(() => apiError('embedded-engine-unsupported', { what }));
+const needsBuildKit = failWith(() => apiError('buildkit-unsupported'));
 
 /** Endpoints that the embedded engine does not implement. Each one responds with 501 and names the missing feature. */
 const unsupportedHandlers: EngineHandlers = {
   'GET /containers/{id}/changes': unsupported('listing container file system changes (docker diff)'),
   'GET /containers/{id}/attach/ws': unsupported('attaching to containers over WebSocket'),
   'GET /images/search': unsupported('searching registries (docker search)'),
-  'POST /images/{name:.*}/push': unsupported('pushing images (docker push)'),
   'PUT /volumes/{name:.*}': unsupported('updating cluster volumes'),
-  'POST /build': unsupported('building images (docker build)'),
-  'POST /build/cancel': unsupported('building images (docker build)'),
-  'POST /session': unsupported('building images (docker build)'),
-  'POST /grpc': unsupported('building images (docker build)'),
+  'POST /build/cancel': needsBuildKit,
+  'POST /session': needsBuildKit,
+  'POST /grpc': needsBuildKit,
   'POST /commit': unsupported('creating images from containers (docker commit)'),
 };
 
@@ -48,9 +48,11 @@ export function createEmbeddedBackend(
   };
   const upgrades: Partial<Record<EngineEndpoint, RouteHandlers['upgrade']>> = {
     'POST /containers/{id}/attach': (exchange) => attachUpgraded(engine, exchange),
+    'POST /grpc': refuseBuildKitCalls,
     'POST /exec/{id}/start': (exchange, body) => startExecUpgraded(engine, exchange, body),
   };
   return {
+    builderVersion: '1',
     handlersFor: (endpoint) => {
       const upgrade = upgrades[endpoint];
       return {

@@ -13,7 +13,7 @@ type UsageType = (typeof usageTypes)[number];
 /** Since API 1.42, the response contains only the requested types and no `BuilderSize`. */
 const TYPE_FILTER_API_MINOR = 42;
 
-/** Handlers for disk usage and for pruning stopped containers. */
+/** Handlers for disk usage and for pruning stopped containers and the build cache. */
 export function diskUsageHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const usage = new DiskUsage(engine, images);
   return {
@@ -21,8 +21,12 @@ export function diskUsageHandlers(engine: LocalEngine, images: LocalImages): Eng
       json(await usage.report(apiMinor < TYPE_FILTER_API_MINOR ? usageTypes : requestedTypes(query), apiMinor)),
     'POST /containers/prune': async ({ query, signal }) =>
       json(await engine.pruneContainers(parseFilters(query), signal)),
-    // The embedded engine has no build cache, but `docker system prune` calls this endpoint.
-    'POST /build/prune': () => json({ CachesDeleted: null, SpaceReclaimed: 0 }),
+    'POST /build/prune': async ({ query }) => {
+      if (Number(query.get('min-free-space')))
+        throw apiError('embedded-engine-unsupported', { what: 'min-free-space' });
+      const limits = ['keep-storage', 'reserved-space', 'max-used-space'].map((name) => Number(query.get(name)) || 0);
+      return json(await images.pruneBuildCache(parseFilters(query), Math.max(...limits)));
+    },
   };
 }
 
@@ -56,9 +60,15 @@ class DiskUsage {
     for (const usageType of requested) {
       if (usageType === 'image') sections.push(this.#imagesFor(apiMinor));
       else if (usageType !== 'build-cache') sections.push(await this.#sharedScan(usageType));
-      else sections.push({ BuildCache: [], ...(apiMinor < TYPE_FILTER_API_MINOR && { BuilderSize: 0 }) });
+      else sections.push(await this.#buildCacheFor(apiMinor));
     }
     return Object.assign({}, ...sections);
+  }
+
+  async #buildCacheFor(apiMinor: number): Promise<object> {
+    const BuildCache = await this.#images.buildCache();
+    const BuilderSize = BuildCache.reduce((sum, { Size }) => sum + Size, 0);
+    return { BuildCache, ...(apiMinor < TYPE_FILTER_API_MINOR && { BuilderSize }) };
   }
 
   #imagesFor(apiMinor: number): object {

@@ -1,6 +1,7 @@
 import { baseError, messageOf } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
+import { apiError } from '../errors.ts';
 import { readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
@@ -18,6 +19,18 @@ export function imageHandlers(images: LocalImages): EngineHandlers {
     'POST /images/create': (exchange) => create(images, exchange),
     'POST /images/load': (exchange) =>
       progress(images.load(exchange.bodyStream(), { quiet: flag(exchange.query, 'quiet'), signal: exchange.signal })),
+    'POST /images/{name:.*}/push': (exchange) => {
+      const { query, signal } = exchange;
+      if (query.get('platform')) throw apiError('embedded-engine-unsupported', { what: 'docker push --platform' });
+      const reference = withTag(exchange.param('name'), query.get('tag') ?? '');
+      return progress(images.push(reference, exchange.header('x-registry-auth'), signal));
+    },
+    'POST /build': (exchange) => {
+      const { query, signal } = exchange;
+      if (query.get('version') === '2') throw apiError('buildkit-unsupported');
+      const registryConfig = exchange.header('x-registry-config');
+      return progress(images.build(exchange.bodyStream(), { query, registryConfig, signal }));
+    },
     'GET /images/get': (exchange) => archive(images.save(exchange.query.getAll('names'), exchange.signal)),
     'GET /images/{name:.*}/get': (exchange) => archive(images.save([exchange.param('name')], exchange.signal)),
     'POST /images/prune': async ({ query }) => json(await images.prune(parseFilters(query))),

@@ -18,6 +18,21 @@ export interface LocalImages {
     reference: string,
     options: { readonly registryAuth?: string; readonly platform?: string; readonly signal: AbortSignal },
   ): AsyncIterable<Document>;
+  /** Pushes a tag, or all tags if the reference has none, and streams progress messages. */
+  push(reference: string, registryAuth: string | undefined, signal: AbortSignal): AsyncIterable<Document>;
+  /** Builds an image from a context archive and streams the output. `query` has the parameters of `POST /build`. */
+  build(
+    archive: Readable,
+    options: {
+      readonly query: URLSearchParams;
+      readonly registryConfig: string | undefined;
+      readonly signal: AbortSignal;
+    },
+  ): AsyncIterable<Document>;
+  /** Returns the `BuildCache` of `GET /system/df`. Sizes are in bytes. */
+  buildCache(): Promise<ReadonlyArray<{ readonly Size: number }>>;
+  /** Returns the response body of `POST /build/prune`. A cache smaller than `keepBytes` is kept. */
+  pruneBuildCache(filters: Filters, keepBytes: number): Promise<Document>;
   /** Imports an archive and yields one message with the ID of the new image. */
   import(
     archive: Readable,

@@ -118,7 +118,7 @@ function pong(ports: ApiPorts, text: string): ApiResponse {
     headers: {
       'Cache-Control': 'no-cache, no-store, must-revalidate',
       Pragma: 'no-cache',
-      'Builder-Version': '2',
+      'Builder-Version': ports.engine?.builderVersion ?? '2',
       Swarm: swarmHeader(ports.swarm.membership(), ports.swarm.manager() !== undefined),
     },
   };

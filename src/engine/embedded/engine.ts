@@ -25,6 +25,7 @@ import type {
 import type { ContainerNetworking, EndpointSettings } from '../interface/networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from '../interface/volumes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
+import { Builder } from './build/builder.ts';
 import type { Container } from './containers/container.ts';
 import { createContainer, renameContainer } from './containers/create.ts';
 import { handleExit, sweep } from './containers/exit.ts';
@@ -54,6 +55,7 @@ import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
 import { describeNode, type HostFeatures, toHostFeatures } from './host/api-info.ts';
 import type { ResolvedImage } from './image-source.ts';
+import type { Images } from './images/images.ts';
 import { readLog } from './logs/reader.ts';
 
 /** The interval between checks for killed monitors and missed exits. One sweep takes 20 µs per container. */
@@ -78,6 +80,8 @@ export interface EmbeddedEngine extends LocalEngine {
     timeoutMs: number,
     options?: { readonly input?: string; readonly maxOutputBytes?: number },
   ): Promise<ProgramResult>;
+  /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
+  openBuilder(images: Images, directory: string): Promise<Builder>;
   /** The host's cgroup and security features. */
   readonly host: HostFeatures;
   /** The runtime components and their versions. */
@@ -360,6 +364,12 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     options: { readonly input?: string; readonly maxOutputBytes?: number } = {},
   ): Promise<ProgramResult> {
     return this.#context.launcher.run(file, args, timeoutMs, options);
+  }
+
+  async openBuilder(images: Images, directory: string): Promise<Builder> {
+    const builder = new Builder(this.#context, images, directory);
+    await builder.recover();
+    return builder;
   }
 
   get host(): HostFeatures {

@@ -9,6 +9,7 @@
  * - Security defaults match Docker's. Unsupported options are rejected by name and never ignored.
  * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
+export type { Builder } from './build/builder.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';

@@ -187,23 +187,23 @@ const cases: Readonly<Record<string, (client: Client) => Promise<void>>> = {
     await apiCallOk(client.daemon.socket, 'POST', '/volumes/create', { Name: name });
     await events.send('', name);
   },
-  'builds work with the Docker Engine, and the embedded engine rejects them': async (client) => {
+  'builds work, but the embedded engine rejects BuildKit': async (client) => {
     const context = await mkdtemp(join(client.daemon.directory, 'build-'));
     const tag = uniqueName();
     await writeFile(join(context, 'Dockerfile'), `FROM scratch\nCOPY Dockerfile /${tag}\n`);
     for (const DOCKER_BUILDKIT of ['0', '1']) {
       const env = { ...client.transport.env, DOCKER_BUILDKIT, DOCKER_CONFIG: context };
       const result = await run(BUILDKIT_CLI, ['build', '-q', context], { env });
-      if (client.engine === 'docker')
+      if (client.engine === 'docker' || DOCKER_BUILDKIT === '0')
         expect(result).toMatchObject({ status: 0, stdout: expect.stringMatching(/^sha256:/) });
-      else expect(result).toMatchObject({ status: 1, stderr: expect.stringMatching(/docker build|received 501/) });
+      else expect(result).toMatchObject({ status: 1, stderr: expect.stringMatching(/DOCKER_BUILDKIT=0|received 501/) });
     }
   },
-  'the gRPC upgrade carries HTTP/2 with the Docker Engine, and the embedded engine rejects it': async (client) => {
+  'the gRPC upgrade carries HTTP/2': async (client) => {
     const stream = await client.open('POST /grpc', '', 'h2c');
-    expect(stream.received).toMatch(client.engine === 'docker' ? /^HTTP\/1.1 101/ : /^HTTP\/1.1 501/);
+    expect(stream.received).toMatch(/^HTTP\/1.1 101/);
     // The server acknowledges the client's SETTINGS frame.
-    if (client.engine === 'docker') await stream.send(HTTP2_PREFACE, '\0\0\0\x04\x01\0\0\0\0');
+    await stream.send(HTTP2_PREFACE, '\0\0\0\x04\x01\0\0\0\0');
   },
 };
 

@@ -5,6 +5,10 @@ export const imageError = defineErrors({
   'image-reference-invalid': { kind: 'invalid', message: ({ text }: { text: string }) => text },
   'image-filter-invalid': { kind: 'invalid', message: ({ text }: { text: string }) => text },
   'image-tag-invalid': { kind: 'invalid', message: ({ text }: { text: string }) => text },
+  'image-tag-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) => `An image does not exist locally with the tag: ${name}`,
+  },
   'image-change-invalid': { kind: 'invalid', message: ({ text }: { text: string }) => text },
   'image-platform-invalid': {
     kind: 'invalid',
@@ -107,6 +111,11 @@ export const imageError = defineErrors({
   },
   /** Like `registry-denied`, but for distribution inspect requests. Docker returns 403 for those and 404 for a pull. */
   'distribution-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => reason },
+  'registry-push-denied': {
+    kind: 'forbidden',
+    message: ({ repository, reason }: { repository: string; reason: string }) =>
+      `push access denied for ${repository}, check the name and run 'docker login': ${reason}`,
+  },
   'registry-unauthorized': {
     kind: 'unauthorized',
     message: ({ reason }: { reason: string }) => `unauthorized: ${reason}`,

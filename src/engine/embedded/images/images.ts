@@ -6,6 +6,7 @@ import { type Digest, isDigest, shortId } from './digest.ts';
 import { hostPlatform, type Platform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
 import { imageError } from './errors.ts';
 import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
+import { addBuiltImage, type BuiltImage, withImageDirectory } from './operations/directories.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
 import { type Filters, listImages, pruneCandidates } from './operations/filters.ts';
 import { findImage, imageNames, nameKey, requireImage, requireImages, withNamedImage } from './operations/find.ts';
@@ -22,6 +23,7 @@ import {
   toImageInspect,
 } from './operations/present.ts';
 import { Puller } from './operations/pull.ts';
+import { Pusher, type PushRequest } from './operations/push.ts';
 import { ImageReferences } from './operations/references.ts';
 import { type Removal, type RemoveResult, removeImage } from './operations/remove.ts';
 import { saveImages } from './operations/save.ts';
@@ -50,6 +52,7 @@ export class Images implements ImageSource {
   readonly #references: ImageReferences;
   readonly #transport: HttpTransport;
   readonly #puller: Puller;
+  readonly #pusher: Pusher;
   readonly #host: Platform = hostPlatform();
 
   constructor(content: ContentStore, options: ImagesOptions) {
@@ -57,11 +60,9 @@ export class Images implements ImageSource {
     this.#options = options;
     this.#references = new ImageReferences(options.isRunning, !content.isShared);
     this.#transport = new HttpTransport(options.registries, options.timeouts ?? DEFAULT_TIMEOUTS);
-    this.#puller = new Puller(content, {
-      settings: options.registries,
-      transport: this.#transport,
-      clock: options.clock,
-    });
+    const registry = { settings: options.registries, transport: this.#transport, clock: options.clock };
+    this.#puller = new Puller(content, registry);
+    this.#pusher = new Pusher(content, registry);
   }
 
   async resolve(reference: string): Promise<ResolvedImage | undefined> {
@@ -82,6 +83,26 @@ export class Images implements ImageSource {
     this.#emit('pull', name, name);
     // The image may have been removed concurrently.
     return this.#toResolvedImage(requireImage(this.#content.state, id).id);
+  }
+
+  /** Pushes a tag, or all tags if `name` has none. `auth` is the value of the X-Registry-Auth header. */
+  async push(name: string, auth: string | undefined, request: Omit<PushRequest, 'credentials'>): Promise<void> {
+    const reference = parseReference(name);
+    await this.#pusher.push(reference, { ...request, credentials: parseCredentials(auth) });
+    this.#emit('push', familiarName(reference), familiarName(reference));
+  }
+
+  /** Presents an image to the builder in the new directory `path` while `use` runs. */
+  withDirectory(name: string, path: string, use: () => Promise<unknown>): Promise<void> {
+    return withImageDirectory(this.#content, requireImage(this.#content.state, name).id, path, use);
+  }
+
+  /** Adds the result of a build and returns its ID. Each of `tags` has the form `name:tag`. */
+  async addBuilt(image: BuiltImage, tags: readonly string[]): Promise<string> {
+    const taggedAt = new Date(this.#options.clock.now()).toISOString();
+    const id = await addBuiltImage(this.#content, image, tags.map(parseReference), taggedAt);
+    for (const tag of tags) this.#emit('tag', id, tag);
+    return id;
   }
 
   retain(imageId: string, containerId: ContainerId): boolean {

@@ -1,5 +1,5 @@
 /**
- * The embedded engine's image store: pull, load, import, tag, list and remove.
+ * The embedded engine's image store: pull, push, load, import, tag, list and remove.
  *
  * - Every image in the metadata is complete on disk, even after a crash. All other files are removed at startup.
  * - Content is addressed by digest, and every digest is verified before use. Each layer is unpacked once into its own

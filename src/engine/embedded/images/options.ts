@@ -23,7 +23,7 @@ export interface ImagesOptions {
 }
 
 export interface ImageEvent {
-  readonly action: 'pull' | 'load' | 'save' | 'import' | 'tag' | 'untag' | 'delete';
+  readonly action: 'pull' | 'push' | 'load' | 'save' | 'import' | 'tag' | 'untag' | 'delete';
   /** The image ID or name, as in Docker's event. */
   readonly actor: string;
   readonly name: string;

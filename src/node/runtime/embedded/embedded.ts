@@ -65,6 +65,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   });
   opened.engine = engine;
   await images.collectGarbage();
+  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'));
   const { network, containers, configNetworks } = await networking.promise;
   return {
     engine,
@@ -74,7 +75,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       tagsOf: async (id) => images.inspect(id).RepoTags,
       removeImage: async (reference) => void (await images.remove(reference)),
     },
-    apiBackend: createEmbeddedBackend(engine, localImages(images), { configNetworks, bridges: containers }),
+    apiBackend: createEmbeddedBackend(engine, localImages(images, builder), { configNetworks, bridges: containers }),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
       watchEvents: (listener) => {
@@ -92,6 +93,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     useAttachments: (port) => containers.useAttachments(port),
     onNoSwarm: () => containers.onNoSwarm(),
     close: async () => {
+      await builder.close();
       // Network commands run through the engine's launcher.
       await containers.close();
       await engine.close();

@@ -1,8 +1,9 @@
 import type { LocalImages } from '../../../api/engine/index.ts';
 import type { Images } from '../../../engine/embedded/images/index.ts';
+import type { Builder } from '../../../engine/embedded/index.ts';
 
-/** Adapts the embedded engine's image store to the API's `LocalImages` interface. */
-export function localImages(images: Images): LocalImages {
+/** Adapts the embedded engine's image store and builder to the API's `LocalImages` interface. */
+export function localImages(images: Images, builder: Builder): LocalImages {
   return {
     list: (filters) => images.list(filters),
     inspect: (reference) => images.inspect(reference),
@@ -16,6 +17,12 @@ export function localImages(images: Images): LocalImages {
         const platformOption = platform === undefined ? {} : { platform };
         await images.pull(reference, { ...credentials, ...platformOption, onProgress: emit, signal });
       }),
+    push: (reference, registryAuth, signal) =>
+      streamProgress((onProgress) => images.push(reference, registryAuth, { onProgress, signal })),
+    build: (archive, options) =>
+      streamProgress((emit, drained) => builder.build({ ...options, archive, emit, drained })),
+    buildCache: () => builder.usage(),
+    pruneBuildCache: (filters, keepBytes) => builder.prune(filters, keepBytes),
     import: (archive, { reference, message, changes, platform, signal }) =>
       streamProgress(async (emit) => {
         const id = await images.import(archive, {
@@ -46,9 +53,12 @@ export function localImages(images: Images): LocalImages {
 /** Limit on lines buffered for a slow client. Beyond it, progress updates are dropped in favor of later ones. */
 const MAX_BUFFERED_LINES = 1024;
 
-/** Runs `work` and yields the lines that it emits. The generator finishes or throws when `work` does. */
+/**
+ * Runs `work` and yields the lines that it emits. The generator finishes or throws when `work` does. Work with unlimited
+ * output awaits `drained`, which resolves when the consumer has taken all lines.
+ */
 export async function* streamProgress<T extends { readonly progressDetail?: object }>(
-  work: (emit: (line: T) => void) => Promise<void>,
+  work: (emit: (line: T) => void, drained: () => Promise<void>) => Promise<void>,
 ): AsyncGenerator<T> {
   const buffered: T[] = [];
   let wake: () => void = () => undefined;
@@ -58,7 +68,13 @@ export async function* streamProgress<T extends { readonly progressDetail?: obje
     buffered.push(line);
     wake();
   };
-  const done = work(emit).finally(() => {
+  let onDrained: () => void = () => undefined;
+  const drained = () =>
+    new Promise<void>((resolve) => {
+      onDrained = resolve;
+      if (buffered.length === 0) resolve();
+    });
+  const done = work(emit, drained).finally(() => {
     ended = true;
     wake();
   });
@@ -66,6 +82,7 @@ export async function* streamProgress<T extends { readonly progressDetail?: obje
   done.catch(() => undefined);
   for (;;) {
     const line = buffered.shift();
+    if (buffered.length === 0) onDrained();
     if (line !== undefined) yield line;
     else if (ended) return await done;
     else {

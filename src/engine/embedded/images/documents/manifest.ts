@@ -11,6 +11,8 @@ export const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 export const MEDIA_TYPES = {
   dockerManifest: 'application/vnd.docker.distribution.manifest.v2+json',
   dockerList: 'application/vnd.docker.distribution.manifest.list.v2+json',
+  dockerConfig: 'application/vnd.docker.container.image.v1+json',
+  dockerLayer: 'application/vnd.docker.image.rootfs.diff.tar.gzip',
   ociManifest: 'application/vnd.oci.image.manifest.v1+json',
   ociIndex: 'application/vnd.oci.image.index.v1+json',
   ociConfig: 'application/vnd.oci.image.config.v1+json',
@@ -25,7 +27,7 @@ export const ACCEPTED_MANIFESTS: readonly string[] = [
   MEDIA_TYPES.ociManifest,
 ];
 
-const CONFIG_TYPES: readonly string[] = ['application/vnd.docker.container.image.v1+json', MEDIA_TYPES.ociConfig];
+const CONFIG_TYPES: readonly string[] = [MEDIA_TYPES.dockerConfig, MEDIA_TYPES.ociConfig];
 
 const descriptorSchema = struct({
   mediaType: text,
@@ -129,4 +131,20 @@ function parseLayer(fields: DescriptorJson): Descriptor {
 
 function parseEntry(fields: DescriptorJson): ManifestEntry {
   return { ...parseDescriptor(fields), platform: fields.platform && { os: '', architecture: '', ...fields.platform } };
+}
+
+/** The digest and size of a blob. */
+export type BlobInfo = Pick<Descriptor, 'digest' | 'sizeBytes'>;
+
+/** Encodes a manifest in Docker's schema 2, whose layers are compressed with gzip. */
+export function encodeDockerManifest(config: BlobInfo, layers: readonly BlobInfo[]): string {
+  const describe = (mediaType: string, { digest, sizeBytes: size }: BlobInfo) => ({ mediaType, size, digest });
+  const manifest = {
+    schemaVersion: 2,
+    mediaType: MEDIA_TYPES.dockerManifest,
+    config: describe(MEDIA_TYPES.dockerConfig, config),
+    layers: layers.map((layer) => describe(MEDIA_TYPES.dockerLayer, layer)),
+  };
+  // With Docker's indentation, an image that Docker pushed keeps its digest when it is pushed again.
+  return JSON.stringify(manifest, undefined, 3);
 }

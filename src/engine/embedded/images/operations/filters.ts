@@ -46,6 +46,12 @@ export function pruneCandidates(content: ContentStore, filters: Filters, now: In
     .map(([id]) => id);
 }
 
+/** Returns the time before which the build cache must have been last used to be pruned. The cache has no labels. */
+export function pruneCutoff(filters: Filters, now: Instant): Instant {
+  validateFilterNames(filters, ['label', 'label!', 'until']);
+  return filters.has('label') ? 0 : (parseUntilFilter(filters, now) ?? Number.POSITIVE_INFINITY) * 1000;
+}
+
 function imageFilter(content: ContentStore, filters: Filters, now: Instant): (id: Digest) => boolean {
   const created = (id: Digest) => createdSeconds(content.config(id).created);
   const referenceTime = (name: string) => {

@@ -208,7 +208,8 @@ function resumesAtOffset(response: HttpResponse, progress: DownloadState): boole
   });
 }
 
-function isRetryable(error: unknown): boolean {
+/** Reports whether a transfer that failed with this error may succeed if it is repeated. */
+export function isRetryable(error: unknown): boolean {
   if (!(error instanceof RucheError)) return false;
   if (error.code === 'registry-failed') return Number(error.params.status) >= 500;
   return (

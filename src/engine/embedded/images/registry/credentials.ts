@@ -1,4 +1,4 @@
-import type { Static } from 'typebox';
+import { type Static, Unsafe } from 'typebox';
 import { parseDocument, struct, text } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 
@@ -31,7 +31,7 @@ export function parseCredentials(header: string | undefined): Credentials {
   if (header.length > MAX_HEADER_CHARACTERS)
     throw imageError('registry-credentials-invalid', { reason: 'they are too long' });
   const json = Buffer.from(header, 'base64').toString('utf8');
-  if (json.trim() === '') return {};
+  if (['', 'null'].includes(json.trim())) return {};
   return credentialsFromAuthConfig(parseDocument(authConfigSchema, json, 'X-Registry-Auth'));
 }
 
@@ -69,4 +69,28 @@ function splitAuth(auth: string | undefined): [string?, string?] {
   const text = auth ? Buffer.from(auth, 'base64').toString('utf8') : '';
   const colon = text.indexOf(':');
   return colon <= 0 ? [] : [text.slice(0, colon), text.slice(colon + 1)];
+}
+
+const registryConfigSchema = Unsafe<Readonly<Record<string, object>>>({
+  type: 'object',
+  additionalProperties: authConfigSchema,
+  description: 'an object',
+});
+
+/**
+ * Returns the X-Registry-Auth value for one registry, or an empty string.
+ *
+ * @param header The X-Registry-Config header, which maps hosts or URLs to credentials.
+ */
+export function selectRegistryAuth(header: string | undefined, domain: string): string {
+  const json = Buffer.from(header ?? '', 'base64')
+    .toString()
+    .trim();
+  if (json === '' || json === 'null') return '';
+  for (const [address, auth] of Object.entries(parseDocument(registryConfigSchema, json, 'X-Registry-Config'))) {
+    const host = address.replace(/^https?:\/\//, '').split('/')[0];
+    if ((host === 'index.docker.io' ? 'docker.io' : host) === domain)
+      return Buffer.from(JSON.stringify(auth)).toString('base64');
+  }
+  return '';
 }

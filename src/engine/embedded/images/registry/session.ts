@@ -9,8 +9,8 @@ import { discard, type HttpRequest, type HttpResponse, type HttpTransport } from
 /** A token is renewed this long before it expires, so that it does not expire while a request is in flight. */
 const TOKEN_MARGIN_MS = 10_000;
 
-export type RegistryRequest = Pick<HttpRequest, 'method' | 'signal'> & {
-  /** The path relative to the endpoint, such as `/v2/library/busybox/manifests/latest`. */
+export type RegistryRequest = Pick<HttpRequest, 'method' | 'body' | 'signal'> & {
+  /** The path relative to the endpoint, such as `/v2/library/busybox/manifests/latest`, or the URL of an upload. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
 };
@@ -22,18 +22,25 @@ export class RegistrySession {
   readonly #credentials: Credentials;
   readonly #reference: Reference;
   readonly #clock: Clock;
+  readonly #actions: string;
   #authorization: { readonly value: string; readonly expiresAt: Instant } | undefined;
 
   constructor(
     endpoint: Endpoint,
     reference: Reference,
-    deps: { readonly transport: HttpTransport; readonly credentials: Credentials; readonly clock: Clock },
+    deps: {
+      readonly transport: HttpTransport;
+      readonly credentials: Credentials;
+      readonly clock: Clock;
+      readonly actions?: 'pull,push';
+    },
   ) {
     this.endpoint = endpoint;
     this.#reference = reference;
     this.#transport = deps.transport;
     this.#credentials = deps.credentials;
     this.#clock = deps.clock;
+    this.#actions = deps.actions ?? 'pull';
     const { registryToken } = deps.credentials;
     if (registryToken !== undefined)
       this.#authorization = { value: `Bearer ${registryToken}`, expiresAt: Number.POSITIVE_INFINITY };
@@ -42,7 +49,7 @@ export class RegistrySession {
   /** Sends a request and returns the response, whatever its status. After a 401, authenticates and retries once. */
   async send(request: RegistryRequest): Promise<HttpResponse> {
     const response = await this.#sendWithAuthorization(request, this.#cachedAuthorization());
-    if (response.status !== 401) return response;
+    if (response.status !== 401 || this.#isForeign(request)) return response;
     const challenge = parseChallenge(response.headers.get('www-authenticate'));
     if (challenge === undefined) return response;
     const authorization = await this.#authorize(challenge, request.signal);
@@ -51,16 +58,23 @@ export class RegistrySession {
     return await this.#sendWithAuthorization(request, authorization);
   }
 
+  /** A registry can direct an upload to another server, which must not receive the credentials. */
+  #isForeign({ path }: RegistryRequest): boolean {
+    return URL.canParse(path) && new URL(path).origin !== new URL(this.endpoint.base).origin;
+  }
+
   #cachedAuthorization(): string | undefined {
     const cached = this.#authorization;
     return cached !== undefined && cached.expiresAt > this.#clock.now() ? cached.value : undefined;
   }
 
   async #sendWithAuthorization(request: RegistryRequest, authorization: string | undefined): Promise<HttpResponse> {
+    const isForeign = this.#isForeign(request);
     return await this.#transport.send({
       method: request.method,
-      url: this.endpoint.base + request.path,
-      headers: { ...request.headers, ...(authorization === undefined ? {} : { authorization }) },
+      url: URL.canParse(request.path) ? request.path : this.endpoint.base + request.path,
+      ...(request.body !== undefined && { body: request.body }),
+      headers: { ...request.headers, ...(authorization === undefined || isForeign ? {} : { authorization }) },
       isInsecure: this.endpoint.isInsecure,
       signal: request.signal,
     });
@@ -73,7 +87,7 @@ export class RegistrySession {
       if (value !== undefined) this.#authorization = { value, expiresAt: Number.POSITIVE_INFINITY };
       return value;
     }
-    const scope = challenge.scope ?? `repository:${this.#reference.path}:pull`;
+    const scope = challenge.scope ?? `repository:${this.#reference.path}:${this.#actions}`;
     const response = await fetchToken(this.#transport, {
       endpoint: this.endpoint,
       challenge,

@@ -1,5 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
 import { formatBytes, messageOf, RucheError } from '../../../../base/index.ts';
@@ -14,6 +15,8 @@ const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
 const MAX_DISPATCHERS = 32;
 /** Size limit for error bodies and token responses. */
 const MAX_SMALL_BODY_BYTES = 64 * 1024;
+/** A registry responds to an upload only after it has verified and stored the blob, which can take minutes. */
+const UPLOAD_TIMEOUT_FACTOR = 10;
 
 export interface Timeouts {
   /** Time to establish a connection, including the TLS handshake. */
@@ -28,10 +31,11 @@ export interface Timeouts {
 export const DEFAULT_TIMEOUTS: Timeouts = { connectMs: 15_000, headersMs: 30_000, idleMs: 60_000 };
 
 export interface HttpRequest {
-  readonly method: 'GET' | 'HEAD' | 'POST';
+  readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT';
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
+  /** A function is called each time that the request is sent. */
+  readonly body?: string | (() => AsyncIterable<Buffer>);
   /** If true, certificates are not verified and redirects to plain HTTP are allowed. */
   readonly isInsecure: boolean;
   readonly signal: AbortSignal;
@@ -88,9 +92,12 @@ export class HttpTransport {
         path: url.pathname + url.search,
         method: request.method,
         headers: { ...request.headers, 'user-agent': 'ruche' },
-        body: request.body ?? null,
+        body:
+          typeof request.body === 'function'
+            ? Readable.from(request.body(), { objectMode: false })
+            : (request.body ?? null),
         signal: request.signal,
-        headersTimeout: this.#timeouts.headersMs,
+        headersTimeout: this.#timeouts.headersMs * (request.method === 'PUT' ? UPLOAD_TIMEOUT_FACTOR : 1),
         bodyTimeout: this.#timeouts.idleMs,
       });
       const headers = new Map<string, string>();

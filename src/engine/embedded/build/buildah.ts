@@ -1,0 +1,73 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
+import { TOOL_ENVIRONMENT } from '../host/command.ts';
+import { buildError } from './errors.ts';
+
+/** How much of the end of the output is kept. This is enough for any image configuration. */
+const MAX_OUTPUT_CHARACTERS = 8 * 1024 * 1024;
+const MAX_ERROR_CHARACTERS = 16 * 1024;
+
+/** In these namespaces, no process or mount outlives buildah, and buildah does not outlive the daemon. */
+const ISOLATION = '--pdeathsig KILL unshare --pid --kill-child --mount-proc --propagation slave'.split(' ');
+
+export interface BuildahOptions {
+  /** The directory for buildah's images and working containers. */
+  readonly cache: string;
+  /** The working directory, which also receives temporary files. */
+  readonly directory: string;
+  readonly signal: AbortSignal;
+  /** Receives standard output and standard error. buildah is paused until the promise resolves. */
+  readonly onOutput?: (text: string) => Promise<void>;
+}
+
+/** Throws an error with the installation command if buildah is missing. */
+export function requireBuildah(): void {
+  if (!TOOL_ENVIRONMENT.PATH.split(':').some((directory) => existsSync(join(directory, 'buildah'))))
+    throw embeddedError('engine-tool-missing', { tool: 'buildah', package: 'buildah' });
+}
+
+/**
+ * Runs buildah. Returns its standard output, unless `onOutput` receives it.
+ *
+ * @throws {RucheError} With buildah's message if it fails. If `signal` aborts, buildah is killed first.
+ */
+export async function buildah(args: readonly string[], options: BuildahOptions): Promise<string> {
+  const { cache, directory, signal, onOutput } = options;
+  signal.throwIfAborted();
+  const globals = [
+    `--root=${cache}/root`,
+    `--runroot=${cache}/run`,
+    '--storage-driver=overlay',
+    '--cgroup-manager=cgroupfs',
+  ];
+  // One pipe keeps the two streams in order.
+  const merge = onOutput ? ['sh', '-c', 'exec "$@" 2>&1', 'sh'] : [];
+  const child = spawn('setpriv', [...ISOLATION, ...merge, 'buildah', ...globals, ...args], {
+    cwd: directory,
+    env: { ...TOOL_ENVIRONMENT, HOME: directory, TMPDIR: directory },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+  const exited = waitForExit(child);
+  const kill = () => child.kill('SIGKILL');
+  signal.addEventListener('abort', kill);
+  let output = '';
+  const read = async () => {
+    for await (const text of child.stdout.setEncoding('utf8')) {
+      output = (output + text).slice(onOutput ? -MAX_ERROR_CHARACTERS : -MAX_OUTPUT_CHARACTERS);
+      await onOutput?.(text);
+    }
+  };
+  try {
+    const [status] = await Promise.all([exited, read()]);
+    signal.throwIfAborted();
+    if (status.code === 0) return output;
+    const reason = /.*^Error: (.+)/ms.exec(`${output}\n${status.stderr}`)?.[1]?.trim();
+    throw buildError('build-failed', { reason: reason ?? `buildah: ${describeExit(status)}` });
+  } finally {
+    signal.removeEventListener('abort', kill);
+    kill();
+    await exited;
+  }
+}

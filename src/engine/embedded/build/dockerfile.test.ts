@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { findBaseImages } from './dockerfile.ts';
+import { parseBuildOptions } from './options.ts';
+
+const find = (dockerfile: string, query = '') =>
+  findBaseImages(dockerfile, parseBuildOptions(new URLSearchParams(query))).map(({ name }) => name);
+
+test.each([
+  ['FROM a AS a\nFROM a\nFROM scratch\nCOPY --from=0 x y\ncopy --chown=1 --from=b x y', '', ['a', 'b']],
+  ['from \\\r\n# comment\r\n  --platform=$BUILDPLATFORM a\r\nRUN echo \\\nFROM b', '', ['a']],
+  ['# escape=`\nFROM `\n a', '', ['a']],
+  ['ARG V="1"\nARG I=a:$V\nFROM $I', 'buildargs={"V":"2","I":null}', ['a:2']],
+  ['FROM a AS one\nFROM b', 'target=one', ['a']],
+])('finds the images of %j', (dockerfile, query, names) => {
+  expect(find(dockerfile, query)).toEqual(names);
+});
+
+test.each([
+  ['FROM $UNSET', '', 'the image name is empty'],
+  ['FROM a\nONBUILD RUN --mount=target=/x true', '', 'RUN --mount'],
+  ['FROM a\nRUN <<EOF', '', 'here-document'],
+  ['FROM a\nRUN cat <<"EOF" > /x\ntext\nEOF', '', 'here-document'],
+  ['FROM a', 'cachefrom=["b"]', '--cache-from'],
+  ['FROM a', 'platform=linux/s390x', '--platform'],
+  ['FROM a', 't=UPPER', 'must be lowercase'],
+  ['FROM a', 'labels={', 'labels is invalid'],
+])('rejects %j with the options %j', (dockerfile, query, message) => {
+  expect(() => find(dockerfile, query)).toThrow(message);
+});

@@ -1,0 +1,91 @@
+import { Unsafe } from 'typebox';
+import { integer, list, parseDocument, struct, text, textMap } from '../images/documents/json.ts';
+import { hostPlatform, parsePlatform, platformRank } from '../images/documents/platform.ts';
+import { imageError } from '../images/errors.ts';
+import { familiarName, parseReference, withDefaultTag } from '../images/reference.ts';
+import { buildError } from './errors.ts';
+
+/** The validated parameters of `POST /build`. */
+export interface BuildOptions {
+  /** The Dockerfile's path in the context. */
+  readonly dockerfile: string;
+  readonly tags: readonly string[];
+  readonly args: Readonly<Record<string, string>>;
+  readonly labels: Readonly<Record<string, string>>;
+  /** The name of the last stage to build, or an empty string. */
+  readonly target: string;
+  /** The network of `RUN` steps, or `default`. */
+  readonly network: string;
+  /** Entries for /etc/hosts, each `NAME:ADDRESS`. */
+  readonly extraHosts: readonly string[];
+  readonly isQuiet: boolean;
+  readonly alwaysPull: boolean;
+  /** The options that buildah implements by itself, as its flags. */
+  readonly flags: readonly string[];
+}
+
+const LIMIT_FLAGS = {
+  memory: 'memory',
+  memswap: 'memory-swap',
+  cpushares: 'cpu-shares',
+  cpuperiod: 'cpu-period',
+  cpuquota: 'cpu-quota',
+  shmsize: 'shm-size',
+};
+const TEXT_FLAGS = { target: 'target', cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
+const UNSUPPORTED = {
+  remote: 'a context URL',
+  cachefrom: '--cache-from',
+  cgroupparent: '--cgroup-parent',
+  outputs: '--output',
+  securityopt: '--security-opt',
+  squash: '--squash',
+};
+
+/** An argument whose value is null is dropped, so that it keeps the Dockerfile's default. */
+const argsSchema = Unsafe<Record<string, string>>({
+  type: 'object',
+  additionalProperties: { type: ['string', 'null'] },
+  description: 'an object with string values',
+});
+const ulimitsSchema = list(struct({ Name: text, Soft: integer, Hard: integer }));
+
+/** Parses the query of `POST /build`. Throws if a parameter is invalid or would have no effect. */
+export function parseBuildOptions(query: URLSearchParams): BuildOptions {
+  const get = (name: string) => query.get(name) ?? '';
+  const isSet = (name: string) => !/^(|0|no|false|none|null|\[\])$/i.test(get(name));
+  const json = (name: string, fallback: string) => (isSet(name) ? get(name) : fallback);
+  for (const [name, what] of Object.entries(UNSUPPORTED))
+    if (isSet(name)) throw buildError('build-unsupported', { what });
+  const host = hostPlatform();
+  if (isSet('platform') && platformRank(parsePlatform(get('platform'), host), host) !== platformRank(host, host))
+    throw buildError('build-unsupported', { what: `--platform ${get('platform')}` });
+  const args = parseDocument(argsSchema, json('buildargs', '{}'), 'buildargs');
+  return {
+    dockerfile: get('dockerfile') || 'Dockerfile',
+    tags: query.getAll('t').filter(Boolean).map(parseTag),
+    args,
+    labels: parseDocument(textMap, json('labels', '{}'), 'labels'),
+    target: get('target'),
+    network: get('networkmode') || 'default',
+    extraHosts: query.getAll('extrahosts').filter(Boolean),
+    isQuiet: isSet('q'),
+    alwaysPull: isSet('pull'),
+    flags: [
+      ...Object.entries(LIMIT_FLAGS).flatMap(([name, flag]) => (isSet(name) ? `--${flag}=${get(name)}` : [])),
+      ...Object.entries(TEXT_FLAGS).flatMap(([name, flag]) => (get(name) ? `--${flag}=${get(name)}` : [])),
+      ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),
+      ...parseDocument(ulimitsSchema, json('ulimits', '[]'), 'ulimits').map(
+        ({ Name, Soft = 0, Hard = 0 }) => `--ulimit=${Name}=${Soft}:${Hard}`,
+      ),
+      ...(isSet('nocache') ? ['--no-cache'] : []),
+    ],
+  };
+}
+
+function parseTag(tag: string): string {
+  const reference = withDefaultTag(parseReference(tag));
+  if (reference.digest !== undefined)
+    throw imageError('image-tag-invalid', { text: 'build tag cannot contain a digest' });
+  return familiarName(reference);
+}

@@ -1,0 +1,273 @@
+// Builds with buildah and pushes to Debian's docker-registry. The tests build on each other.
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { type IncomingMessage, request } from 'node:http';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
+import { REGISTRY, startRegistry } from '../../support/docker-registry.ts';
+import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { cliOf } from '../../support/local-networks.ts';
+import { MountNamespace } from '../../support/mount-namespace.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
+
+const APP = `${REGISTRY}/app:v1`;
+const DOCKERFILE = `ARG BASE=busybox
+FROM $BASE AS first
+ARG WORD=default
+RUN echo $WORD | tee /word && rm /bin/vi
+CMD ["cat", "/word"]
+FROM first
+COPY --from=alpine /etc/group /group
+COPY . /src
+HEALTHCHECK CMD true
+`;
+
+describe('docker build and docker push on the embedded engine', requiresDockerd, () => {
+  let fixture: DaemonFixture;
+  let network: NetworkNamespace;
+  let mounts: MountNamespace;
+  let stopRegistry: () => Promise<void>;
+  let app: string;
+  const path = (...names: string[]) => join(fixture.daemon.directory, ...names);
+  const env = () => ({
+    DOCKER_HOST: `unix://${fixture.daemon.socket}`,
+    DOCKER_CONFIG: path('client'),
+    DOCKER_CONTEXT: '',
+  });
+  const docker = (line: string) => succeed('docker', line.split(' '), { env: env(), timeoutMs: 150_000 });
+  const login = () => docker(`login -u alice -p secret ${REGISTRY}`);
+
+  async function context(Dockerfile: string, files: Record<string, string | Buffer> = {}): Promise<string> {
+    const directory = await mkdtemp(path('context-'));
+    for (const [name, data] of Object.entries({ Dockerfile, ...files })) await writeFile(join(directory, name), data);
+    return directory;
+  }
+
+  async function archive(directory: string, ...flags: string[]): Promise<Buffer> {
+    await succeed('tar', ['-C', directory, '-cf', `${directory}.tar`, ...flags, '.']);
+    return await readFile(`${directory}.tar`);
+  }
+
+  /** Sends a request and resolves when its output contains `marker`. `output` resolves when the connection closes. */
+  function startUntil(marker: string, url: string, body?: Buffer, headers = {}) {
+    return new Promise<{ response: IncomingMessage; output: Promise<string> }>((resolve, reject) => {
+      request({ socketPath: fixture.daemon.socket, method: 'POST', path: url, headers }, (response) => {
+        let text = '';
+        const output = new Promise<string>((done) => response.on('close', () => done(text)));
+        void output.then(() => reject(new Error(text)));
+        response.on('error', reject).on('data', (chunk) => {
+          text += chunk;
+          if (text.includes(marker)) resolve({ response, output });
+        });
+      })
+        .on('error', reject)
+        .end(body);
+    });
+  }
+
+  async function expectNoLeftovers(): Promise<void> {
+    await waitFor('the build is cleaned up', async () => (await readdir(path('state/build/work'))).length === 0);
+    const containers = path('state/build/cache/root/overlay-containers/containers.json');
+    if (existsSync(containers)) expect(await readFile(containers, 'utf8')).toBe('[]');
+    expect(await readdir(path('state/images/tmp'))).toEqual([]);
+    expect(await mounts.run('cat', '/proc/mounts')).not.toContain(path('state/build'));
+    expect((await run('pgrep', ['-f', 'sleep 4321'])).stdout).toBe('');
+  }
+
+  beforeAll(async () => {
+    network = await NetworkNamespace.create();
+    mounts = await MountNamespace.create('/usr/bin');
+    fixture = await createDaemonFixture('embedded', { network, mounts });
+    stopRegistry = await startRegistry(network, 'password');
+    app = await context(DOCKERFILE, { '.dockerignore': 'secret\nDockerfile', secret: '', kept: '' });
+  });
+
+  afterAll(async () => {
+    await stopRegistry?.();
+    await fixture?.dispose();
+    await mounts?.dispose();
+  });
+
+  test('builds from local images with arguments, labels and .dockerignore', async () => {
+    const output = await docker(`build -t ${APP} --build-arg WORD=hello --label a=b --iidfile ${path('id')} ${app}`);
+    expect(output).toMatch(/^hello$.*^Successfully built \w{12}$/ms);
+    expect(await docker(`run --rm ${APP} ls /src`)).toBe('kept');
+    await expect(docker(`run --rm ${APP} ls /bin/vi`)).rejects.toThrow('No such file');
+    expect(JSON.parse(await docker(`inspect ${APP}`))).toMatchObject([
+      {
+        Id: await readFile(path('id'), 'utf8'),
+        Config: { Labels: { a: 'b' }, Healthcheck: { Test: ['CMD-SHELL', 'true'] } },
+      },
+    ]);
+  });
+
+  test('uses the cache until an argument changes, and stops at the target', async () => {
+    expect(await docker(`build -q --build-arg WORD=hello --label a=b ${app}`)).toBe(await readFile(path('id'), 'utf8'));
+    const first = await docker(`build -q --target first ${app}`);
+    expect(await docker(`run --rm ${first}`)).toBe('default');
+    expect(await docker(`run --rm ${first} ls /`)).not.toContain('src');
+    expect(await docker(`build -q --no-cache --target first ${app}`)).not.toBe(first);
+  });
+
+  test('follows a base tag that moves, and a file that changes', async () => {
+    const child = await context('FROM base\nCMD cat /file');
+    for (const file of ['one', 'two']) {
+      await docker(`build -t base ${await context('FROM busybox\nCOPY file /', { file })}`);
+      expect(await docker(`run --rm ${await docker(`build -q ${child}`)}`)).toBe(file);
+    }
+  });
+
+  test('connects RUN steps to the requested network', async () => {
+    const build = async (flags: string, command: string) =>
+      docker(`build --no-cache ${flags} ${await context(`FROM busybox\nRUN ${command}`)}`);
+    await docker('network create tools');
+    await cliOf(() => fixture.daemon).serve('mirror', '--network tools -p 8080:8080');
+    expect(await build('--network tools', 'wget -qO- mirror:8080')).toMatch(/^mirror$/m);
+    expect(await build('--add-host outside:host-gateway', 'wget -qO- outside:8080')).toMatch(/^mirror$/m);
+    expect(await build('--network host', 'wget -qO- 127.0.0.1:8080')).toMatch(/^mirror$/m);
+    const isolated = await build(
+      '--network none -m 64m --shm-size 1m --ulimit nofile=77',
+      'ls /sys/class/net; ulimit -n',
+    );
+    expect(isolated).toMatch(/^77$/m);
+    expect(isolated).not.toContain('eth0');
+    await docker('rm -f mirror');
+    await docker('network rm tools');
+  });
+
+  test.each([
+    ['FROM busybox\nFROB x', /build failed: .*FROB/],
+    ['FROM busybox\nRUN exit 7', /build failed: .*RUN exit 7.*exit status 7/],
+    ['FROM busybox\nCOPY ../Dockerfile/../ignore /', /build failed: .*(escaping|no such file)/],
+    ['FROM busybox\nCOPY host/passwd /', /build failed: .*no such file/],
+    ['FROM busybox\nRUN --mount=source=host,target=/x true', /RUN --mount is not supported/],
+    [`FROM ${REGISTRY}/private`, /pull access denied/],
+  ])('explains why %j fails', async (dockerfile, message) => {
+    const directory = await context(dockerfile);
+    await symlink('/etc', join(directory, 'host'));
+    await expect(docker(`build ${directory}`)).rejects.toThrow(message);
+    await expectNoLeftovers();
+  });
+
+  test('keeps a context inside its directory', async () => {
+    const directory = await context('FROM busybox', { evil: '', large: randomBytes(2 << 20) });
+    await symlink('/etc/passwd', join(directory, 'link'));
+    const build = (input: Buffer, ...flags: string[]) =>
+      succeed('docker', ['build', ...flags, '-'], { env: env(), input });
+    await expect(
+      build(await archive(directory, '-P', '--sort=name', '--transform=s,evil,../../evil,')),
+    ).rejects.toThrow('outside of the build context');
+    await expect(build(await archive(directory), '-f', 'link')).rejects.toThrow('Cannot locate specified Dockerfile');
+    await expectNoLeftovers();
+  });
+
+  test.each(['client', 'daemon'])('cleans up a build whose %s is killed', async (victim) => {
+    await docker(`network create ${victim}`);
+    const body = await archive(await context('FROM busybox\nRUN echo ready | rev; sleep 4321'));
+    const { response } = await startUntil('ydaer', `/build?networkmode=${victim}`, body);
+    expect(await docker('builder prune -f')).toContain(' 0B');
+    if (victim === 'client') response.destroy();
+    else await fixture.daemon.kill().then(() => fixture.daemon.launch());
+    await expectNoLeftovers();
+    await docker(`network rm ${victim}`);
+  });
+
+  test('rejects a push with wrong credentials or an unknown tag', async () => {
+    await mkdir(path('client'), { recursive: true });
+    await writeFile(
+      path('client/config.json'),
+      JSON.stringify({ auths: { [REGISTRY]: { auth: btoa('alice:wrong') } } }),
+    );
+    await expect(docker(`push ${APP}`)).rejects.toThrow(/push access denied .*docker login/);
+    await expect(docker(`push ${APP}x`)).rejects.toThrow('An image does not exist locally');
+  });
+
+  test('pushes each layer once and prints the digest', async () => {
+    await login();
+    const digest = /Pushed\n.*v1: digest: (\S+) size/s.exec(await docker(`push ${APP}`))?.[1];
+    expect(await docker(`inspect -f {{.RepoDigests}} ${APP}`)).toBe(`[${REGISTRY}/app@${digest}]`);
+    expect((await docker(`push ${APP}`)).match(/Layer already exists/g)).toHaveLength(4);
+    for (const tag of ['a', 'b']) await docker(`tag ${APP} ${REGISTRY}/copy:${tag}`);
+    expect(await docker(`push -a ${REGISTRY}/copy`)).toMatch(
+      new RegExp(`Mounted from app.*a: digest.*b: digest: ${digest}`, 's'),
+    );
+  });
+
+  test('exchanges images with dockerd in both directions', async () => {
+    const dockerd = await startDockerd('build', network);
+    const name = `${REGISTRY}/theirs`;
+    try {
+      const theirs = (line: string) => docker(`-H unix://${dockerd.socket} ${line}`);
+      expect(await theirs(`run --rm --network none ${APP}`)).toBe('hello');
+      await theirs(`build -t ${name} ${await context(`FROM ${APP}\nCOPY word /`, { word: 'docker' })}`);
+      await theirs(`push ${name}`);
+    } finally {
+      await dockerd.stop();
+    }
+    expect(await docker(`build ${await context(`FROM ${name}\nRUN cat /word; echo`)}`)).toMatch(/^docker$/m);
+    expect(await docker(`run --rm ${name}`)).toBe('docker');
+  });
+
+  test('builds and pushes with Compose, and tells buildx users what to do', requiresMicromamba, async () => {
+    await login();
+    await mkdir(path('client/cli-plugins'));
+    const services = Object.fromEntries(
+      ['a', 'b'].map((name) => [name, { build: { context: '.', args: { name } }, image: `${REGISTRY}/${name}` }]),
+    );
+    const directory = await context('FROM busybox\nARG name\nRUN echo $name > /name', {
+      'compose.yaml': JSON.stringify({ name: 'test', services }),
+    });
+    const compose = `compose -f ${directory}/compose.yaml`;
+    await symlink(
+      join(await installFromConda('docker-compose=5'), 'bin/docker-compose'),
+      path('client/cli-plugins/docker-compose'),
+    );
+    await docker(`${compose} build`);
+    await docker(`${compose} push`);
+    expect(await docker(`run --rm --pull always -q ${REGISTRY}/b cat /name`)).toBe('b');
+    // conda-forge's buildx does not know its version, which Compose checks.
+    const buildx = join(await installFromConda('docker-buildx'), 'bin/docker-buildx');
+    const wrapper = `#!/bin/bash\nset -o pipefail\n"${buildx}" "$@" | sed s/v0.0.0+unknown/v0.34.0/\n`;
+    await writeFile(path('client/cli-plugins/docker-buildx'), wrapper, { mode: 0o755 });
+    for (const line of [`build ${directory}`, `${compose} build`]) {
+      await expect(docker(line)).rejects.toThrow('export DOCKER_BUILDKIT=0');
+      await succeed('docker', line.split(' '), { env: { ...env(), DOCKER_BUILDKIT: '0' } });
+    }
+  });
+
+  test('reports a registry that dies during a push', async () => {
+    await archive(await context('', { large: randomBytes(32 << 20) })).then((input) =>
+      succeed('docker', ['import', '-', `${REGISTRY}/large`], { env: env(), input }),
+    );
+    const headers = { 'x-registry-auth': btoa('{"username":"alice","password":"secret"}') };
+    const { output } = await startUntil('Compressing', `/images/${REGISTRY}/large/push`, undefined, headers);
+    await stopRegistry();
+    expect(await output).toMatch(/Retrying.*"error":.*connection refused/s);
+    await expectNoLeftovers();
+  });
+
+  test('prunes the cache and keeps the images', async () => {
+    const prune = (...flags: string[]) =>
+      succeed('docker', ['builder', 'prune', '-f', ...flags], { env: { ...env(), DOCKER_BUILDKIT: '0' } });
+    expect(await docker('system df')).toMatch(/Build Cache +1 +0 +[\d.]+MB/);
+    expect(await prune('--filter=until=1h')).toContain(' 0B');
+    expect(await prune('--keep-storage=1GB')).toContain(' 0B');
+    expect(await prune()).toMatch(/[\d.]+MB/);
+    expect(await readdir(path('state/build'))).toEqual(['work']);
+    expect(await docker(`run --rm ${APP}`)).toBe('hello');
+  });
+
+  test('advertises the classic builder, and explains how to install buildah', async () => {
+    expect(await succeed('curl', ['-si', '--unix-socket', fixture.daemon.socket, 'http://localhost/_ping'])).toMatch(
+      /Builder-Version: 1/i,
+    );
+    await mounts.run('rm', '/usr/bin/buildah');
+    await expect(fixture.daemon.dockerOk(['build', app], { env: { DOCKER_BUILDKIT: '0' } })).rejects.toThrow(
+      'apt-get install buildah',
+    );
+  });
+});
