@@ -272,6 +272,8 @@ export { acceptServiceSpec, isImageName } from './service/validate.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
   type ContainerStatus,
+  endedOnItsOwn,
+  interruptionMessages,
   NO_SERVICE,
   NODE_ID_LABEL,
   newVolumeNotice,

@@ -1,3 +1,4 @@
+import { sleep } from '../base/index.ts';
 import {
   type EndpointRecord,
   type NetworkId,
@@ -5,6 +6,7 @@ import {
   type NodeId,
   type NodeNetworkAttachment,
   type PortConfig,
+  portKey,
   type TaskId,
   type TaskInNetwork,
 } from '../model/index.ts';
@@ -18,12 +20,17 @@ import type { HostPortConfig } from './plan/desired-state.ts';
 import { type EngineLink, engineLink } from './plan/engine-link.ts';
 import { type LocalNetworks, subnetsInRecords } from './plan/local-networks.ts';
 import { bridgePortName, sandboxName, stripPrefixLength } from './plan/names.ts';
+import { INGRESS_OWNER } from './ports/ingress-ports.ts';
 import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
 import { attachedNetworks, defaultBridgeAttachment, type TaskSandbox } from './task-sandbox.ts';
 
 /** Creating or removing a namespace takes milliseconds, so a command that reaches this timeout is stuck. */
 const NAMESPACE_TIMEOUT_MS = 10_000;
+
+/** How long a task waits for the routing mesh to give up one of its host ports, and how often it checks. */
+const INGRESS_RELEASE_TIMEOUT_MS = 10_000;
+const INGRESS_RELEASE_POLL_MS = 50;
 
 export interface NodeNetworksOptions extends NetworkStateOptions, ReconcilerOptions {
   readonly namespaces: Pick<NetworkNamespaces, 'create' | 'remove'>;
@@ -98,6 +105,7 @@ export class NodeNetworks {
   ): Promise<TaskSandbox> {
     const { hostLock, isNftMissing, log } = this.#options;
     await this.#state.restore();
+    await this.waitForIngressRelease(requestedPorts, signal);
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     const path = await this.#createNamespace(taskId);
     if (networks.length === 0 || isNftMissing) {
@@ -125,6 +133,21 @@ export class NodeNetworks {
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     if (ports.length > 0) this.#reconciler.trigger();
     return ports;
+  }
+
+  /**
+   * Waits until the routing mesh holds none of a task's host ports. When a port changes from ingress to host mode, the
+   * task can arrive before the node has applied that change. After a timeout, the task's own reservation reports the
+   * conflict. Rejects only if `signal` aborts.
+   */
+  async waitForIngressRelease(ports: readonly PortConfig[], signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const deadline = clock.now() + INGRESS_RELEASE_TIMEOUT_MS;
+    const isHeld = (port: PortConfig) => this.#state.ports.owners.get(portKey(port)) === INGRESS_OWNER;
+    while (ports.some(isHeld) && clock.now() < deadline) {
+      await sleep(clock, INGRESS_RELEASE_POLL_MS, signal);
+      signal.throwIfAborted();
+    }
   }
 
   async unpublish(taskId: TaskId): Promise<void> {

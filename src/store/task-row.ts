@@ -59,10 +59,8 @@ function withFixedShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, fi
 /** Returns a task's `Internal` field with a new revision and `AppliedAt`. Most tasks get a fixed object shape. */
 export function internalRow(internal: TaskInternal, Revision: number, AppliedAt: number): TaskInternal {
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
-  if (
-    (StartAt ?? StartAfter ?? StartBy ?? HasSlot ?? LeaveBy ?? ByUpdate ?? Attachment ?? internal.VolumeNotice) !==
-    undefined
-  )
+  const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
+  if ((deadline ?? HasSlot ?? ByUpdate ?? Attachment ?? internal.IsRestart ?? internal.VolumeNotice) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

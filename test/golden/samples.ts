@@ -149,6 +149,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       LeaveBy: NOW,
       Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
       ByUpdate: true,
+      IsRestart: true,
       VolumeNotice: {
         Kind: 'moved',
         ServiceName: 'web',

@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import {
   compareStates,
+  interruptionMessages,
   isTerminal,
   parseInstant,
   type TaskState,
@@ -13,7 +14,7 @@ import type { TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
 /** The status message after a reboot killed the container. A later agent process uses it to recognize the cause. */
-export const HOST_RESTARTED = 'the host restarted';
+export const HOST_RESTARTED = interruptionMessages.reboot;
 const STARTED_AGAIN = 'started again after the host restarted';
 
 /** Returns whether the task is assigned and its desired state is not past `complete`. */

@@ -1,4 +1,11 @@
-import { compareStates, type GenericResource, matchesConstraints, type Node, type Task } from '../../model/index.ts';
+import {
+  compareStates,
+  type GenericResource,
+  interruptionMessages,
+  matchesConstraints,
+  type Node,
+  type Task,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
@@ -36,7 +43,7 @@ export function decideEnforcement(
   evicted.push(...tasksOverCapacity(reserving, node));
   const status = {
     State: 'rejected',
-    Message: 'task rejected by constraint enforcer',
+    Message: interruptionMessages.constraints,
     Err: 'assigned node no longer meets constraints',
   } as const;
   return { transactions: evicted.map((task) => replaceTask(task, withObservedStatus(task, status, context))), scanned };

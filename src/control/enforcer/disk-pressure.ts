@@ -2,6 +2,7 @@ import {
   compareStates,
   describeDiskPressure,
   diskPressureOf,
+  interruptionMessages,
   localVolumeMounts,
   type NodeId,
   type Task,
@@ -74,7 +75,11 @@ function decideTask(view: View, task: Task | undefined, context: LoopContext): D
   const node = view.get('node', task?.NodeID ?? '');
   const pressure = node && diskPressureOf(node);
   if (task === undefined || pressure === undefined || !isOutOfSpace(task) || isWithItsData(view, task)) return settled;
-  const status = { State: 'rejected', Message: task.Status.Message, Err: describeDiskPressure(pressure) } as const;
+  const status = {
+    State: 'rejected',
+    Message: interruptionMessages.diskPressure,
+    Err: describeDiskPressure(pressure),
+  } as const;
   return { transactions: [replaceTask(task, withObservedStatus(task, status, context))] };
 }
 

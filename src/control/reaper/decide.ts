@@ -26,7 +26,7 @@ export function shouldDelete(view: View, task: Task): boolean {
  *
  * If `MaxAttempts` is set, the limit is one more than that, because the restart policy counts attempts from the
  * history. Tasks are then ordered by creation, because a task of the previous spec may have terminated after attempts
- * of the current one. Counted attempts are kept in preference to tasks that were created when their node returned.
+ * of the current one. Counted attempts are kept in preference to tasks that the cluster moved.
  */
 export function surplusHistory(view: View, service: Service, slot: SlotRef): readonly Task[] {
   const tasks = tasksInSlot(view, service.ID, slot);

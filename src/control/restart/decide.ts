@@ -1,5 +1,6 @@
 import {
   diskPressureOf,
+  endedOnItsOwn,
   isJob,
   isTerminal,
   matchesConstraints,
@@ -96,11 +97,13 @@ function replace(view: View, service: Service, task: Task, node: Node | undefine
     ? 0
     : Math.max(restartPolicy(taskSpec(view, service, task)).delayMs, rejectionBackoffMs(view, task));
   const delay = inheritStartDelay(startDelayFor(view, task, context.now, delayMs), task, context);
+  // The first task of a new spec starts with all of its attempts.
+  const isRestart = endedOnItsOwn(task) && task.Internal.SpecVersion === service.Internal.SpecVersion;
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [
       put(withDesiredState(task, 'shutdown')),
-      createTask(service, { slotRef: slotRefOf(task), startDelay: delay }, context),
+      createTask(service, { slotRef: slotRefOf(task), startDelay: delay, isRestart }, context),
     ],
   };
 }

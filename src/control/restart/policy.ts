@@ -1,6 +1,6 @@
 import {
+  endedOnItsOwn,
   isJob,
-  isTerminal,
   parseInstant,
   restartPolicy,
   runningSince,
@@ -9,7 +9,7 @@ import {
   type TaskSpec,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isInCurrentIteration, isNewer, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
+import { isInCurrentIteration, isMigrating, isNewer, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
 
 /**
  * Returns whether the restart policy of the task's own spec allows another attempt, like SwarmKit's restart supervisor.
@@ -17,9 +17,8 @@ import { isInCurrentIteration, isNewer, newestOf, slotRefOf, tasksInSlot } from 
  * Attempts are counted from the slot's history, which the reaper keeps long enough, so the count survives a leader
  * change. The rules are:
  * - Only tasks of the same template count, and only those created since that template became current.
- * - The first task and tasks created by a rolling update are not restarts.
- * - For a global service, a task counts only if its predecessor exited on its own. Other tasks were created because the
- *   node returned.
+ * - Only the replacement of a task that ended on its own is an attempt. A task that the cluster moves has not failed,
+ *   so it is replaced even if no attempts remain.
  * - Each run of a job is counted separately.
  */
 export function shouldRestart(view: View, service: Service, task: Task): boolean {
@@ -29,42 +28,33 @@ export function shouldRestart(view: View, service: Service, task: Task): boolean
   const onlyOnFailure = policy.condition === 'on-failure' || isJob(service.Spec);
   if (onlyOnFailure && task.Status.State === 'complete') return false;
   if (policy.maxAttempts === 0) return true;
-  // A running task that must leave its node is treated as ending now, so that old restarts fall outside the window.
-  const endedAt = isTerminal(task.Status.State) ? task.Internal.AppliedAt : view.storeTime;
-  const since = policy.windowMs === 0 ? Number.NEGATIVE_INFINITY : endedAt - policy.windowMs;
   const slot = tasksInSlot(view, task.ServiceID, slotRefOf(task));
+  if (!endedOnItsOwn(task)) {
+    // A migrating task gets no further replacement once its replacements have used up the attempts.
+    const replacement = isMigrating(task) ? newestOf(slot.filter((other) => isNewer(other, task))) : undefined;
+    return replacement === undefined || shouldRestart(view, service, replacement);
+  }
+  const since = policy.windowMs === 0 ? Number.NEGATIVE_INFINITY : task.Internal.AppliedAt - policy.windowMs;
   const restarts = restartsAmong(service, slot, task).filter(
-    ({ attempt }) => (parseInstant(attempt.CreatedAt) ?? 0) > since,
+    (attempt) => (parseInstant(attempt.CreatedAt) ?? 0) > since,
   );
   return restarts.length < policy.maxAttempts;
 }
 
-/** Returns the history that is needed to count up to `maxAttempts`: the latest restarts and the task before each. */
+/** Returns the history that is needed to count up to `maxAttempts`, which is the latest restarts. */
 export function countedAttempts(service: Service, slot: readonly Task[], maxAttempts: number): ReadonlySet<Task> {
   const newest = newestOf(slot);
-  const restarts = newest === undefined ? [] : restartsAmong(service, slot, newest).slice(-maxAttempts);
-  return new Set(restarts.flatMap(({ attempt, previous }) => [previous, attempt]));
-}
-
-interface Restart {
-  readonly attempt: Task;
-  readonly previous: Task;
+  return new Set(newest === undefined ? [] : restartsAmong(service, slot, newest).slice(-maxAttempts));
 }
 
 /** Returns the restarts among a slot's tasks that have the same template and job run as `task`, oldest first. */
-function restartsAmong(service: Service, slot: readonly Task[], task: Task): readonly Restart[] {
-  const attempts = slot
-    // Removed tasks belong to a slot that was scaled away, so a later task in that slot is not a restart.
-    .filter(({ DesiredState }) => DesiredState !== 'remove')
+function restartsAmong(service: Service, slot: readonly Task[], task: Task): readonly Task[] {
+  // Removed tasks belong to a slot that was scaled away, so they do not count against a later task in that slot.
+  return slot
+    .filter(({ DesiredState, Internal }) => Internal.IsRestart === true && DesiredState !== 'remove')
     .filter((other) => other.Internal.SpecVersion === task.Internal.SpecVersion && isSameRun(task, other))
+    .filter((other) => isSinceTemplateChange(service, other))
     .sort((a, b) => (isNewer(a, b) ? 1 : -1));
-  const isOnNode = slotRefOf(task).kind === 'node';
-  return attempts.flatMap((attempt, index) => {
-    const previous = attempts[index - 1];
-    if (previous === undefined || attempt.Internal.ByUpdate === true || !isSinceTemplateChange(service, attempt))
-      return [];
-    return isOnNode && !exitedOnItsOwn(previous) ? [] : [{ attempt, previous }];
-  });
 }
 
 /**
@@ -79,7 +69,7 @@ function isSameRun(task: Task, other: Task): boolean {
   return other.JobIteration?.Index === task.JobIteration?.Index;
 }
 
-function exitedOnItsOwn({ Status: { State } }: Task): boolean {
+function endedWithoutShutdown({ Status: { State } }: Task): boolean {
   return State === 'complete' || State === 'failed' || State === 'rejected';
 }
 
@@ -102,13 +92,13 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
 export function lastTask(service: Service, tasks: readonly Task[]): Task | undefined {
   const retained = tasks.filter((task) => task.DesiredState !== 'remove');
   const newest = newestOf(retained);
-  if (newest === undefined || exitedOnItsOwn(newest)) return newest;
+  if (newest === undefined || endedWithoutShutdown(newest)) return newest;
   const hasCurrentSpec = ({ Internal }: Task) => Internal.SpecVersion === service.Internal.SpecVersion;
   const neverRan = slotRefOf(newest).kind === 'slot' && runningSince(newest) === undefined;
   if (hasCurrentSpec(newest) && !neverRan) return newest;
   const previous = newestOf(retained.filter((task) => task !== newest && hasCurrentSpec(task)));
   const createdAt = parseInstant(newest.CreatedAt) ?? 0;
-  return previous !== undefined && exitedOnItsOwn(previous) && previous.Internal.AppliedAt > createdAt
+  return previous !== undefined && endedWithoutShutdown(previous) && previous.Internal.AppliedAt > createdAt
     ? previous
     : newest;
 }
@@ -118,7 +108,7 @@ export function lastTask(service: Service, tasks: readonly Task[]): Task | undef
  * is not: it is replaced when the node returns, which does not count as a restart.
  */
 export function isFinalTask(view: View, service: Service, last: Task): boolean {
-  if (slotRefOf(last).kind === 'node' && !exitedOnItsOwn(last)) return false;
+  if (slotRefOf(last).kind === 'node' && !endedWithoutShutdown(last)) return false;
   return !shouldRestart(view, service, last);
 }
 

@@ -1,9 +1,23 @@
+/**
+ * Keeps nodes ordered by their number of active tasks without sorting them. Bucket n holds the nodes with n tasks:
+ *
+ *     bucket 0: (empty)
+ *     bucket 1: node3, node1
+ *     bucket 2: node2
+ *
+ * The least loaded nodes are in the first bucket that is not empty. When node3 receives a task, it moves to the end of
+ * bucket 2, and node1 fills the gap. A table records where each node is, so a move needs no search.
+ */
+
 import type { Candidate } from './candidate.ts';
 
 /** Marks a node that is not in the queue. Bucket indexes are stored plus one. */
 const ABSENT = 0;
 
-/** Two entries per candidate index: its bucket, and its position in that bucket. Disjoint queues can share them. */
+/**
+ * Records where each node is. For the candidate with index i, `entries[2 * i]` is its bucket plus one, and
+ * `entries[2 * i + 1]` is its position in that bucket. Queues that have no node in common can share one table.
+ */
 export interface Positions {
   entries: Int32Array;
 }
@@ -24,7 +38,10 @@ export class BucketQueue {
     return this.#size;
   }
 
-  /** Orders queues by the task count of their least loaded node, and then by how few nodes have that count. */
+  /**
+   * A sort key that is lower for a queue with more room. Its whole part is the task count of the least loaded node, and
+   * its fraction shrinks as more nodes have that count. The example above has the load 1 + 1/3.
+   */
   get load(): number {
     const lowest = this.#lowestBucket();
     return lowest + 1 / (1 + (this.#buckets[lowest]?.length ?? 0));

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import type { GenericResource, Node } from '../../model/index.ts';
+import type { GenericResource, Node, TaskId } from '../../model/index.ts';
 import { GenericPool } from './generic-pool.ts';
 import type { Request } from './request.ts';
 
@@ -15,6 +15,8 @@ export interface Reservation {
   /** Whether the task should be running, and so counts toward spreading. A stopping task only reserves resources. */
   readonly active: boolean;
   readonly generic: readonly GenericResource[];
+  /** The start-first replacement of an active task. The replacement counts toward spreading instead of this task. */
+  readonly replacedBy?: TaskId | undefined;
 }
 
 /**
@@ -120,13 +122,14 @@ export class Candidate {
     }
   }
 
-  #count({ request, active }: Reservation, sign: 1 | -1): void {
+  #count({ request, active, replacedBy }: Reservation, sign: 1 | -1): void {
     this.freeNanoCpus -= sign * request.requirements.nanoCpus;
     this.freeMemoryBytes -= sign * request.requirements.memoryBytes;
     if (request.requirements.hostPorts.length > 0) this.#countPorts(request.requirements.hostPorts, sign);
     if (!active) return;
     this.activeTasks += sign;
     request.service.count(this, sign);
+    if (replacedBy !== undefined) request.service.countReplaced(this, sign);
   }
 
   #countPorts(ports: readonly string[], sign: 1 | -1): void {

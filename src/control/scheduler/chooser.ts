@@ -141,7 +141,7 @@ export class ServiceChooser implements Chooser {
   #count(candidate: Candidate): void {
     if (this.#spread === undefined) return;
     const { counted } = this.#spread;
-    const tasks = this.request.service.activeOn(candidate);
+    const tasks = this.request.service.stayingOn(candidate);
     const added = tasks - (counted.get(candidate) ?? 0);
     if (added === 0) return;
     counted.set(candidate, tasks);
@@ -259,7 +259,7 @@ class Leaf extends Branch {
     const { request, now } = this.#owner;
     this.#probesLeft--;
     return (
-      (request.service.active === 0 || request.service.activeOn(candidate) === 0) &&
+      (request.service.active === 0 || request.service.stayingOn(candidate) === 0) &&
       hasCapacity(candidate, request) &&
       (!candidate.hasFailures || candidate.recentFailures(requestKey(request), now) < FAILURE_THRESHOLD)
     );

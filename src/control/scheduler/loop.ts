@@ -11,7 +11,7 @@ import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
 import { Group } from './group.ts';
 import { GroupQueue } from './group-queue.ts';
-import { entryMatches, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
+import { entryMatches, mayOverlapPredecessor, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
 import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
@@ -149,6 +149,8 @@ class Scheduler implements Loop {
         // Sync the task again in the first pass, which reports the error.
         this.#dirtyTasks.add(task.ID);
       }
+      // The scan may not have reached the task's predecessor yet.
+      if (mayOverlapPredecessor(task)) this.#dirtyTasks.add(task.ID);
       // The task is shut down later, together with the other changed tasks.
       if (!isAssigned(task) && task.DesiredState === 'shutdown') this.#dirtyTasks.add(task.ID);
     });

@@ -84,7 +84,7 @@ export class NodeQueue {
     const recent = candidate.recentFailures(this.#spec, now);
     const failures = recent < FAILURE_THRESHOLD ? 0 : recent;
     if (failures > 0) this.hasFailingNodes = true;
-    const serviceTasks = this.#request.service.activeOn(candidate);
+    const serviceTasks = this.#request.service.stayingOn(candidate);
     return { candidate, failures, serviceTasks, activeTasks: candidate.activeTasks };
   }
 

@@ -1,7 +1,15 @@
 import { IdMap, type Instant } from '../../base/index.ts';
-import { type GenericResource, isTerminal, type Node, type NodeId, type Task, type TaskId } from '../../model/index.ts';
+import {
+  compareStates,
+  type GenericResource,
+  isTerminal,
+  type Node,
+  type NodeId,
+  type Task,
+  type TaskId,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isAssigned, isLive, placementChanged } from '../tasks/index.ts';
+import { isAssigned, isLive, isNewer, placementChanged } from '../tasks/index.ts';
 import { Candidate, FAILURE_WINDOW_MS, type Reservation } from './candidate.ts';
 import { ChangedNodes } from './changed-nodes.ts';
 import { EligibleNodes, type EligibleSet } from './eligible.ts';
@@ -35,6 +43,8 @@ export class NodeSet {
   readonly #candidates = new Map<NodeId, Candidate>();
   readonly #entries = new IdMap<TaskId, TaskEntry>();
   readonly #eligible = new EligibleNodes(this.changedNodes);
+  /** The task that each start-first replacement takes over from. This is the inverse of `replacedBy`. */
+  readonly #predecessors = new Map<TaskId, TaskId>();
   /** Indexes of removed candidates, available for reuse. */
   readonly #freeIndexes: number[] = [];
   #nextIndex = 0;
@@ -54,6 +64,7 @@ export class NodeSet {
   reset(): void {
     this.#candidates.clear();
     this.#entries.clear();
+    this.#predecessors.clear();
     this.services.clear();
     this.#freeIndexes.length = 0;
     this.#nextIndex = 0;
@@ -131,6 +142,8 @@ export class NodeSet {
     const entry = task === undefined ? undefined : createEntry(view, task, this.services);
     if (before !== undefined) this.#removeEntry(id, before);
     if (entry !== undefined) this.#addEntry(id, entry);
+    if (before?.replacedBy !== undefined) this.#setReplacement(id, before.replacedBy);
+    this.#syncPredecessor(view, task, id);
     if (before === undefined) return undefined;
     if (task !== undefined && entry === undefined) this.recordFailure(task, now);
     if (entry?.active === before.active) return undefined;
@@ -161,6 +174,27 @@ export class NodeSet {
       this.#candidates.get(task.NodeID)?.recordFailure(specKey(task), at);
   }
 
+  /** Records which task, if any, stops once this one runs. */
+  #syncPredecessor(view: View, task: Task | undefined, id: TaskId): void {
+    const before = this.#predecessors.size === 0 ? undefined : this.#predecessors.get(id);
+    const current =
+      task !== undefined && mayOverlapPredecessor(task)
+        ? [...view.tasksOfSlot(task.ServiceID, task.Slot)].find((other) => isLive(other) && isNewer(task, other))?.ID
+        : undefined;
+    if (before === current) return;
+    if (before !== undefined) this.#setReplacement(before, undefined);
+    if (current !== undefined) this.#setReplacement(current, id);
+  }
+
+  #setReplacement(id: TaskId, replacedBy: TaskId | undefined): void {
+    const entry = this.#entries.get(id);
+    if (entry?.active !== true) return;
+    entry.candidate?.release(entry);
+    if (entry.replacedBy !== undefined) this.#predecessors.delete(entry.replacedBy);
+    if (replacedBy !== undefined) this.#predecessors.set(replacedBy, id);
+    this.#addEntry(id, { ...entry, replacedBy });
+  }
+
   #newCandidate(node: Node): Candidate {
     return new Candidate(node, this.#freeIndexes.pop() ?? this.#nextIndex++);
   }
@@ -186,6 +220,7 @@ export class NodeSet {
 
   #removeEntry(id: TaskId, entry: TaskEntry): void {
     this.#entries.delete(id);
+    if (entry.replacedBy !== undefined) this.#predecessors.delete(entry.replacedBy);
     entry.candidate?.release(entry);
     this.#recordChange(entry.candidate);
     if (entry.request.service.active === 0) this.services.release(entry.request.service);
@@ -194,6 +229,13 @@ export class NodeSet {
   #recordChange(candidate: Candidate | undefined): void {
     if (candidate !== undefined && !candidate.isRemoved) this.changedNodes.record(candidate, this.#candidates.size);
   }
+}
+
+/** Reports whether a task may be a start-first replacement that is not running yet. It does not read the slot. */
+export function mayOverlapPredecessor(task: Task): boolean {
+  const { Internal, Slot, Status } = task;
+  if ((Internal.ByUpdate ?? Internal.IsRestart) === undefined) return false;
+  return Slot > 0 && isLive(task) && compareStates(Status.State, 'running') < 0;
 }
 
 /** Returns whether an entry still matches the task. */

@@ -1,9 +1,22 @@
+/**
+ * Arranges nodes in a tree with one level for each spread preference. For `spread=node.labels.zone` followed by
+ * `spread=node.labels.rack`, the tree may be:
+ *
+ *     root -+- zone a -+- rack 1: node1, node2
+ *           |          +- rack 2: node3
+ *           +- zone b --- rack 1: node4
+ *
+ * Nodes without a label share the value ''. Each leaf is a `BucketQueue`, which yields its least loaded node first.
+ * The tree holds nothing about any one service. `ServiceChooser` adds a service's task counts, and it descends into the
+ * branch with the fewest tasks at each level.
+ */
+
 import { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
 import type { ChangedNodes } from './changed-nodes.ts';
 import type { Requirements } from './requirements.ts';
 
-/** The nodes that share the values of the first spread labels. A leaf has no label left to split by. */
+/** A subtree: either a leaf with its nodes, or a map from each value of the next label to a smaller subtree. */
 export type Subset = BucketQueue | ReadonlyMap<string, Subset>;
 
 /**
@@ -15,7 +28,9 @@ export class Partition {
   readonly #changedNodes: ChangedNodes;
   readonly #candidates: readonly Candidate[];
   readonly #leafByIndex: (BucketQueue | undefined)[] = [];
+  /** Each node is in exactly one leaf, so all leaves share one table. */
   readonly #positions = { entries: new Int32Array(0) };
+  /** The position in `ChangedNodes` up to which the order of the leaves is current. */
   #seen: number;
 
   constructor(candidates: readonly Candidate[], spread: Requirements['spread'], changedNodes: ChangedNodes) {
@@ -36,6 +51,7 @@ export class Partition {
     this.#seen = this.#changedNodes.sequence;
   }
 
+  /** Moves a node within its leaf after its task count has changed. */
   update(candidate: Candidate): void {
     this.leafOf(candidate)?.update(candidate);
   }

@@ -24,6 +24,8 @@ export class ServiceState {
   #node: Candidate | undefined;
   #onNode = 0;
   #byNode: Map<Candidate, number> | undefined;
+  /** The number of active tasks on each node that stop once their replacement runs. */
+  #replaced: Map<Candidate, number> | undefined;
 
   constructor(id: ServiceId) {
     this.id = id;
@@ -54,6 +56,18 @@ export class ServiceState {
     const count = (this.#byNode.get(candidate) ?? 0) + delta;
     if (count === 0) this.#byNode.delete(candidate);
     else this.#byNode.set(candidate, count);
+  }
+
+  /** Like `activeOn`, but without the tasks that are being replaced. Spreading uses this count. */
+  stayingOn(candidate: Candidate): number {
+    return this.activeOn(candidate) - (this.#replaced?.get(candidate) ?? 0);
+  }
+
+  countReplaced(candidate: Candidate, delta: 1 | -1): void {
+    this.#replaced ??= new Map();
+    const count = (this.#replaced.get(candidate) ?? 0) + delta;
+    if (count === 0) this.#replaced.delete(candidate);
+    else this.#replaced.set(candidate, count);
   }
 
   groupOf(specVersion: number): Group | undefined {

@@ -18,6 +18,8 @@ export interface NewTask {
   readonly startDelay?: StartDelay | undefined;
   /** True if a rolling update created the task, in which case its failure counts against the update. */
   readonly byUpdate?: boolean;
+  /** True if the task uses up a restart attempt. */
+  readonly isRestart?: boolean;
 }
 
 /** Returns the desired state of a task whose start delay is over: `complete` for jobs and `running` otherwise. */
@@ -53,7 +55,11 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
 }
 
 /** Returns the change that creates a task from the service's current spec. A global task already has its node. */
-export function createTask(service: Service, { slotRef, startDelay, byUpdate }: NewTask, context: LoopContext): Change {
+export function createTask(
+  service: Service,
+  { slotRef, startDelay, byUpdate, isRestart }: NewTask,
+  context: LoopContext,
+): Change {
   const timestamp = timestampOf(context.now);
   const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
   const task: Task = {
@@ -75,6 +81,7 @@ export function createTask(service: Service, { slotRef, startDelay, byUpdate }: 
       ...(startDelay?.startAfter === undefined ? {} : { StartAfter: startDelay.startAfter }),
       ...(startDelay?.startBy === undefined ? {} : { StartBy: startDelay.startBy }),
       ...(byUpdate === true ? { ByUpdate: true } : {}),
+      ...(isRestart === true ? { IsRestart: true } : {}),
       ...(service.JobStatus !== undefined && slotRef.kind === 'slot' ? { HasSlot: true } : {}),
     },
   };

@@ -126,6 +126,7 @@ function stopFirst(
   context: LoopContext,
 ): Transaction {
   const byUpdate = blocked.Internal.ByUpdate === true;
+  const isRestart = blocked.Internal.IsRestart === true;
   const status = {
     State: 'shutdown',
     Message: 'replaced by a task that starts after the old task has stopped',
@@ -137,7 +138,7 @@ function stopFirst(
     changes: [
       ...old.map((task) => put(withDesiredState(task, 'shutdown'))),
       put(withDesiredState(withObservedStatus(blocked, status, context), byUpdate ? 'shutdown' : 'remove')),
-      createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate }, context),
+      createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart }, context),
     ],
   };
 }

@@ -52,7 +52,7 @@ export class Rollout {
   readonly blocked = new Deadlines<SlotKey>();
   /** Whether the scheduler has stopped an old task first, so that its replacement fits on the node with its volumes. */
   hasVolumeFallback = false;
-  /** Slots of a replicated service that have live tasks, none of which is running. */
+  /** Slots that have live tasks, none of which is running. */
   readonly unavailable = new Set<SlotKey>();
   /** Unavailable slots in which no live task is assigned to a node. */
   readonly unassigned = new Set<SlotKey>();
@@ -176,7 +176,7 @@ export class Rollout {
           wasActive,
         );
     }
-    if (!this.isGlobal && live.length > 0 && live.every(({ Status }) => Status.State !== 'running')) {
+    if (live.length > 0 && live.every(({ Status }) => Status.State !== 'running')) {
       this.unavailable.add(key);
       if (!live.some(isAssigned)) this.unassigned.add(key);
       if (live.length === 1 && updateTask !== undefined && isBlocked(updateTask)) this.unplaced.set(key, updateTask);

@@ -1,8 +1,13 @@
 /**
- * Lets an update proceed when the service has more replicas than the cluster or a network can hold.
+ * Lets an update finish although some of the service's tasks have no room to run.
  *
- * Some slots of such a service are always pending. The place that an old task frees can go to any of them, so the new
- * task of the same slot may never start. The update tolerates as many pending slots as there were when it started.
+ * Suppose that a service has five replicas, the cluster has room for three, and the parallelism is one. Two slots are
+ * pending when the update starts, and that number is stored as its surplus. The update stops the old task of slot 1,
+ * but the scheduler may give the free place to slot 4. The new task of slot 1 then stays pending, and an update that
+ * waited for it would never end. Three tasks still run, so nothing is lost, and the update moves on to slot 2.
+ *
+ * The rule is that pending new tasks do not count against the parallelism. The slots that have no running task count
+ * instead, as far as they exceed the surplus. The surplus of a global service is the number of nodes without room.
  */
 
 import type { Service } from '../../model/index.ts';
@@ -13,13 +18,13 @@ import type { Rollout } from './rollout.ts';
 
 /** Reports whether the slot may be replaced although pending new tasks have used up the parallelism. */
 export function mayPassSurplus(view: View, service: Service, rollout: Rollout, key: SlotKey, allowed: number): boolean {
-  const surplus = service.Internal.Rollout?.Surplus ?? 0;
-  if (surplus === 0) return false;
+  if (service.Internal.Rollout?.Surplus === undefined) return false;
   const pending = pendingNewTasks(rollout);
-  const lost = Math.max(0, rollout.unavailable.size - surplus);
   const [first] = pending;
-  if (first === undefined || rollout.progress.active - pending.length + lost >= allowed) return false;
-  if (rollout.unassigned.has(key)) return true;
+  const inProgress = rollout.progress.active - pending.length + lostSlots(service, rollout);
+  if (first === undefined || inProgress >= allowed) return false;
+  // The slots of a global service do not compete for a place, and an unassigned slot has no task to lose.
+  if (rollout.isGlobal || rollout.unassigned.has(key)) return true;
   // The old task stays if the new spec cannot be placed for another reason, such as a wrong constraint.
   return isBlockedBy(view, first, tasksInSlot(view, service.ID, parseSlotKey(key).slotRef).filter(isLive));
 }
@@ -28,11 +33,19 @@ export function mayPassSurplus(view: View, service: Service, rollout: Rollout, k
 export function hasStartingTasks(service: Service, rollout: Rollout): boolean {
   const { starting, lastSettledAt } = rollout.progress;
   if (starting.size === 0) return false;
-  // The new spec is unproven until one of its tasks has started.
-  if (lastSettledAt === undefined || rollout.unavailable.size > (service.Internal.Rollout?.Surplus ?? 0)) return true;
+  // The new spec is unproven until one of its tasks has started. A global update may have had only full nodes to visit.
+  const isUnproven = lastSettledAt === undefined && !rollout.isGlobal;
+  if (isUnproven || lostSlots(service, rollout) > 0) return true;
   return pendingNewTasks(rollout).length < starting.size;
 }
 
+/** Returns how many more slots are out of service than when the update started. */
+function lostSlots(service: Service, { isGlobal, unassigned, unavailable }: Rollout): number {
+  // An assigned global task has not taken the place of another slot, so it only counts as being in progress.
+  return Math.max(0, (isGlobal ? unassigned : unavailable).size - (service.Internal.Rollout?.Surplus ?? 0));
+}
+
+/** Returns the new tasks that the update waits for and that cannot be allocated or scheduled. */
 function pendingNewTasks({ unplaced, progress }: Rollout) {
   return [...unplaced].flatMap(([key, task]) => (progress.starting.has(key) ? [task] : []));
 }

@@ -78,6 +78,8 @@ export interface TaskInternal extends InternalMeta {
    * the update if the task was created after that service version.
    */
   readonly ByUpdate?: true;
+  /** Set if the task replaces one that ended on its own. Only such tasks use up restart attempts. */
+  readonly IsRestart?: true;
   /** Set by the scheduler. It is not part of the status, because the agent's reports replace the status. */
   readonly VolumeNotice?: VolumeNotice;
 }
@@ -109,6 +111,19 @@ export function observedAt({ Status, Internal }: Task, state: TaskState, now: In
 /** Returns the store time at which the task was first seen running, even if it has stopped, or `undefined` if never. */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
+}
+
+/** The status messages of tasks that ended because of their node. Nothing is wrong with such a task itself. */
+export const interruptionMessages = {
+  constraints: 'task rejected by constraint enforcer',
+  diskPressure: 'task rejected because of disk pressure',
+  reboot: 'the host restarted',
+} as const;
+
+/** Reports whether a task exited or failed to start, as opposed to being stopped, evicted or killed by a reboot. */
+export function endedOnItsOwn({ Status: { State, Message } }: Task): boolean {
+  if (State !== 'complete' && State !== 'failed' && State !== 'rejected') return false;
+  return !Object.values<string>(interruptionMessages).includes(Message);
 }
 
 /** Returns the volume notice that a change to a task added, for events and the log. */

@@ -1,7 +1,8 @@
 import { type DesiredNetworks, type PublishedPort, relayedPorts } from '../plan/desired-state.ts';
 import type { PortReservations } from './reservations.ts';
 
-const OWNER = 'the cluster';
+/** The owner of all ingress ports in the node's reservations. */
+export const INGRESS_OWNER = 'the cluster';
 
 /** Reserves the ingress ports on this node. A port on which a host process already listens is not published here. */
 export class IngressPorts {
@@ -32,7 +33,7 @@ export class IngressPorts {
     ]);
     this.#reservations.release([...this.#reserved].filter((port) => !desired.has(port)));
     this.#reserved = new Set([...this.#reserved].filter((port) => desired.has(port)));
-    const conflicts = await this.#reservations.reserve(OWNER, [...desired]);
+    const conflicts = await this.#reservations.reserve(INGRESS_OWNER, [...desired]);
     const before = this.#conflicts;
     this.#conflicts = [...conflicts];
     if (this.#conflicts.join() !== before.join())

@@ -9,6 +9,7 @@ import { drainKeepsReplicas } from './drain-keeps-replicas.ts';
 import { drainedNodesEmpty } from './drained-nodes-empty.ts';
 import { exitStatusAccurate } from './exit-status-accurate.ts';
 import { featureLevelSupported } from './feature-level-supported.ts';
+import { globalUpdatesPassFullNodes } from './global-updates-pass-full-nodes.ts';
 import { historyWithinLimit } from './history-within-limit.ts';
 import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
@@ -22,6 +23,7 @@ import { noStuckWaiter } from './no-stuck-waiter.ts';
 import { nodeStatusAccurate } from './node-status-accurate.ts';
 import { oneContainerPerTask } from './one-container-per-task.ts';
 import { oneTaskPerSlot } from './one-task-per-slot.ts';
+import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
 import { placementMatchesSpec } from './placement-matches-spec.ts';
 import { reservationsFit } from './reservations-fit.ts';
@@ -33,6 +35,7 @@ import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
 import { tasksStayWithVolumes } from './tasks-stay-with-volumes.ts';
 import { uniqueAllocations } from './unique-allocations.ts';
+import { updatesKeepSpread } from './updates-keep-spread.ts';
 import { updatesMatchConfig } from './updates-match-config.ts';
 import { updatesProgress } from './updates-progress.ts';
 import { vxlanIdCooldown } from './vxlan-id-cooldown.ts';
@@ -69,6 +72,9 @@ export const invariants: readonly Invariant[] = [
   updatesProgress,
   updatesMatchConfig,
   restartsMatchPolicy,
+  onlyFailuresUseAttempts,
+  updatesKeepSpread,
+  globalUpdatesPassFullNodes,
   exitStatusAccurate,
   connectedNodesStayUp,
   deadNodesGoDown,

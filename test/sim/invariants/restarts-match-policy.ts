@@ -1,4 +1,4 @@
-import { isJob, isTerminal, type Node, restartPolicy, type Task } from '../../../src/model/index.ts';
+import { endedOnItsOwn, isJob, isTerminal, type Node, restartPolicy, type Task } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
 import type { World } from '../world/world.ts';
 import { isDesired, templateOf } from './capacity.ts';
@@ -104,9 +104,7 @@ function checkRestart(
   const actualDelayMs = startAt - predecessor.Internal.AppliedAt;
   if (actualDelayMs < delayMs)
     fail(`was restarted ${actualDelayMs} ms after it terminated, but the delay is ${delayMs} ms`);
-  // The task was shut down in history that a restore discarded. In a global service, only tasks that exit on their own
-  // count as attempts.
-  if (task.Slot === 0 && predecessor.Status.State === 'shutdown' && view.cluster()?.Internal.Epoch !== 1) return;
+  if (!endedOnItsOwn(predecessor)) return;
   const key = `${slotName(view, task)} ${task.Internal.SpecVersion} ${serviceVersion}`;
   const count = (restarts.get(key) ?? 0) + 1;
   restarts.set(key, count);

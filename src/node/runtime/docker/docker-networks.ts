@@ -89,6 +89,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
   const tasks: TaskNetwork = {
     dns: { address: nameServer, mode: 'forwarded' },
     prepare: async (taskId, ids, ports, signal) => {
+      await networks.waitForIngressRelease(ports, signal);
       if (ids.length === 0) return undefined;
       await networks.waitForJoin(taskId, ids, signal);
       const records = ids.map((id) => requireNetwork(currentRecords, id));
