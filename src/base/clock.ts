@@ -9,9 +9,17 @@ export type Cancel = () => void;
 
 /** The only source of time. The daemon uses the system clock; tests and the simulator use a `ManualClock`. */
 export interface Clock {
+  /** Monotonic time, for delays and deadlines. It does not change when the host's clock is set. */
   now(): Instant;
+  /** The time of day, which jumps when the host's clock is set. Read it with `wallTime`. */
+  wall?(): Instant;
   /** Calls `wake` once after `delayMs`, and never synchronously. */
   after(delayMs: number, wake: () => void): Cancel;
+}
+
+/** Returns the time of day, for timestamps. A clock that cannot be set has only one time. */
+export function wallTime(clock: Pick<Clock, 'now' | 'wall'>): Instant {
+  return clock.wall?.() ?? clock.now();
 }
 
 /** The part of a `Clock` that the helpers in `async/` need. */

@@ -4,7 +4,7 @@ export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';
-export type { Cancel, Clock, Instant, Stopwatch, Timers } from './clock.ts';
+export { type Cancel, type Clock, type Instant, type Stopwatch, type Timers, wallTime } from './clock.ts';
 export {
   AssertionFailed,
   assert,

@@ -1,6 +1,7 @@
 import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { type Logger, pino } from 'pino';
+import { wallTime } from '../base/index.ts';
 import { type LineSink, LogWriter } from './log-writer.ts';
 import { systemClock } from './system.ts';
 
@@ -16,7 +17,7 @@ function processWriter(): LogWriter {
   if (writer === undefined) {
     const clock = systemClock();
     const formatDropped = (lines: number): string =>
-      `${JSON.stringify({ level: 'warn', time: new Date(clock.now()).toISOString(), lines, msg: 'dropped log lines because standard error was not being read' })}\n`;
+      `${JSON.stringify({ level: 'warn', time: new Date(wallTime(clock)).toISOString(), lines, msg: 'dropped log lines because standard error was not being read' })}\n`;
     const created = new LogWriter(standardError(), clock, formatDropped);
     process.on('exit', () => created.flush(EXIT_FLUSH_TIMEOUT_MS));
     writer = created;

@@ -12,6 +12,7 @@ export function systemClock(): Clock {
   const now = () => Math.round(offset + performance.now());
   return {
     now,
+    wall: wallClock.now,
     after: (delayMs, wake) => {
       const due = now() + delayMs;
       let timer: NodeJS.Timeout;
@@ -26,7 +27,7 @@ export function systemClock(): Clock {
   };
 }
 
-/** The host's wall clock, which can jump when the time is set. It is used only for certificates. */
+/** The host's wall clock, which can jump when the time is set. */
 export const wallClock: Pick<Clock, 'now'> = { now: () => Date.now() };
 
 /** The size of the pool for small random values. Filling it costs about as much as one request for 17 bytes. */

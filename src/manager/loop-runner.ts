@@ -10,6 +10,7 @@ import {
   sleep,
 } from '../base/index.ts';
 import { type Loop, type LoopContext, type QuarantineReport, revertedChanges, runSteps } from '../control/index.ts';
+import { clockOffsetMs } from '../model/index.ts';
 import type { ManagerLog, NextTurn } from '../replication/index.ts';
 import { type Commit, type Outcome, sizeOf, type Transaction, type View } from '../store/index.ts';
 import type { Proposer } from './proposer.ts';
@@ -138,7 +139,7 @@ export class LoopRunner {
       this.#isDirty = true;
       return [];
     }
-    const context = { ...this.#context, now: storeNow() };
+    const context = { ...this.#context, now: storeNow(), clockOffsetMs: clockOffsetMs(view) };
     const steps = loop.reconcileInSteps?.(view, context) ?? inOneStep(() => loop.reconcile(view, context));
     const release = pinView();
     try {

@@ -9,8 +9,9 @@ import {
   type Stopwatch,
   withTimeout,
 } from '../base/index.ts';
-import { createLoops, demoteNode, type Loop, type QuarantineReport } from '../control/index.ts';
+import { createLoops, demoteNode, type Loop, putIfUnchanged, type QuarantineReport } from '../control/index.ts';
 import {
+  clockOffsetMs,
   entriesForSlowFollowers,
   heartbeatPeriodMs,
   type KindName,
@@ -113,7 +114,7 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
   const yieldTurn = options.nextTurn ?? nextTurn;
   const store = new Store();
   const machine = new StoreStateMachine(store, yieldTurn, options.runs);
-  const storeClock = new StoreClock(options.clock, () => store.storeTime);
+  const storeClock = new StoreClock(options.clock, store);
   const { promise: removal, resolve: onRemoved } = Promise.withResolvers<void>();
   const { channel, clock, onFatal, isSnapshotRequested, onSnapshot = () => undefined } = options;
   const driverSettings = () => {
@@ -185,6 +186,7 @@ export class Manager {
   readonly #cleanups: Cancel[] = [];
   #isLeader = false;
   #leaderTerm = 0;
+  #isSettingClockOffset = false;
   #stopping: Promise<void> | undefined;
 
   constructor(
@@ -199,7 +201,7 @@ export class Manager {
     this.#raftLog = log;
     this.#machine = machine;
     this.#storeClock = storeClock;
-    storeClock.onApplied();
+    storeClock.onApplied(false);
     this.#uptime = new UptimeClock(clock);
     const uptimeNow = () => this.#uptime.now();
     const storeNow = () => this.storeNow();
@@ -256,7 +258,7 @@ export class Manager {
       await this.#proposer.update((view) => forceNewCluster(view, this.#nodeId, forceNewClusterEpoch));
     this.#cleanups.push(
       this.#store.onCommit((commit) => {
-        this.#storeClock.onApplied();
+        this.#storeClock.onApplied(this.#contact.isEstablished);
         this.#remoteManagers.onCommit(commit);
         for (const runner of this.#runners) runner.onCommit(commit);
         this.#dispatcher.onCommit(commit);
@@ -448,11 +450,28 @@ export class Manager {
     if (role === 'leader' && !this.#isLeader) {
       this.#isLeader = true;
       this.#leaderTerm = term;
-      this.#storeClock.start();
+      this.#storeClock.start((offsetMs) => void this.#setClockOffset(offsetMs));
       this.#unownedNodes.start();
       this.#memberReconciler.start();
       for (const runner of this.#runners) runner.start();
     } else if (role !== 'leader') this.#stopLeading();
+  }
+
+  /** Makes timestamps follow this leader's wall clock. After a failure, the store clock calls this again. */
+  async #setClockOffset(ClockOffsetMs: number): Promise<void> {
+    const cluster = this.#store.cluster();
+    if (cluster === undefined || this.#isSettingClockOffset) return;
+    this.#isSettingClockOffset = true;
+    const stepMs = ClockOffsetMs - clockOffsetMs(this.#store);
+    try {
+      const updated = { ...cluster, Internal: { ...cluster.Internal, ClockOffsetMs } };
+      const { applied } = await this.#proposer.submit(putIfUnchanged('cluster', updated), 'control');
+      if (applied) this.#logger.info({ stepMs }, "adjusted the cluster's timestamps to this manager's clock");
+    } catch (error) {
+      this.#logger.warn({ stepMs, error: messageOf(error) }, "failed to adjust the cluster's timestamps");
+    } finally {
+      this.#isSettingClockOffset = false;
+    }
   }
 
   #stopLeading(): void {

@@ -27,7 +27,7 @@ async function setUp() {
     ...{ channel, machine, clock, nextTurn, onFatal: noop, onRemoved: noop, onSnapshot: noop },
     keepalive: () => ({ ...settings, storeTime: store.storeTime }),
   });
-  const storeClock = new StoreClock(clock, () => store.storeTime);
+  const storeClock = new StoreClock(clock, store);
   storeClock.start();
   const proposer = new Proposer({ log, machine, view: store, clock, storeNow: () => storeClock.now(), nextTurn });
   const commands = () => wal.recovered().records.filter(({ kind = 0 }) => kind === 0);
@@ -222,40 +222,6 @@ test('rejects queued and new proposals after close', async () => {
   await expect(proposer.submit(create(3), 'request')).rejects.toMatchObject({ code: 'manager-stopping' });
   wal.release();
   expect((await sent).applied).toBe(true);
-});
-
-test('store time follows the clock, never goes backward, and slews after a clock step', () => {
-  let applied = 5_000;
-  let now = 10_000;
-  const clock = { now: () => now, after: () => () => undefined };
-  const storeClock = new StoreClock(clock, () => applied);
-  storeClock.start();
-  expect(storeClock.now()).toBe(10_000);
-  now += 1_000;
-  expect(storeClock.now()).toBe(11_000);
-  now -= 4_000;
-  expect(storeClock.now()).toBe(11_000);
-  now += 1_000;
-  expect(storeClock.now()).toBe(11_500);
-  now += 3_600_000;
-  expect(storeClock.now()).toBe(11_500 + 7_500);
-  applied = 50_000;
-  expect(storeClock.now()).toBe(50_000);
-});
-
-test('store time jumps forward on a new leader unless the gap is implausibly long', () => {
-  const clock = new ManualClock(1_000_000);
-  const storeClock = new StoreClock(clock, () => 500);
-  storeClock.start();
-  expect(storeClock.now()).toBe(1_000_000);
-  storeClock.stop();
-  const afterMonths = new StoreClock(new ManualClock(200 * 24 * 3_600_000), () => 500);
-  afterMonths.start();
-  expect(afterMonths.now()).toBe(200 * 24 * 3_600_000);
-  afterMonths.stop();
-  const wrong = new StoreClock(new ManualClock(400 * 24 * 3_600_000), () => 500);
-  wrong.start();
-  expect(wrong.now()).toBe(500);
 });
 
 test('rejects control proposals after losing leadership but commits the rest of the entry', async () => {

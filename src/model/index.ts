@@ -28,6 +28,7 @@ export {
   backupRequestSchema,
   type Cluster,
   type ClusterInternal,
+  clockOffsetMs,
   DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
@@ -272,6 +273,7 @@ export { acceptServiceSpec, isImageName } from './service/validate.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
   type ContainerStatus,
+  creationTime,
   endedOnItsOwn,
   interruptionMessages,
   NO_SERVICE,

@@ -6,8 +6,12 @@ import { internalRow, taskRow } from './task-row.ts';
  * Returns a function that applies an `Assign` to a task at the given revision. All its tasks share one status object.
  * This is a hot path, measured by the `scheduler` benchmark.
  */
-export function taskAssigner({ message, at }: Assign, revision: number): (task: Task, nodeId: NodeId) => Task {
-  const Status: TaskStatus = { Timestamp: timestamp(at), State: 'assigned', Message: message };
+export function taskAssigner(
+  { message, at }: Assign,
+  revision: number,
+  clockOffsetMs: number,
+): (task: Task, nodeId: NodeId) => Task {
+  const Status: TaskStatus = { Timestamp: timestamp(at + clockOffsetMs), State: 'assigned', Message: message };
   return (task, NodeID) => {
     const { Version, UpdatedAt, DesiredState, NetworksAttachments } = task;
     const Internal = internalRow(task.Internal, revision, at);

@@ -12,7 +12,7 @@ export const MAX_CHANGES = 200;
  * A write to the store. A `put` replaces the whole object. The store sets these fields when it applies the entry, and
  * ignores the proposer's values:
  * - `Internal.Revision` becomes the entry's index.
- * - `Version.Index` and `UpdatedAt` become the entry's index and store time if the object is new or `newVersion` is
+ * - `Version.Index` and `UpdatedAt` become the entry's index and time of day if the object is new or `newVersion` is
  *   set.
  * - `CreatedAt` is set when the object is created.
  *
@@ -148,5 +148,7 @@ export interface Commit {
   /** The store's index before the entry, from which a listener detects that it missed commits. Absent if staged. */
   readonly previousIndex?: number;
   readonly storeTime: number;
+  /** The time of day minus `storeTime`, unless that is zero. */
+  readonly clockOffsetMs?: number;
   readonly changes: readonly Changed[];
 }

@@ -24,8 +24,8 @@ export interface Stamp {
   readonly storeTime: Instant;
 }
 
-export function createStamp(index: number, storeTime: Instant): Stamp {
-  return { index, version: { Index: index }, at: timestamp(storeTime), storeTime };
+export function createStamp(index: number, storeTime: Instant, clockOffsetMs: number): Stamp {
+  return { index, version: { Index: index }, at: timestamp(storeTime + clockOffsetMs), storeTime };
 }
 
 /** Returns the object as it will be stored. See `Change` for the fields that are set. */

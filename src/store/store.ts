@@ -1,6 +1,7 @@
 import { assert, type Cancel, type Instant } from '../base/index.ts';
 import {
   type Cluster,
+  clockOffsetMs,
   DEFAULT_DATA_PATH_MTU,
   type IndexName,
   type NetworkId,
@@ -58,11 +59,18 @@ export class Store implements View {
   apply(index: number, entry: Entry): Applied {
     assert(index > this.#index, 'entries must be applied once and in order', { index, applied: this.#index });
     const storeTime = Math.max(this.#storeTime, entry.storeTime);
-    const stamp = createStamp(index, storeTime);
+    const offsetMs = clockOffsetMs(this);
+    const stamp = createStamp(index, storeTime, offsetMs);
     const changes: Changed[] = [];
     const outcomes = entry.transactions.map((transaction) => this.#applyTransaction(transaction, stamp, changes));
     for (const key of this.#contents.takeUnreferenced()) this.#write('template', key, undefined, changes);
-    const commit: Commit = { index, previousIndex: this.#index, storeTime, changes };
+    const commit: Commit = {
+      index,
+      previousIndex: this.#index,
+      storeTime,
+      changes,
+      ...(offsetMs !== 0 && { clockOffsetMs: offsetMs }),
+    };
     this.#index = index;
     this.#storeTime = storeTime;
     for (const listener of this.#listeners) listener(commit);
@@ -213,7 +221,7 @@ export class Store implements View {
    * these tasks.
    */
   #applyAssign(change: Assign, targets: AssignTargets, stamp: Stamp, changes: Changed[]): void {
-    const assigned = taskAssigner(change, stamp.index);
+    const assigned = taskAssigner(change, stamp.index, clockOffsetMs(this));
     const nodes = targets.nodes.splice(0, change.placements.length);
     for (const [at, before] of targets.tasks.splice(0, change.placements.length).entries()) {
       const node = nodes[at];

@@ -83,6 +83,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Epoch: 1,
       FeatureLevel: 1,
       FeatureVersion: '0.1.0',
+      ClockOffsetMs: -60_000,
       EvictionPause: { Since: NOW, Until: NOW + 30_000, Lost: 3, Total: 5 },
       VxlanIdCooldowns: [{ Network: networkId, IsIngress: true, Ids: [4096], Until: NOW }],
     },
@@ -150,6 +151,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
       ByUpdate: true,
       IsRestart: true,
+      CreatedAt: 1_767_225_600_000,
       VolumeNotice: {
         Kind: 'moved',
         ServiceName: 'web',

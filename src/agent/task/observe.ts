@@ -42,15 +42,18 @@ export function isDraining(machine: TaskMachine): machine is Draining {
   return isServing(machine) && typeof machine.drain === 'object';
 }
 
-/** Applies the next transition that follows from the machine's current state. Returns `undefined` if there is none. */
-export function observe(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+/**
+ * Applies the next transition that follows from the machine's current state. Returns `undefined` if there is none.
+ * `now` is the time of day for the status, and `monotonicNow` is the time for deadlines.
+ */
+export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instant): TaskMachine | undefined {
   const { State } = machine.status;
   if (isTerminal(State) || machine.isRemoved) return undefined;
   if (compareStates(State, 'accepted') < 0) return transition(machine, 'accepted', { message: 'accepted', at: now });
   if (!machine.isListed) return syncBlockedReason(machine, now);
   if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
-  return observeActive(machine, now) ?? syncBlockedReason(machine, now);
+  return observeActive(machine, now, monotonicNow) ?? syncBlockedReason(machine, now);
 }
 
 function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | undefined {
@@ -66,7 +69,7 @@ function observeFatal(machine: TaskMachine, fatal: string, now: Instant): TaskMa
   return transition(machine, finalState, { message: Message, error: fatal, at: now });
 }
 
-function observeActive(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant): TaskMachine | undefined {
   const { container } = machine;
   switch (machine.status.State) {
     case 'accepted':
@@ -79,7 +82,7 @@ function observeActive(machine: TaskMachine, now: Instant): TaskMachine | undefi
       if (container === undefined || machine.desired === 'ready') return undefined;
       return transition(machine, 'starting', { message: 'starting', at: now });
     case 'starting':
-      if (container?.phase === 'running') return observeHealth(machine, container, now);
+      if (container?.phase === 'running') return observeHealth(machine, container, now, monotonicNow);
       // A container that exited before it was inspected still counts as started.
       if (hasRun(machine)) return transition(machine, 'running', { message: 'started', at: now });
       return observeExit(machine, now);
@@ -104,7 +107,12 @@ export function isAwaitingHealth(machine: TaskMachine): boolean {
 }
 
 /** Keeps the task in `starting` until the engine reports a health result or the health deadline passes. */
-function observeHealth(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
+function observeHealth(
+  machine: TaskMachine,
+  container: ContainerInfo,
+  now: Instant,
+  monotonicNow: Instant,
+): TaskMachine | undefined {
   const { health, healthTimeoutMs } = container;
   if (machine.stopCause !== undefined) return undefined;
   if (health === 'unhealthy') return { ...machine, stopCause: UNHEALTHY, healthDeadline: undefined };
@@ -112,8 +120,8 @@ function observeHealth(machine: TaskMachine, container: ContainerInfo, now: Inst
     return { ...transition(machine, 'running', { message: 'started', at: now }), healthDeadline: undefined };
   const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
   if (machine.status.Message !== message) return transition(machine, 'starting', { message, at: now });
-  if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: now + healthTimeoutMs };
-  if (now < machine.healthDeadline) return undefined;
+  if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: monotonicNow + healthTimeoutMs };
+  if (monotonicNow < machine.healthDeadline) return undefined;
   return { ...machine, stopCause: healthTimeoutError(healthTimeoutMs), healthDeadline: undefined };
 }
 

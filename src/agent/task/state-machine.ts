@@ -79,10 +79,11 @@ export function advance(
   machine: TaskMachine,
   event: TaskEvent,
   now: Instant,
+  wallNow = now,
 ): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
   const effects: TaskEffect[] = [];
   let next = applyEvent(machine, event, now);
-  for (let observed = observe(next, now); observed !== undefined; observed = observe(next, now)) {
+  for (let observed = observe(next, wallNow, now); observed !== undefined; observed = observe(next, wallNow, now)) {
     const [from, to] = [next.status.State, observed.status.State];
     assert(compareStates(to, from) >= 0, 'observed task state regressed', { from, to });
     if (observed.status !== next.status) effects.push({ kind: 'report', status: observed.status });

@@ -1,4 +1,4 @@
-import { AssertionFailed, type Clock, isRetryable, messageOf, RucheError } from '../../base/index.ts';
+import { AssertionFailed, type Clock, isRetryable, messageOf, RucheError, wallTime } from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -329,7 +329,8 @@ export class TaskManager {
   #dispatch(entry: TaskEntry, event: TaskEvent): void {
     if (this.#stopping.isStopped) return;
     const before = entry.machine;
-    const { machine, effects } = advance(before, event, this.#options.clock.now());
+    const { clock } = this.#options;
+    const { machine, effects } = advance(before, event, clock.now(), wallTime(clock));
     entry.machine = machine;
     for (const effect of effects) this.#perform(entry, effect);
     if (before.status.State !== machine.status.State)

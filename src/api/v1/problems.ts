@@ -2,6 +2,7 @@ import { formatMs, type Instant } from '../../base/index.ts';
 import { WAITING_MESSAGE } from '../../control/index.ts';
 import { isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
 import {
+  clockOffsetMs,
   isJob,
   isTerminal,
   nameOf,
@@ -96,7 +97,8 @@ function examineLive(view: View, task: Task, slot: readonly Task[], now: Instant
 function isRelevant(view: View, { ServiceID, Internal }: Task, now: Instant): boolean {
   const status = view.get('service', ServiceID)?.UpdateStatus;
   const isFailedRollout = Internal.ByUpdate === true && status !== undefined && /rollback|paused/.test(status.State);
-  return Internal.AppliedAt > (isFailedRollout ? (parseInstant(status.StartedAt) ?? now) : now) - RECENT_FAILURE_MS;
+  const startedAt = isFailedRollout ? parseInstant(status.StartedAt) : undefined;
+  return Internal.AppliedAt > (startedAt === undefined ? now : startedAt - clockOffsetMs(view)) - RECENT_FAILURE_MS;
 }
 
 function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding | undefined {
@@ -164,6 +166,6 @@ function toProblem(view: View, { task, cause, isCurrent }: Finding, Count: numbe
   const Node = view.get('node', NodeID ?? '')?.Description?.Hostname ?? NodeID;
   const service = view.template(ServiceID, Internal.SpecVersion)?.ServiceName ?? ServiceID;
   const Name = `${service}.${Slot === 0 && Internal.HasSlot !== true ? Node : Slot}`;
-  const Task = { ID, Name, ...(Node && { Node }), Since: timestamp(Internal.AppliedAt) };
+  const Task = { ID, Name, ...(Node && { Node }), Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)) };
   return { ...cause, Current: isCurrent, Count, Task };
 }

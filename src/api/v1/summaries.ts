@@ -1,6 +1,7 @@
 // Summaries are small, and they contain no environment values, commands, secrets or config data.
 import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
 import {
+  clockOffsetMs,
   diskPressureOf,
   NO_SERVICE,
   type Node,
@@ -107,7 +108,7 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
     DesiredState: task.DesiredState,
     Message: Status.Message,
     CreatedAt: task.CreatedAt,
-    Since: timestamp(Internal.AppliedAt),
+    Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)),
     ...(NodeID && { NodeID }),
     ...(Stack && { Stack }),
     ...(Status.Err && { Error: Status.Err }),

@@ -1,4 +1,4 @@
-import { type Instant, messageOf } from '../../base/index.ts';
+import { type Instant, messageOf, wallTime } from '../../base/index.ts';
 import {
   addUsage,
   MAX_USAGE_SAMPLES,
@@ -43,7 +43,7 @@ export function usageOperations(ports: ApiPorts): readonly Operation[] {
   const cache = new Map<string, Promise<unknown>>();
   let cachedOrigin = 0;
   const respond = async (view: View, selection: Omit<UsageQuery, 'origin'>) => {
-    const origin = Math.floor((ports.clock.now() - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
+    const origin = Math.floor((wallTime(ports.clock) - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
     if (origin !== cachedOrigin || cache.size > MAX_CACHED_RESPONSES) cache.clear();
     cachedOrigin = origin;
     const key = JSON.stringify(selection);

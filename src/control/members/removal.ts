@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import type { Node } from '../../model/index.ts';
+import { clockOffsetMs, type Node } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { cooldownWrites } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
@@ -18,7 +18,7 @@ export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Inst
     throw controlError('node-is-manager', { id: node.ID });
   if (!isForced && node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
   const cooldowns = cooldownWrites(view, node.Internal.Attachments ?? [], now);
-  const formerManager = recordFormerManager(view, node, now);
+  const formerManager = recordFormerManager(view, node, now + clockOffsetMs(view));
   return {
     preconditions: [unchanged('node', node), ...cooldowns.preconditions, ...formerManager.preconditions],
     changes: [{ kind: 'remove', table: 'node', id: node.ID }, ...cooldowns.changes, ...formerManager.changes],

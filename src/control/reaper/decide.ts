@@ -35,7 +35,7 @@ export function surplusHistory(view: View, service: Service, slot: SlotRef): rea
   if (limit < 0) return [];
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
-  const marker = finalStateMarker(service, tasks);
+  const marker = finalStateMarker(view, service, tasks);
   const monitored = tasksMonitoredByUpdate(view, service, tasks);
   const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
   return tasks
@@ -49,11 +49,11 @@ export function surplusHistory(view: View, service: Service, slot: SlotRef): rea
  * job's completion, the last task of a finished slot, or a failed update attempt next to the old task that is still
  * running.
  */
-function finalStateMarker(service: Service, tasks: readonly Task[]): Task | undefined {
+function finalStateMarker(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
   const completion = isJob(service.Spec) ? findCompletion(service, tasks) : undefined;
   if (completion !== undefined) return completion;
   const live = tasks.filter(isLive);
-  if (live.length === 0) return lastTask(service, tasks);
+  if (live.length === 0) return lastTask(view, service, tasks);
   const attempt = latestUpdateAttempt(service, tasks);
   return attempt !== undefined && live.some((task) => isNewer(attempt, task)) ? attempt : undefined;
 }

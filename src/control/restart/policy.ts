@@ -1,7 +1,8 @@
 import {
+  clockOffsetMs,
+  creationTime,
   endedOnItsOwn,
   isJob,
-  parseInstant,
   restartPolicy,
   runningSince,
   type Service,
@@ -35,9 +36,7 @@ export function shouldRestart(view: View, service: Service, task: Task): boolean
     return replacement === undefined || shouldRestart(view, service, replacement);
   }
   const since = policy.windowMs === 0 ? Number.NEGATIVE_INFINITY : task.Internal.AppliedAt - policy.windowMs;
-  const restarts = restartsAmong(service, slot, task).filter(
-    (attempt) => (parseInstant(attempt.CreatedAt) ?? 0) > since,
-  );
+  const restarts = restartsAmong(service, slot, task).filter((attempt) => creationTime(attempt) > since);
   return restarts.length < policy.maxAttempts;
 }
 
@@ -78,7 +77,7 @@ function endedWithoutShutdown({ Status: { State } }: Task): boolean {
  * slot until the spec changes. A rollback refills slots whose final task has another spec.
  */
 export function finalTask(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
-  const last = lastTask(service, tasks);
+  const last = lastTask(view, service, tasks);
   if (last === undefined) return undefined;
   const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
   if (service.UpdateStatus?.State === 'rollback_started' && isOutdated) return undefined;
@@ -89,7 +88,7 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
  * Returns the last task of a slot. This is the newest one, unless that was a canceled start-first replacement and the
  * task it was meant to replace exited after it was created.
  */
-export function lastTask(service: Service, tasks: readonly Task[]): Task | undefined {
+export function lastTask(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
   const retained = tasks.filter((task) => task.DesiredState !== 'remove');
   const newest = newestOf(retained);
   if (newest === undefined || endedWithoutShutdown(newest)) return newest;
@@ -97,7 +96,7 @@ export function lastTask(service: Service, tasks: readonly Task[]): Task | undef
   const neverRan = slotRefOf(newest).kind === 'slot' && runningSince(newest) === undefined;
   if (hasCurrentSpec(newest) && !neverRan) return newest;
   const previous = newestOf(retained.filter((task) => task !== newest && hasCurrentSpec(task)));
-  const createdAt = parseInstant(newest.CreatedAt) ?? 0;
+  const createdAt = creationTime(newest, clockOffsetMs(view));
   return previous !== undefined && endedWithoutShutdown(previous) && previous.Internal.AppliedAt > createdAt
     ? previous
     : newest;

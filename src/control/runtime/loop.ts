@@ -28,6 +28,8 @@ export const MAX_OBJECTS_PER_PASS = 4_000;
 export interface LoopContext {
   /** Current store time in milliseconds. It is never earlier than the time of the last applied entry. */
   readonly now: Instant;
+  /** The time of day minus `now`, for timestamps. The default is zero. */
+  readonly clockOffsetMs?: number;
   /** Source of randomness for new IDs. */
   readonly random: Random;
   /** Set in a pipeline: the view without the changes staged in this pass, which may still fail to commit. */

@@ -1,5 +1,14 @@
 import { assert, unreachable } from '../../base/index.ts';
-import type { Cluster, IndexName, NetworkId, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
+import {
+  type Cluster,
+  clockOffsetMs,
+  type IndexName,
+  type NetworkId,
+  type NodeId,
+  type ServiceId,
+  type Task,
+  type TaskTemplate,
+} from '../../model/index.ts';
 import {
   type Assign,
   type Changed,
@@ -97,7 +106,7 @@ export class StagedView implements View {
       // The ID is a task ID, so the staged object is a task.
       const before = written.object as Task | undefined;
       assert(before !== undefined, 'an assigned task must exist', { id: assignment.taskId });
-      const object = taskAssigner(assign, 0)(before, assignment.nodeId);
+      const object = taskAssigner(assign, 0, clockOffsetMs(this.#base))(before, assignment.nodeId);
       changes.push(
         ...(this.add(assignTransaction(object, assignment)) ?? [
           { table: 'task', id: assignment.taskId, after: before },
@@ -269,7 +278,7 @@ export class StagedView implements View {
 
   #applyAssignments(): void {
     for (const assign of this.#unapplied) {
-      const assigned = taskAssigner(assign, 0);
+      const assigned = taskAssigner(assign, 0, clockOffsetMs(this.#base));
       for (const { taskId, nodeId, task } of assign.placements) {
         const before = task ?? this.#base.get('task', taskId);
         assert(before !== undefined, 'an assigned task must exist', { id: taskId });

@@ -1,5 +1,6 @@
 import type { Instant, Random } from '../../base/index.ts';
 import {
+  clockOffsetMs,
   compareStates,
   equalCanonical,
   isClusterWide,
@@ -53,7 +54,7 @@ export function attach(
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
   requireAttachable(network);
   for (const address of addresses) requireAddressInSubnets(network, address);
-  const timestamp = timestampOf(now);
+  const timestamp = timestampOf({ now, clockOffsetMs: clockOffsetMs(view) });
   const task: Task = {
     ID: newId(random) as TaskId,
     Version: { Index: 0 },
@@ -123,6 +124,10 @@ export function detach(view: View, taskId: TaskId, nodeId: NodeId, now: Instant)
   const task = view.get('task', taskId);
   if (task?.Internal.Attachment === undefined || task.NodeID !== nodeId) return undefined;
   if (isTerminal(task.Status.State) || compareStates(task.DesiredState, 'remove') >= 0) return undefined;
-  const completed = withObservedStatus(task, { State: 'complete', Message: 'detached' }, { now });
+  const completed = withObservedStatus(
+    task,
+    { State: 'complete', Message: 'detached' },
+    { now, clockOffsetMs: clockOffsetMs(view) },
+  );
   return replaceTask(task, withDesiredState(completed, 'remove'));
 }

@@ -45,6 +45,7 @@ export {
   specUnchanged,
   stopTask,
   taskUnchanged,
+  timestampOf,
   withDesiredState,
   withObservedStatus,
   withPrecondition,

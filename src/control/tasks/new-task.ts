@@ -60,7 +60,7 @@ export function createTask(
   { slotRef, startDelay, byUpdate, isRestart }: NewTask,
   context: LoopContext,
 ): Change {
-  const timestamp = timestampOf(context.now);
+  const timestamp = timestampOf(context);
   const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
   const task: Task = {
     ID: newId(context.random) as TaskId,
@@ -82,6 +82,7 @@ export function createTask(
       ...(startDelay?.startBy === undefined ? {} : { StartBy: startDelay.startBy }),
       ...(byUpdate === true ? { ByUpdate: true } : {}),
       ...(isRestart === true ? { IsRestart: true } : {}),
+      ...(byUpdate === true || isRestart === true ? { CreatedAt: context.now } : {}),
       ...(service.JobStatus !== undefined && slotRef.kind === 'slot' ? { HasSlot: true } : {}),
     },
   };

@@ -41,19 +41,19 @@ export function withDesiredState(task: Task, state: DesiredState): Task {
 }
 
 /**
- * Returns the task with a status that a manager determined, stamped with the store time. A new message without a new
+ * Returns the task with a status that a manager determined, stamped with the current time. A new message without a new
  * state does not change when the state was reached.
  */
 export function withObservedStatus(
   task: Task,
   status: Pick<TaskStatus, 'State' | 'Message'> & { readonly Err?: string | undefined },
-  context: Pick<LoopContext, 'now'>,
+  context: Pick<LoopContext, 'now' | 'clockOffsetMs'>,
 ): Task {
   const { Err: _old, ...previous } = task.Status;
   const { Err, ...observed } = status;
   return {
     ...task,
-    Status: { ...previous, ...observed, ...(Err === undefined ? {} : { Err }), Timestamp: timestampOf(context.now) },
+    Status: { ...previous, ...observed, ...(Err === undefined ? {} : { Err }), Timestamp: timestampOf(context) },
     Internal: observedAt(task, observed.State, context.now),
   };
 }
@@ -66,8 +66,9 @@ export function stopTask(task: Task, state: 'shutdown' | 'remove'): readonly Tra
 
 let cachedTimestamp: { readonly at: Instant; readonly text: Timestamp } = { at: 0, text: timestamp(0) };
 
-/** Formats a store time. The last result is cached, because all writes of one pass use the same time. */
-export function timestampOf(at: Instant): Timestamp {
+/** Formats the time of day. The last result is cached, because all writes of one pass use the same time. */
+export function timestampOf({ now, clockOffsetMs = 0 }: Pick<LoopContext, 'now' | 'clockOffsetMs'>): Timestamp {
+  const at = now + clockOffsetMs;
   if (cachedTimestamp.at !== at) cachedTimestamp = { at, text: timestamp(at) };
   return cachedTimestamp.text;
 }

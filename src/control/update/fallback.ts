@@ -1,8 +1,9 @@
 import type { Instant } from '../../base/index.ts';
 import {
   ADDRESS_COOLDOWN_MS,
+  clockOffsetMs,
+  creationTime,
   type Node,
-  parseInstant,
   type Service,
   stopGraceMs,
   type Task,
@@ -61,7 +62,7 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
     if (needsAddress || !rollout.isGlobal) {
       releaseTime ??= rollout.releases.lastTime(view);
       const usableAt = releaseTime + RELEASE_MARGIN_MS + (needsAddress ? ADDRESS_COOLDOWN_MS : 0);
-      if (now < Math.min(usableAt, waitLimit(service, blocked))) continue;
+      if (now < Math.min(usableAt, waitLimit(view, service, blocked))) continue;
     }
     if (needsAddress && !rollout.isGlobal && !freesAddress(view, blocked, old, now)) continue;
     if (!admit(service, rollout, key)) continue;
@@ -109,9 +110,9 @@ function freesAddress(view: View, blocked: Task, old: readonly Task[], now: Inst
 }
 
 /** Returns the time after which a task no longer waits for other slots, which may be stuck themselves. */
-function waitLimit(service: Service, task: Task): Instant {
+function waitLimit(view: View, service: Service, task: Task): Instant {
   const graceMs = stopGraceMs(service.Spec.TaskTemplate?.ContainerSpec ?? {});
-  return (parseInstant(task.CreatedAt) ?? 0) + graceMs + STOP_WAIT_MS;
+  return creationTime(task, clockOffsetMs(view)) + graceMs + STOP_WAIT_MS;
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { parseInstant, type Task, type TaskId } from '../../model/index.ts';
+import { creationTime, type Task, type TaskId } from '../../model/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import type { SlotKey } from '../tasks/index.ts';
 
@@ -87,7 +87,7 @@ export class UpdateProgress {
   track(key: SlotKey, task: Task, observedSettledAt: Instant | undefined, wasActive: boolean): void {
     const before = this.settledAt(key, task.ID);
     if (before !== undefined && !wasActive) return;
-    const createdAt = parseInstant(task.CreatedAt) ?? task.Internal.AppliedAt;
+    const createdAt = creationTime(task);
     const settledAt = before ?? observedSettledAt;
     this.#tracked.set(key, { taskId: task.ID, createdAt, settledAt });
     this.#active.add(key);

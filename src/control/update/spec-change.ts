@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  clockOffsetMs,
   equalCanonical,
   isEquivalentSpec,
   isJob,
@@ -70,7 +71,7 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
  */
 function isRollbackTarget(view: View, service: Service, now: Timestamp): boolean {
   if (service.Internal.PreviousSpecUnfinished === true || isRolloutFinished(view, service)) return true;
-  return hasPassedMonitoring(view, service, parseInstant(now) ?? 0);
+  return hasPassedMonitoring(view, service, (parseInstant(now) ?? 0) - clockOffsetMs(view));
 }
 
 /**

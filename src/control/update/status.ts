@@ -1,7 +1,8 @@
-import { type Service, type TaskId, timestamp, type UpdateStatus } from '../../model/index.ts';
+import { type Service, type TaskId, type UpdateStatus } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
+import { timestampOf } from '../tasks/index.ts';
 
 /** Reports whether an update or rollback is in progress. */
 export function isRolling(service: Service): boolean {
@@ -36,7 +37,7 @@ export function skipRollout(service: Service): Transaction {
 export function startRollout(service: Service, slots: number, surplus: number, context: LoopContext): Transaction {
   const status: UpdateStatus = isRolling(service)
     ? statusOf(service)
-    : { State: 'updating', StartedAt: timestamp(context.now), Message: 'update in progress' };
+    : { State: 'updating', StartedAt: timestampOf(context), Message: 'update in progress' };
   const Rollout = {
     Version: service.Version.Index,
     Slots: slots,
@@ -68,7 +69,7 @@ export function completeRollout(service: Service, context: LoopContext): Transac
     ...statusOf(service),
     State: rolledBack ? 'rollback_completed' : 'completed',
     Message: `${rolledBack ? 'rollback' : 'update'} completed${hasFallenBack(service) ? FALLBACK_NOTE : ''}`,
-    CompletedAt: timestamp(context.now),
+    CompletedAt: timestampOf(context),
   };
   return putIfUnchanged('service', { ...service, UpdateStatus });
 }
@@ -110,7 +111,7 @@ export function rollBack(service: Service, message: string, context: LoopContext
   const restored: Service = {
     ...rest,
     Spec: PreviousSpec,
-    UpdateStatus: { State: 'rollback_started', StartedAt: timestamp(context.now), Message: message },
+    UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), Message: message },
     Internal: { ...internal, ...(PreviousCredentials === undefined ? {} : { Credentials: PreviousCredentials }) },
   };
   return {

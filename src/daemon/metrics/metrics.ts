@@ -1,4 +1,4 @@
-import { parseInstant } from '../../model/index.ts';
+import { creationTime } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { Histogram, stopwatch } from './histogram.ts';
 import { SyncMonitor } from './sync-monitor.ts';
@@ -32,7 +32,7 @@ export class Metrics {
   };
 
   /** Records how long a commit's tasks took to be scheduled and to start, in store time. Only the leader calls it. */
-  recordTaskLatencies({ changes }: Commit): void {
+  recordTaskLatencies({ changes, clockOffsetMs }: Commit): void {
     for (const change of changes) {
       if (change.table !== 'task' || change.after === undefined) continue;
       const { before, after } = change;
@@ -40,8 +40,7 @@ export class Metrics {
       const { AppliedAt: now } = after.Internal;
       if (after.Status.State === 'assigned')
         this.taskScheduling.observe((now - (before?.Internal.AppliedAt ?? now)) / 1000);
-      if (after.Status.State === 'running')
-        this.taskStartup.observe((now - (parseInstant(after.CreatedAt) ?? now)) / 1000);
+      if (after.Status.State === 'running') this.taskStartup.observe((now - creationTime(after, clockOffsetMs)) / 1000);
     }
   }
 

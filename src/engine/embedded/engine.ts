@@ -1,4 +1,4 @@
-import type { Cancel } from '../../base/index.ts';
+import { type Cancel, wallTime } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
 import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
@@ -226,7 +226,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   listContainerSummaries(options: ContainerListOptions): readonly Readonly<Record<string, unknown>>[] {
-    return listSummaries(this.#context.containers, options, this.#context.clock.now());
+    return listSummaries(this.#context.containers, options, wallTime(this.#context.clock));
   }
 
   findContainer(idOrName: string): ContainerId {

@@ -1,5 +1,5 @@
 import { DRAIN_TIMEOUT_MS, type StatusOutbox } from '../../agent/index.ts';
-import type { Cancel, Clock, Random } from '../../base/index.ts';
+import { type Cancel, type Clock, type Random, wallTime } from '../../base/index.ts';
 import {
   type ContainerId,
   compareStates,
@@ -109,7 +109,7 @@ export class SimulatedTasks {
 
   #report(entry: Entry, State: TaskState, Message: string): void {
     const { clock, random, outbox } = this.#options;
-    const status = { Timestamp: timestamp(clock.now()), State, Message };
+    const status = { Timestamp: timestamp(wallTime(clock)), State, Message };
     if (State === 'preparing') entry.status = status;
     else {
       const ContainerID =

@@ -117,6 +117,8 @@ export interface ClusterInternal extends InternalMeta {
   readonly FeatureLevel: number;
   /** A Ruche version that supports `FeatureLevel`. */
   readonly FeatureVersion?: string;
+  /** The leader's wall-clock time minus store time, in milliseconds. It changes when that clock is set. */
+  readonly ClockOffsetMs?: number;
   /** Set when so many nodes are lost together that rescheduling is paused. It remains until the next pause. */
   readonly EvictionPause?: {
     /** The store time at which the first node was lost. */
@@ -179,4 +181,9 @@ export interface Cluster extends Meta {
   readonly SubnetSize: number;
   readonly DataPathPort: number;
   readonly Internal: ClusterInternal;
+}
+
+/** Returns the milliseconds to add to the current store time to get the time of day. */
+export function clockOffsetMs(view: { cluster(): Cluster | undefined }): number {
+  return view.cluster()?.Internal.ClockOffsetMs ?? 0;
 }

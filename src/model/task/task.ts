@@ -3,6 +3,7 @@ import type { ContainerId, NetworkId, NodeId, ServiceId, TaskId } from '../ids.t
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
+import { parseInstant } from '../timestamp.ts';
 import type { DesiredState, TaskState } from './states.ts';
 
 export interface ContainerStatus {
@@ -80,6 +81,8 @@ export interface TaskInternal extends InternalMeta {
   readonly ByUpdate?: true;
   /** Set if the task replaces one that ended on its own. Only such tasks use up restart attempts. */
   readonly IsRestart?: true;
+  /** The store time of creation. Only tasks with `ByUpdate` or `IsRestart` have it, because deadlines depend on it. */
+  readonly CreatedAt?: Instant;
   /** Set by the scheduler. It is not part of the status, because the agent's reports replace the status. */
   readonly VolumeNotice?: VolumeNotice;
 }
@@ -111,6 +114,11 @@ export function observedAt({ Status, Internal }: Task, state: TaskState, now: In
 /** Returns the store time at which the task was first seen running, even if it has stopped, or `undefined` if never. */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
+}
+
+/** Returns the store time at which a task was created. `offsetMs` is needed if the task has only a timestamp. */
+export function creationTime({ CreatedAt, Internal }: Task, offsetMs = 0): Instant {
+  return Internal.CreatedAt ?? (parseInstant(CreatedAt) ?? 0) - offsetMs;
 }
 
 /** The status messages of tasks that ended because of their node. Nothing is wrong with such a task itself. */

@@ -126,7 +126,7 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
   store.apply(store.index + 1, {
     version: 1,
     epoch: cluster.Internal.Epoch,
-    storeTime: wall.now(),
+    storeTime: wall.now() - (cluster.Internal.ClockOffsetMs ?? 0),
     transactions: [{ preconditions: [], changes: [{ kind: 'put', table: 'node', object, newVersion: true }] }],
   });
   const dataKey = random.bytes(DATA_KEY_BYTES);

@@ -1,4 +1,4 @@
-import { type Clock, type Instant, withTimeout } from '../../base/index.ts';
+import { type Clock, type Instant, wallTime, withTimeout } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, UsageQuery, UsageReport } from '../../model/index.ts';
 import { type Peers, rpcError, usageQuery } from '../../rpc/index.ts';
@@ -38,7 +38,7 @@ export class UsageExchange {
       owner === undefined || owner === self ? nodeId : owner,
       nodeId,
       query,
-      Math.round(clock.now()),
+      Math.round(wallTime(clock)),
     );
   }
 

@@ -7,9 +7,14 @@ export const clockBugs: readonly Bug[] = [
     description: 'timers fire a millisecond early, and fire again immediately when rescheduled for the remainder',
     seams: () => ({
       clock: (clock) => ({
-        now: () => clock.now(),
+        ...clock,
         after: (delayMs, wake) => clock.after(Math.max(0, delayMs - 1), wake),
       }),
     }),
+  },
+  {
+    name: 'clock-read-once',
+    description: 'the daemon reads the time of day when it starts, and never notices that the clock was set',
+    seams: () => ({ clock: (clock) => ({ ...clock, wall: () => clock.now() }) }),
   },
 ];

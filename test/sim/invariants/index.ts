@@ -1,6 +1,7 @@
 import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
 import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
+import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
 import { dnsResolvesToRunningTasks } from './dns-resolves-to-running-tasks.ts';
@@ -52,6 +53,7 @@ export const invariants: readonly Invariant[] = [
   vxlanIdCooldown,
   noStuckWaiter,
   startDelaysHonored,
+  clockStepsAreHarmless,
   jobsMatchSpec,
   runningMeansHealthy,
   stoppedAfterDraining,

@@ -60,7 +60,8 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   // A spec that was accepted moments ago may have had another affinity.
   if (
     affinity === 'none' ||
-    (commit.storeTime - Date.parse(service.UpdatedAt) < 2_000 && service.Version.Index > task.Version.Index)
+    (commit.storeTime + (commit.clockOffsetMs ?? 0) - Date.parse(service.UpdatedAt) < 2_000 &&
+      service.Version.Index > task.Version.Index)
   )
     return;
   const fail = (text: string) => world.fail('tasks-stay-with-volumes', `${slotName(view, task)} ${text}`);

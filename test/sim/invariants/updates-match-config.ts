@@ -1,9 +1,9 @@
 import {
   compareStates,
+  creationTime,
   isTerminal,
   type Node,
   type NodeId,
-  parseInstant,
   rollbackPolicy,
   type Service,
   type Task,
@@ -116,7 +116,7 @@ function checkCompletion(
  */
 function isPastDeadline(instant: number, service: Service, task: Task): boolean {
   const deadlineMs = updateDeadlineMs(service.Spec) ?? Number.POSITIVE_INFINITY;
-  return instant - (parseInstant(task.CreatedAt) ?? 0) >= deadlineMs;
+  return instant - creationTime(task) >= deadlineMs;
 }
 
 /** Checks that a start-first update never leaves a slot without a running task, unless it reports a fallback. */

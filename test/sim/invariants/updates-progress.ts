@@ -1,6 +1,6 @@
 import {
   compareStates,
-  parseInstant,
+  creationTime,
   type Service,
   type Task,
   updateDeadlineMs,
@@ -29,7 +29,7 @@ export const updatesProgress: Invariant = {
         if (deadlineMs === undefined) continue;
         for (const task of view.tasksOfService(service.ID)) {
           if (!isAwaitedByUpdate(service, task)) continue;
-          const overdueMs = view.storeTime - (parseInstant(task.CreatedAt) ?? 0) - deadlineMs - RECORDED_WITHIN_MS;
+          const overdueMs = view.storeTime - creationTime(task) - deadlineMs - RECORDED_WITHIN_MS;
           if (overdueMs > 0 && world.timeline.now - world.faultFreeSince() > ms(RECORDED_WITHIN_MS))
             world.fail(
               'updates-progress',

@@ -9,6 +9,7 @@ import {
   updateSpec,
 } from '../../../src/control/index.ts';
 import {
+  clockOffsetMs,
   type Node,
   newId,
   type Service,
@@ -116,7 +117,7 @@ function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
   if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
   // A new ID can be cast to any ID type.
   const id = newId(random) as ServiceId;
-  const createdAt = timestamp(view.storeTime);
+  const createdAt = timestamp(view.storeTime + clockOffsetMs(view));
   const object: Service = {
     ID: id,
     Version: { Index: 0 },
@@ -150,13 +151,23 @@ function updatedSpec(
 
 function replace(view: View, service: Service, sent: ServiceSpec): Transaction {
   const spec = withNetworkIds(view, sent);
-  return updateTransaction(view, service, spec, updateSpec(view, service, { spec }, timestamp(view.storeTime)));
+  return updateTransaction(
+    view,
+    service,
+    spec,
+    updateSpec(view, service, { spec }, timestamp(view.storeTime + clockOffsetMs(view))),
+  );
 }
 
 function rollBack(view: View, service: Service): Transaction {
   if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
   const spec = withNetworkIds(view, service.PreviousSpec);
-  return updateTransaction(view, service, spec, rollBackSpec(view, service, spec, timestamp(view.storeTime)));
+  return updateTransaction(
+    view,
+    service,
+    spec,
+    rollBackSpec(view, service, spec, timestamp(view.storeTime + clockOffsetMs(view))),
+  );
 }
 
 function updateTransaction(view: View, service: Service, spec: ServiceSpec, change: Change): Transaction {

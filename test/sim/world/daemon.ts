@@ -84,7 +84,7 @@ export class Daemon {
     this.#options = options;
     this.process = new Process(timeline, host.name);
     this.raftThread = new Process(timeline, host.name);
-    this.#clock = seams.clock(createClock(this.process, host.createProcessWallClock()));
+    this.#clock = seams.clock({ ...createClock(this.process, host.createProcessWallClock()), wall: host.wall });
     this.#caller = { process: this.process, link: host.link, clock: this.#clock };
     this.#identity = new SimulatedIdentity(host, () => this.#onRenewed());
     this.#knownManagers = new KnownManagers(host.nodeId, host.managers, random);

@@ -42,7 +42,7 @@ export interface ChangeRecord {
 
 interface RecordedCommit {
   readonly index: number;
-  readonly storeTime: number;
+  readonly timeMs: number;
   readonly records: readonly ChangeRecord[];
 }
 
@@ -61,12 +61,12 @@ export class ChangeHistory {
 
   /** Adds a commit. `view` must be the state directly after it. */
   record(commit: Commit, view: View): void {
-    const { index, storeTime, previousIndex = this.#head } = commit;
+    const { index, storeTime, clockOffsetMs = 0, previousIndex = this.#head } = commit;
     this.#continueFrom(view, previousIndex);
     const records = recordsOf(commit, view);
     this.#head = index;
     if (records.length === 0) return;
-    this.#commits.push({ index, storeTime, records });
+    this.#commits.push({ index, timeMs: storeTime + clockOffsetMs, records });
     this.#size += records.length;
     if (this.#size > MAX_HISTORY_CHANGES) this.#trim();
     for (const wake of this.#waiters) wake();
@@ -104,13 +104,13 @@ export class ChangeHistory {
   eventsAfter(cursor: Cursor, limit: number): { readonly events: readonly ApiEvent[]; readonly next: Cursor } {
     const { lineage } = cursor;
     const events: ApiEvent[] = [];
-    for (const { index, storeTime, records } of this.#commitsAfter(cursor)) {
+    for (const { index, timeMs, records } of this.#commitsAfter(cursor)) {
       for (let at = index === cursor.index ? (cursor.offset ?? 0) : 0; at < records.length; at++) {
         const event = records[at]?.event;
         if (event === undefined) continue;
         const next = { lineage, index, offset: at + 1 };
         events.push({
-          ...stampEvent('task' in event ? taskEvent(event) : event, storeTime),
+          ...stampEvent('task' in event ? taskEvent(event) : event, timeMs),
           cursor: formatCursor(next),
         });
         if (events.length === limit) return { events, next };

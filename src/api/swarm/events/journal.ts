@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { baseError, type Cancel } from '../../../base/index.ts';
+import { baseError, type Cancel, wallTime } from '../../../base/index.ts';
 import { apiError } from '../../errors.ts';
 import type { ApiEvent, ApiPorts } from '../../ports.ts';
 import { consistentView, requireManager } from '../manager-access.ts';
@@ -80,8 +80,6 @@ export class EventJournal {
     if (since !== undefined)
       reader.queue.push(...this.#history.filter((event) => isQueued(reader, event) && BigInt(event.timeNano) >= since));
     const untilMs = until === undefined ? undefined : Number(until / 1_000_000n);
-    const cancelTimer =
-      untilMs === undefined ? undefined : this.#clock.after(untilMs - this.#clock.now(), () => reader.wake());
     const onAbort = () => reader.wake();
     signal.addEventListener('abort', onAbort);
     this.#readers.add(reader);
@@ -101,12 +99,15 @@ export class EventJournal {
           if (until === undefined || first === undefined || BigInt(first.timeNano) <= until) continue;
         }
         if (isLast) return;
-        isLast = untilMs !== undefined && this.#clock.now() >= untilMs;
+        isLast = untilMs !== undefined && wallTime(this.#clock) >= untilMs;
         // Writes acknowledged by another manager may not have been applied here yet. Without a leader the barrier
         // fails, and only engine events are available.
         if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
         else if (reader.queue.length === 0 && !signal.aborted) {
-          const cancelRecheck = cursor && this.#clock.after(RECHECK_MS, () => reader.wake());
+          // The remaining time is read again after each wait, because the clock may have been set.
+          const waitMs = Math.min(RECHECK_MS, (untilMs ?? Number.POSITIVE_INFINITY) - wallTime(this.#clock));
+          const cancelRecheck =
+            (cursor ?? untilMs) === undefined ? undefined : this.#clock.after(waitMs, () => reader.wake());
           await new Promise<void>((wake) => {
             reader.wake = wake;
           });
@@ -116,7 +117,6 @@ export class EventJournal {
     } finally {
       this.#readers.delete(reader);
       signal.removeEventListener('abort', onAbort);
-      cancelTimer?.();
       unsubscribe?.();
     }
   }

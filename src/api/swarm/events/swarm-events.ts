@@ -4,11 +4,11 @@ import type { ApiEvent } from '../../ports.ts';
 import { stackOf } from '../stacks.ts';
 
 /** Returns the events of one commit, in order. Each kind decides which of its changes are published. */
-export function eventsOfCommit({ changes, storeTime }: Commit): readonly ApiEvent[] {
+export function eventsOfCommit({ changes, storeTime, clockOffsetMs = 0 }: Commit): readonly ApiEvent[] {
   const events: ApiEvent[] = [];
   for (const changed of changes) {
     const event = swarmEventOf(changed);
-    if (event !== undefined) events.push(stampEvent(event, storeTime));
+    if (event !== undefined) events.push(stampEvent(event, storeTime + clockOffsetMs));
   }
   return events;
 }
@@ -21,12 +21,12 @@ export function swarmEventOf(changed: Changed): EventSubject | undefined {
 }
 
 /** Completes a cluster event with the store time of its commit, in milliseconds. */
-export function stampEvent(event: EventSubject, storeTime: number): ApiEvent {
+export function stampEvent(event: EventSubject, timeMs: number): ApiEvent {
   return {
     ...event,
     scope: 'swarm',
-    time: Math.floor(storeTime / 1000),
-    timeNano: BigInt(Math.floor(storeTime)) * 1_000_000n,
+    time: Math.floor(timeMs / 1000),
+    timeNano: BigInt(Math.floor(timeMs)) * 1_000_000n,
   };
 }
 

@@ -1,3 +1,4 @@
+import { wallTime } from '../../../base/index.ts';
 import { compareStates, compareTimestamps, type Task, type TaskTemplate } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -84,7 +85,7 @@ function logResponse(
     kind: 'stream',
     status: 200,
     contentType: streamContentType(isRaw, exchange.apiMinor),
-    chunks: logFrames(items, { request, isRaw, now: () => clock.now() }),
+    chunks: logFrames(items, { request, isRaw, now: () => wallTime(clock) }),
   };
 }
 

@@ -1,4 +1,4 @@
-import { type Instant, RucheError } from '../../../base/index.ts';
+import { type Instant, RucheError, wallTime } from '../../../base/index.ts';
 import { controlError, findBlockingTask, networkRemoval } from '../../../control/index.ts';
 import { INGRESS, type Network, parseInstant, parseUntilFilter } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -62,7 +62,7 @@ export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promis
   allowKeys(filters, 'label', 'label!', 'until');
   const removed: string[] = [];
   const view = ports.swarm.manager()?.view();
-  const before = pruneCutoff(filters, ports.clock.now());
+  const before = pruneCutoff(filters, wallTime(ports.clock));
   for (const network of view === undefined ? [] : [...view.list('network')]) {
     if (network.Spec.Ingress === true || !matchesLabelFilters(filters, network)) continue;
     if ((parseInstant(network.CreatedAt) ?? 0) >= before) continue;

@@ -1,6 +1,7 @@
 import { serviceAddressWarnings } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
+  clockOffsetMs,
   newId,
   randomName,
   type Service,
@@ -32,7 +33,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
     const Spec = resolveSpec(view, accepted);
     warnings = [...serviceWarnings(accepted), ...driverWarnings(view, accepted), ...serviceAddressWarnings(view, Spec)];
-    const now = timestamp(storeNow);
+    const now = timestamp(storeNow + clockOffsetMs(view));
     const service: Service = {
       ID: id,
       Version: { Index: 0 },

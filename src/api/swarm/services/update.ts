@@ -1,6 +1,7 @@
 import { rollBackSpec, serviceAddressWarnings, updateSpec } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
+  clockOffsetMs,
   isEquivalentSpec,
   type PullCredentials,
   type Service,
@@ -53,7 +54,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
     const service = findObject(view, 'service', exchange.param('id'));
     const rollback = exchange.query.get('rollback') ?? '';
     const registryAuthFrom = exchange.query.get('registryAuthFrom') ?? '';
-    const decision = decideUpdate(view, service, timestamp(now), {
+    const decision = decideUpdate(view, service, timestamp(now + clockOffsetMs(view)), {
       spec,
       name: requested.Name ?? '',
       version,

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { engineError } from '../../errors.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
@@ -77,7 +78,7 @@ async function newRecord(
     version: RECORD_VERSION,
     id,
     name,
-    createdAt: timestamp(context.clock.now()),
+    createdAt: timestamp(wallTime(context.clock)),
     image: { id: image.id, reference: create.Image, layers, config },
     create,
     args: commandLine(create, config),

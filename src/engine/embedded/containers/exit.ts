@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { wallTime } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import { isAliveSync, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
@@ -118,7 +119,7 @@ async function handleLostMonitor(context: EngineContext, container: Container): 
   const phase: ExitedPhase = {
     kind: 'exited',
     startedAt: state.startedAt,
-    finishedAt: timestamp(context.clock.now()),
+    finishedAt: timestamp(wallTime(context.clock)),
     exitCode: LOST_EXIT_CODE,
     oomKilled: false,
     error: MONITOR_LOST,

@@ -1,3 +1,4 @@
+import { wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters } from '../../interface/volumes.ts';
 import type { EngineContext } from '../context.ts';
@@ -57,7 +58,7 @@ function pruneFilter(context: EngineContext, filters: EngineFilters): (container
   for (const name of filters.keys())
     if (!FILTERS.includes(name)) throw embeddedError('container-filter-invalid', { filter: name });
   const [text] = filters.get('until') ?? [];
-  const until = text === undefined ? undefined : parseUntilSeconds(text, context.clock.now());
+  const until = text === undefined ? undefined : parseUntilSeconds(text, wallTime(context.clock));
   if (text !== undefined && until === undefined)
     throw embeddedError('container-filter-invalid', { filter: `until=${text}` });
   return ({ record }) => {

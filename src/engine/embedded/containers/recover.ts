@@ -1,5 +1,6 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { identify, isAlive, readIfExists, replaceFile } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
@@ -36,7 +37,7 @@ async function observe(context: EngineContext, container: Container): Promise<Ob
     oomKilled: ran && (await wasOomKilled(container)),
     runc,
     monitor,
-    now: context.clock.now(),
+    now: wallTime(context.clock),
     bootedAtMs: context.host.bootedAtMs,
   };
 }

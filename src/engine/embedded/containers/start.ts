@@ -1,6 +1,6 @@
 import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { RucheError } from '../../../base/index.ts';
+import { RucheError, wallTime } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import { identify, killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
@@ -146,7 +146,7 @@ async function run(
   );
   const [monitorIdentity, initProcess] = await Promise.all([identify(outcome.monitorPid), identify(outcome.pid)]);
   await linked;
-  const startedAt = timestamp(context.clock.now());
+  const startedAt = timestamp(wallTime(context.clock));
   const { error } = await context.runc.start(container.record.id, outcome.pid);
   if (error !== undefined) throw new RuncStartError(error);
   return {
@@ -207,7 +207,7 @@ async function startLocked(
     await cleanUpRun(context, container, before.kind === 'starting');
   else if (before.kind === 'exited') await removeRunFiles(context, container);
   const { bootId } = context.host;
-  const state = { kind: 'starting', bootId, at: timestamp(context.clock.now()) } as const;
+  const state = { kind: 'starting', bootId, at: timestamp(wallTime(context.clock)) } as const;
   await container.amend({ state, ...(restartCount !== undefined && { restartCount }) });
   try {
     const { linked } = await network;

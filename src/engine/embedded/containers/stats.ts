@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { wallTime } from '../../../base/index.ts';
 import { timestamp, zeroTimestamp } from '../../../model/index.ts';
 import { readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
@@ -134,7 +135,7 @@ export async function containerStats(context: EngineContext, container: Containe
     networkStats(state.pid),
   ]);
   return {
-    read: timestamp(context.clock.now()),
+    read: timestamp(wallTime(context.clock)),
     preread: zeroTimestamp,
     id,
     name: `/${name}`,

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../base/index.ts';
+import { type Clock, wallTime } from '../../../base/index.ts';
 import { timestampFromNanos } from '../../../model/index.ts';
 import type { ContainerEvent } from '../../interface/container.ts';
 import type { EngineMessage } from '../../interface/local.ts';
@@ -40,7 +40,7 @@ export class EventHub {
     attributes: Readonly<Record<string, string>> = {},
     atNs?: bigint,
   ): void {
-    const nowNs = atNs ?? BigInt(Math.round(this.#clock.now() * 1000)) * 1000n;
+    const nowNs = atNs ?? BigInt(Math.round(wallTime(this.#clock) * 1000)) * 1000n;
     // Timestamps increase strictly, so that resuming with `--since` loses no events.
     this.#lastNs = nowNs > this.#lastNs ? nowNs : this.#lastNs + 1n;
     const image = record.image.reference;

@@ -1,5 +1,4 @@
-import type { Cancel } from '../../../base/index.ts';
-import { messageOf } from '../../../base/index.ts';
+import { type Cancel, messageOf, wallTime } from '../../../base/index.ts';
 import { formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
@@ -30,7 +29,9 @@ export class HealthProber {
     this.#execs = execs;
     this.#container = container;
     this.#plan = plan;
-    this.#startedAtMs = parseInstant(startedAt) ?? 0;
+    // The start period is measured in monotonic time, so that setting the clock neither ends nor extends it.
+    const ageMs = Math.max(0, wallTime(context.clock) - (parseInstant(startedAt) ?? 0));
+    this.#startedAtMs = context.clock.now() - ageMs;
     this.#scheduleNext();
   }
 
@@ -81,10 +82,10 @@ export class HealthProber {
 
   async #probe(): Promise<ProbeResult> {
     const { clock } = this.#context;
-    const Start = timestamp(clock.now());
+    const Start = timestamp(wallTime(clock));
     const toResult = (ExitCode: number, Output: string): ProbeResult => ({
       Start,
-      End: timestamp(clock.now()),
+      End: timestamp(wallTime(clock)),
       ExitCode,
       Output,
     });

@@ -1,4 +1,4 @@
-import { RucheError } from '../../../base/index.ts';
+import { RucheError, wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { PullOptions } from '../../interface/engine.ts';
 import type { ImageSource, ResolvedImage } from '../image-source.ts';
@@ -147,7 +147,7 @@ export class Images implements ImageSource {
   }
 
   list(filters: Filters = new Map()): ImageSummary[] {
-    return listImages(this.#content, filters, this.#options.clock.now());
+    return listImages(this.#content, filters, wallTime(this.#options.clock));
   }
 
   inspect(name: string): ImageInspect {
@@ -165,7 +165,7 @@ export class Images implements ImageSource {
       throw imageError('image-tag-invalid', { text: 'refusing to create a tag with a digest reference' });
     }
     const tagged = withDefaultTag(reference);
-    const taggedAt = new Date(this.#options.clock.now()).toISOString();
+    const taggedAt = new Date(wallTime(this.#options.clock)).toISOString();
     await this.#content.metadata.update((state) =>
       withNamedImage(state, requireImage(state, name).id, [tagged], taggedAt),
     );
@@ -195,7 +195,7 @@ export class Images implements ImageSource {
     const ImagesDeleted: Removal[] = [];
     // Sum the sizes per image, so that concurrent pulls do not distort the total.
     let SpaceReclaimed = 0;
-    for (const id of pruneCandidates(this.#content, filters, this.#options.clock.now())) {
+    for (const id of pruneCandidates(this.#content, filters, wallTime(this.#options.clock))) {
       if (this.#references.isInUse(id) || !this.#content.state.images.has(id)) continue;
       // Another engine that shares the store may use this tag, and its next task would fail to find it.
       if (this.#references.mayBeInUse(id) && imageNames(this.#content.state, id).tags.length > 0) continue;

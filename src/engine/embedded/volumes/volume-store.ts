@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, messageOf, RucheError, Semaphore } from '../../../base/index.ts';
+import { type Clock, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
@@ -111,7 +111,11 @@ export class VolumeStore {
         if (container !== undefined) this.addReference(name, container);
         return { record: existing, isNew: false };
       }
-      const record: VolumeRecord = { version: VOLUME_VERSION, ...definition, createdAt: timestamp(this.#clock.now()) };
+      const record: VolumeRecord = {
+        version: VOLUME_VERSION,
+        ...definition,
+        createdAt: timestamp(wallTime(this.#clock)),
+      };
       await this.#create(record);
       this.#volumes.set(name, record);
       if (container !== undefined) this.addReference(name, container);

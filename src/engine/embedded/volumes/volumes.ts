@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../../../base/index.ts';
+import { type Clock, type Random, wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../interface/volumes.ts';
 import type { EngineLogger } from '../context.ts';
@@ -235,7 +235,7 @@ export class Volumes implements LocalVolumes {
   }
 
   #emit(Action: VolumeMessage['Action'], ID: string, Attributes: Readonly<Record<string, string>>): void {
-    const timeNano = BigInt(Math.round(this.#options.clock.now() * 1000)) * 1000n;
+    const timeNano = BigInt(Math.round(wallTime(this.#options.clock) * 1000)) * 1000n;
     const time = Number(timeNano / 1_000_000_000n);
     const message: VolumeMessage = {
       Type: 'volume',

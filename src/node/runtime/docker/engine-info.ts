@@ -1,5 +1,5 @@
 import type { EngineInfo } from '../../../api/index.ts';
-import { type Clock, type Instant, messageOf } from '../../../base/index.ts';
+import { type Clock, type Instant, messageOf, wallTime } from '../../../base/index.ts';
 
 /**
  * How long a `GET /info` caller waits for the engine, in milliseconds. Even a busy engine responds in a tenth of this.
@@ -27,7 +27,7 @@ export class EngineInfoCache {
   /** @param initial The info that the engine returned when the daemon started. */
   constructor(initial: EngineInfo, options: EngineInfoCacheOptions) {
     this.#options = options;
-    this.#last = { info: initial, at: options.clock.now() };
+    this.#last = { info: initial, at: wallTime(options.clock) };
   }
 
   /** Resolves within `INFO_WAIT_MS`. Rejects only if the caller's signal aborts. */
@@ -63,7 +63,7 @@ export class EngineInfoCache {
     this.#inFlight = { response, startedAt: clock.now() };
     response.then(
       (info) => {
-        this.#last = { info, at: clock.now() };
+        this.#last = { info, at: wallTime(clock) };
         this.#inFlight = undefined;
       },
       () => {
@@ -76,7 +76,7 @@ export class EngineInfoCache {
 
   #cachedWithWarning(error: unknown): EngineInfo {
     const { info, at } = this.#last;
-    const now = this.#options.clock.now();
+    const now = wallTime(this.#options.clock);
     const since = new Date(at).toISOString();
     const warning = `WARNING: ${messageOf(error)} Showing engine information cached at ${since}.`;
     return { ...info, SystemTime: new Date(now).toISOString(), Warnings: [warning, ...(info.Warnings ?? [])] };

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import { engineVersion } from '../../../api/index.ts';
+import { wallTime } from '../../../base/index.ts';
 import {
   type ImageEvent,
   type Images,
@@ -43,7 +44,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     clock,
     log,
     isRunning: (container) => opened.engine?.isContainerRunning(container) ?? true,
-    onEvent: (event) => publish(imageMessage(event, clock.now())),
+    onEvent: (event) => publish(imageMessage(event, wallTime(clock))),
   });
   const networking = Promise.withResolvers<EmbeddedNetworking>();
   const engine = await createEmbeddedEngine({
@@ -77,7 +78,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     },
     apiBackend: createEmbeddedBackend(engine, localImages(images, builder), { configNetworks, bridges: containers }),
     info: {
-      info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
+      info: () => embeddedInfo({ engine, images, configuration, version, now: wallTime(clock) }),
       watchEvents: (listener) => {
         watchers.add(listener);
         const cancel = engine.subscribe(listener);

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { AgentNetwork } from '../../../agent/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
+import { wallTime } from '../../../base/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import { NodeBridges } from '../../../network/index.ts';
 import type { EngineContext } from '../../context.ts';
@@ -51,7 +52,7 @@ export async function openNetworking(
     ...common,
     ...{ networks, store, listNamespaces, defaultNetwork, random },
     emit: (Action, ID, Attributes) => {
-      const now = clock.now();
+      const now = wallTime(clock);
       const times = { time: Math.floor(now / 1000), timeNano: BigInt(Math.round(now * 1000)) * 1000n };
       onEvent({ Type: 'network', Action, Actor: { ID, Attributes }, scope: 'local', ...times });
     },

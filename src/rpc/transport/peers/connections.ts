@@ -1,4 +1,4 @@
-import { assert, type Clock, type Random, RucheError } from '../../../base/index.ts';
+import { assert, type Clock, type Random, RucheError, wallTime } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Caller } from '../../protocol/method.ts';
@@ -212,7 +212,7 @@ export class Connections {
       soon,
       ...(channel && { channel }),
       host: this.#host,
-      hello: (): Omit<Hello, 'channel'> => ({ ...versions, time: clock.now(), instance: this.#instance }),
+      hello: (): Omit<Hello, 'channel'> => ({ ...versions, time: wallTime(clock), instance: this.#instance }),
       limits: this.#limitsFor(remote),
     });
     this.#states.set(session, state);

@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises';
-import type { Clock } from '../../../../base/index.ts';
+import { type Clock, wallTime } from '../../../../base/index.ts';
 import { computeDigest, type Digest } from '../digest.ts';
 import { encodeImageConfig, type ImageConfig } from '../documents/image-config.ts';
 import type { Platform } from '../documents/platform.ts';
@@ -28,7 +28,7 @@ export async function importImage(content: ContentStore, request: ImportRequest)
   const lease = content.lease();
   try {
     const diffId = await importLayer(content, request, lease);
-    const created = new Date(request.clock.now()).toISOString();
+    const created = new Date(wallTime(request.clock)).toISOString();
     const comment = request.message || 'Imported from -';
     const { os, architecture, variant } = request.platform;
     const config: ImageConfig = {

@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { Clock } from '../../../../base/index.ts';
-import { formatBytes } from '../../../../base/index.ts';
+import { type Clock, formatBytes, wallTime } from '../../../../base/index.ts';
 import { invalidArchive } from '../../errors.ts';
 import { type Digest, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
@@ -153,7 +152,7 @@ async function loadImage(
   lease.pin(image.config.digest);
   const id = await content.blobs.put(bytes);
   for (const line of renameMessages(content, id, image.names)) onProgress(line);
-  const taggedAt = new Date(request.clock.now()).toISOString();
+  const taggedAt = new Date(wallTime(request.clock)).toISOString();
   await content.addImage(id, (state) => withNamedImage(state, id, image.names, taggedAt));
   if (image.names.length === 0) onProgress({ stream: `Loaded image ID: ${id}\n` });
   for (const name of image.names) onProgress({ stream: `Loaded image: ${familiarName(name)}\n` });
