@@ -53,7 +53,13 @@ export interface ManagerPort {
 export type SwarmMembership =
   | { readonly kind: 'inactive' }
   /** The node is joining, or is a manager that is starting or disconnected from its cluster. */
-  | { readonly kind: 'pending'; readonly nodeId?: NodeId; readonly nodeAddr?: string; readonly isManager?: boolean }
+  | {
+      readonly kind: 'pending';
+      readonly nodeId?: NodeId;
+      readonly nodeAddr?: string;
+      readonly isManager?: boolean;
+      readonly error?: string | undefined;
+    }
   | {
       readonly kind: 'error';
       readonly error: string;

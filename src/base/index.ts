@@ -1,8 +1,10 @@
 /** Clocks, randomness, errors and async helpers. This package imports nothing and performs no I/O. */
+
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
+export { type WaitOutcome, waitUntil } from './async/wait.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';
 export { type Cancel, type Clock, type Instant, type Stopwatch, type Timers, wallTime } from './clock.ts';
 export {

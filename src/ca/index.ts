@@ -33,6 +33,7 @@ export { newSigningRequest } from './signing-request.ts';
 export { currentIssuer, nodeTlsInfo, trustedRoots } from './trust.ts';
 export { changeUnlockKey, createUnlockKey } from './unlock-key.ts';
 export {
+  isUnlistedRejection,
   mayBeNewerThanStore,
   type NodeRegistry,
   type VerifyOptions,

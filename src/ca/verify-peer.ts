@@ -43,6 +43,13 @@ export type PeerRejectionReason =
   | 'expired'
   | 'wrong-role';
 
+const UNLISTED = 'was not issued to this node or has been replaced';
+
+/** Recognizes an `unlisted-certificate` rejection by its text, which is all that the rejected node receives. */
+export function isUnlistedRejection(message: string): boolean {
+  return message.includes(UNLISTED);
+}
+
 /** Describes why a peer was rejected, for a structured log line. */
 export interface PeerRejection {
   readonly isAccepted: false;
@@ -87,7 +94,7 @@ export function verifyPeer(
   const isListed = Certificates.some(({ Fingerprint }) => Fingerprint === fingerprint);
   const isNewer = isStoreStale && presented.isSigned && isNewerThanListed(node, validFrom);
   if (!isListed && !isNewer) {
-    const text = `certificate ${fingerprint} was not issued to this node or has been replaced`;
+    const text = `certificate ${fingerprint} ${UNLISTED}`;
     return rejection('unlisted-certificate', nodeId, text);
   }
   const validityError = checkValidityPeriod(presented, now);

@@ -54,6 +54,9 @@ import { AddressWarnings, warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolum
 /** How long an error response waits to learn which managers are online. */
 const PROBE_TIMEOUT_MS = 500;
 
+/** How long `waitForOtherManagers` waits for one that does not respond. */
+const REPLICATION_TIMEOUT_MS = 3_000;
+
 export interface ManagerOptions extends SnapshotHooks {
   readonly nodeId: NodeId;
   /** The IPC channel to the Raft driver, which runs in another thread. */
@@ -165,7 +168,11 @@ interface ManagerDependencies {
 export class Manager {
   readonly #members: RaftMembers;
   readonly #removal: Promise<void>;
-  readonly #probeManager: (id: NodeId, signal: AbortSignal) => Promise<unknown>;
+  readonly #probeManager: (
+    id: NodeId,
+    index: number,
+    limit: { timeoutMs: number; signal?: AbortSignal },
+  ) => Promise<unknown>;
   readonly #addressWarnings = new AddressWarnings();
   readonly #memberReconciler: MemberReconciler;
   readonly #nodeId: NodeId;
@@ -208,9 +215,9 @@ export class Manager {
     const { timeCommit } = options;
     this.#proposer = new Proposer({ log, machine, view: store, clock, storeNow, nextTurn: yieldTurn, timeCommit });
     this.#removal = removal;
-    this.#probeManager = (id, signal) =>
-      withTimeout(clock, { what: `probing manager ${id}`, timeoutMs: PROBE_TIMEOUT_MS, signal }, async (inner) =>
-        options.queryManager?.(id, { index: 0, networks: [] }, inner),
+    this.#probeManager = (id, index, limit) =>
+      withTimeout(clock, { what: `probing manager ${id}`, ...limit }, async (inner) =>
+        options.queryManager?.(id, { index, networks: [] }, inner),
       );
     const shared = { ...options, view: store, proposer: this.#proposer, storeNow, uptimeNow, nextTurn: yieldTurn };
     const pinView = () => machine.pause();
@@ -366,11 +373,24 @@ export class Manager {
     const others = [...this.#store.list('node')].filter(
       ({ ID, ManagerStatus }) => ManagerStatus !== undefined && ID !== this.#nodeId,
     );
-    const probes = await Promise.allSettled(others.map(({ ID }) => this.#probeManager(ID, signal)));
+    const probes = await Promise.allSettled(
+      others.map(({ ID }) => this.#probeManager(ID, 0, { timeoutMs: PROBE_TIMEOUT_MS, signal })),
+    );
     // A manager that reports that it has no leader is online.
     const isOnline = (probe: PromiseSettledResult<unknown> | undefined) =>
       probe?.status !== 'rejected' || (probe.reason instanceof RucheError && probe.reason.code === 'no-leader');
     return others.filter((_node, index) => !isOnline(probes[index]));
+  }
+
+  /** Waits until the other reachable managers have applied everything that this one has, or time out. Never rejects. */
+  async waitForOtherManagers(): Promise<void> {
+    const { index } = this.#store;
+    const others = [...this.#store.find('node', 'has', 'managerStatus')].filter(
+      ({ ID, ManagerStatus }) => ID !== this.#nodeId && ManagerStatus?.Reachability !== 'unreachable',
+    );
+    await Promise.allSettled(
+      others.map(({ ID }) => this.#probeManager(ID, index, { timeoutMs: REPLICATION_TIMEOUT_MS })),
+    );
   }
 
   /** Returns the ID of the node that this manager believes to be the leader. */

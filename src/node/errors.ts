@@ -100,6 +100,11 @@ export const nodeError = defineErrors({
     message: ({ name }: { name: string }) =>
       `configuration network "${name}" does not exist on this node: create it on this node with docker network create --config-only`,
   },
+  'certificate-replaced': {
+    kind: 'conflict',
+    message: ({ role }: { role: string }) =>
+      `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? '"docker swarm leave --force" and then ' : ''}"docker swarm join" with a current token to join as a new node`,
+  },
   'address-in-use': { kind: 'conflict', message: () => 'Address already in use' },
   'network-not-received': {
     kind: 'unavailable',

@@ -102,6 +102,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SessionID: 'session',
       BootID: 'boot',
       SessionOwner: nodeId,
+      HasLeft: true,
       DownSince: NOW,
       MarkedDown: { By: nodeId, LostCount: 1 },
       Certificates: [{ Fingerprint: 'ab', ValidFrom: NOW, ValidUntil: NOW + 1 }],

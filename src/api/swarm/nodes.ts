@@ -1,3 +1,4 @@
+import { waitUntil } from '../../base/index.ts';
 import { demotionPreconditions, nodeRemoval } from '../../control/index.ts';
 import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
@@ -12,6 +13,9 @@ import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, consistentView, requireManager } from './manager-access.ts';
 import { toApiNode } from './representation.ts';
+
+/** How long a request waits for an earlier promotion or demotion to finish. It is then handled as usual. */
+const ROLE_CHANGE_TIMEOUT_MS = 10_000;
 
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
   return [
@@ -39,6 +43,7 @@ async function inspectNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
 async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const requested = await readDocument(exchange, nodeSpecSchema, MAX_SPEC_BYTES);
   const version = parseVersionParam(exchange.query, 'node');
+  if (requested.Role === 'worker') await waitForRoleChange(ports, exchange, awaitsSuccessor);
   await commit(ports.swarm, exchange.signal, 'the node', (view) => {
     const node = findObject(view, 'node', exchange.param('id'));
     return buildNodeUpdate(view, node, requested as NodeSpec, version); // NodeSpec is derived from the schema that decoded the body.
@@ -48,10 +53,45 @@ async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
 
 async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const isForced = flag(exchange.query, 'force');
+  await waitForRoleChange(
+    ports,
+    exchange,
+    (_view, { Spec, Internal }) => Spec.Role === 'worker' && Internal.Role === 'manager',
+  );
   await commit(ports.swarm, exchange.signal, 'the node', (view, now) =>
     nodeRemoval(view, findObject(view, 'node', exchange.param('id')), isForced, now),
   );
   return empty();
+}
+
+/** Waits while `isChanging` is true for the request's node, so that a script can run node commands back to back. */
+async function waitForRoleChange(
+  { swarm, clock }: ApiPorts,
+  exchange: Exchange,
+  isChanging: (view: View, node: Node) => boolean,
+): Promise<void> {
+  const { signal } = exchange;
+  const { ID } = findObject(await consistentView(swarm, signal), 'node', exchange.param('id'));
+  const manager = requireManager(swarm);
+  const condition = () => {
+    const node = manager.view().get('node', ID);
+    return node === undefined || !isChanging(manager.view(), node);
+  };
+  await waitUntil({
+    clock,
+    timeoutMs: ROLE_CHANGE_TIMEOUT_MS,
+    signal,
+    condition,
+    watch: (check) => manager.watch(check),
+  });
+}
+
+/** Reports whether a node is the only voter, while a promoted node is about to become another one. */
+function awaitsSuccessor(view: View, node: Node): boolean {
+  if (node.Spec.Role !== 'manager') return false;
+  const others = [...view.list('node')].filter(({ ID, Spec }) => ID !== node.ID && Spec.Role === 'manager');
+  const isJoining = ({ ManagerStatus }: Node) => (ManagerStatus?.Reachability ?? 'unknown') === 'unknown';
+  return others.every(isJoining) && others.some(({ Status }) => Status.State !== 'down');
 }
 
 const filterKeys = ['id', 'name', 'label', 'node.label', 'role', 'membership'];

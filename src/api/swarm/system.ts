@@ -63,7 +63,12 @@ function swarmInfo(ports: ApiPorts, apiMinor: number): SwarmInfo {
     case 'error':
       return { ...common, Error: membership.error };
     case 'pending':
-      return { ...common, NodeID: membership.nodeId ?? '', NodeAddr: membership.nodeAddr ?? '' };
+      return {
+        ...common,
+        NodeID: membership.nodeId ?? '',
+        NodeAddr: membership.nodeAddr ?? '',
+        Error: membership.error ?? '',
+      };
     case 'active':
       return { ...common, ...activeInfo(ports, membership, apiMinor) };
   }

@@ -11,12 +11,13 @@ import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
  * It does not touch the node's tasks, because there may be too many for one transaction. The control loops clean up
  * tasks whose node no longer exists.
  *
- * @throws If the node is a manager, or if it is not down and `isForced` is false.
+ * @throws If the node is a manager, or if it is neither down nor has left and `isForced` is false.
  */
 export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Instant): Transaction {
   if (node.ManagerStatus !== undefined || node.Internal.Role === 'manager')
     throw controlError('node-is-manager', { id: node.ID });
-  if (!isForced && node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
+  if (!isForced && node.Status.State !== 'down' && node.Internal.HasLeft !== true)
+    throw controlError('node-not-down', { id: node.ID });
   const cooldowns = cooldownWrites(view, node.Internal.Attachments ?? [], now);
   const formerManager = recordFormerManager(view, node, now + clockOffsetMs(view));
   return {

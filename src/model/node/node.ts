@@ -113,6 +113,8 @@ export interface NodeInternal extends InternalMeta {
   readonly BootID?: string;
   /** The manager that owns the session and is responsible for marking the node as down. */
   readonly SessionOwner?: NodeId;
+  /** Set when the node has announced that it leaves the swarm. It can then be removed before it is marked down. */
+  readonly HasLeft?: true;
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */

@@ -1,10 +1,18 @@
 import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
-import { type Instant, messageOf } from '../../base/index.ts';
+import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
+import { isUnlistedRejection } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, Task } from '../../model/index.ts';
-import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcError } from '../../rpc/index.ts';
+import {
+  agentTransport,
+  certificateRenew,
+  nodeRole,
+  type Peers,
+  type RemoteManager,
+  rpcError,
+} from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
@@ -34,7 +42,6 @@ import { registerManagerHandlers } from './rpc-handlers.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 import { remoteTaskLogs } from './task-logs.ts';
 import { commonAgentOptions, stopAllTasks } from './teardown.ts';
-import { waitUntil } from './wait.ts';
 
 export interface MemberHooks {
   readonly onCommit: (commit: Commit) => void;
@@ -333,13 +340,23 @@ export class ActiveMember {
     return !this.#hasSession && this.#component?.isCurrent !== true && isTokenOf(token, this.#identity.roots());
   }
 
+  /** Explains why the agent has no session, and what to do if that will not change. Undefined if it has one. */
+  get connectionError(): string | undefined {
+    const problem = this.#agent?.sessionProblem;
+    if (problem === undefined) return undefined;
+    return isUnlistedRejection(problem)
+      ? nodeError('certificate-replaced', { role: this.#member.role }).message
+      : `this node is not connected to a manager: ${problem}`;
+  }
+
   get #hasSession(): boolean {
     return this.report().sessionProblem === undefined;
   }
 
   /**
    * Reconnects to the swarm through the manager at an address, keeping this node's identity. Rejects if no manager of
-   * this swarm is there. After `join-timeout`, the agent keeps trying.
+   * this swarm is there. After `join-timeout`, the agent keeps trying. Rejects with `certificate-replaced` if the
+   * swarm no longer accepts this identity.
    */
   async rejoin(address: string, signal: AbortSignal): Promise<void> {
     const { context } = this.#options;
@@ -350,6 +367,10 @@ export class ActiveMember {
     await this.#persist({ managers });
     this.#knownManagers.prefer(found.nodeId);
     this.#transport.redirect('this node was given a new manager address');
+    // After any other failure, the agent may still get a session in time.
+    const [probe] = await Promise.allSettled([this.#peers.call(found.nodeId, nodeRole, undefined, { signal })]);
+    if (probe.status === 'rejected' && isUnlistedRejection(messageOf(probe.reason)))
+      throw nodeError('certificate-replaced', { role: this.#member.role });
     const outcome = await waitUntil({
       clock: context.clock,
       timeoutMs: REJOIN_TIMEOUT_MS,
@@ -437,10 +458,19 @@ export class ActiveMember {
     return this.#component?.isCurrent === true || !this.#knownManagers.hasOthers ? this.manager : undefined;
   }
 
-  #requestCertificate(request: string): Promise<NewCertificate> {
+  async #requestCertificate(request: string): Promise<NewCertificate> {
     const localManager = this.#authoritativeManager;
-    if (localManager !== undefined)
-      return localManager.certificates.renew(this.#member.nodeId, request, this.#identity.certificateInfo);
+    if (localManager !== undefined) {
+      const renewed = await localManager.certificates.renew(
+        this.#member.nodeId,
+        request,
+        this.#identity.certificateInfo,
+      );
+      // The new certificate replaces the Raft connections. A manager that does not know it yet would have to catch up
+      // before it accepts them, which is impossible if the quorum depends on those connections.
+      await localManager.waitForOtherManagers();
+      return renewed;
+    }
     const target = this.#knownManagers.next();
     if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
     return this.#peers.call(target, certificateRenew, { request });

@@ -9,7 +9,7 @@ import {
   type SwarmMembership,
   type TunnelsPort,
 } from '../../api/index.ts';
-import { type Cancel, withTimeout } from '../../base/index.ts';
+import { type Cancel, RucheError, type WaitOutcome, waitUntil, withTimeout } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
@@ -31,7 +31,6 @@ import {
   withForceNewCluster,
 } from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
-import { type WaitOutcome, waitUntil } from './wait.ts';
 
 /** How long `swarm init` and `swarm unlock` wait for the node to become ready. They succeed after this time even if it is not. */
 const READY_TIMEOUT_MS = 10_000;
@@ -137,16 +136,17 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     parseJoinToken(token);
     await this.#operations.run('join', async () => {
       const running = this.#supervisor.member;
-      if (running?.hasLostManagers(token)) {
-        requireSameAddresses(running.member, join);
-        return await withFirstReachable(addresses, (address) => running.rejoin(address, signal));
-      }
+      const isCutOff = running?.hasLostManagers(token) === true;
+      if (isCutOff && (await this.#rejoin(running, join, signal))) return;
       const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
       const prepare = async () => {
         const description = await describeNewNode(context, join, signal);
         return await withFirstReachable(addresses, (address) => joinSwarm(context, join, address, description, signal));
       };
-      const { nodeId, role } = await this.#supervisor.enroll(prepare);
+      // The old identity is given up only after the swarm has accepted the token.
+      const admitted = isCutOff ? await prepare() : undefined;
+      if (admitted !== undefined) await this.#supervisor.leave();
+      const { nodeId, role } = await this.#supervisor.enroll(async () => admitted ?? (await prepare()));
 
       const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
       const outcome = await this.#waitFor(isActive, JOIN_TIMEOUT_MS, signal);
@@ -157,6 +157,22 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
       const isVoter = () => this.#storedNode(nodeId)?.ManagerStatus?.Reachability === 'reachable';
       await this.#waitFor(isVoter, voterDeadline - context.clock.now(), signal);
     });
+  }
+
+  /**
+   * Reconnects with the node's identity. Returns false if this is a worker that must join as a new node. A replaced
+   * certificate may have been stolen, so not even a join token makes it valid again.
+   */
+  async #rejoin(running: ActiveMember, join: ResolvedJoin, signal: AbortSignal): Promise<boolean> {
+    requireSameAddresses(running.member, join);
+    try {
+      await withFirstReachable(join.request.RemoteAddrs ?? [], (address) => running.rejoin(address, signal));
+      return true;
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'certificate-replaced' && running.member.role === 'worker')
+        return false;
+      throw error;
+    }
   }
 
   /** Rejects with `leave-timeout` if the cleanup is slow, for example because the engine hangs. The cleanup then continues. */
@@ -230,11 +246,20 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     return this.#supervisor.stop();
   }
 
-  #describe({ member, managers, role, hasConnected, hasBeenWorker, isDemoted }: ActiveMember): SwarmMembership {
+  #describe({
+    member,
+    managers,
+    role,
+    hasConnected,
+    hasBeenWorker,
+    isDemoted,
+    connectionError,
+  }: ActiveMember): SwarmMembership {
     const { nodeId, advertiseHost: nodeAddr, advertisePort } = member;
     // A node stays active while its role changes. Only a node that starts as a manager waits for its manager component.
     const isReady = this.manager() !== undefined || (hasConnected && (hasBeenWorker || isDemoted));
-    if (!isReady) return { kind: 'pending', nodeId, nodeAddr, isManager: role === 'manager' && !isDemoted };
+    if (!isReady)
+      return { kind: 'pending', nodeId, nodeAddr, isManager: role === 'manager' && !isDemoted, error: connectionError };
     const reported = managers.map((manager) => ({ NodeID: manager.nodeId, Addr: manager.address }));
     const remoteManagers =
       reported.length > 0 ? reported : [{ NodeID: nodeId, Addr: withPort(nodeAddr, advertisePort) }];

@@ -6,6 +6,7 @@ import { uniqueListenAddress } from '../../../test/support/node/listen-address.t
 import { commitChange, initAt, TestNodes } from '../../../test/support/node/nodes.ts';
 import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import type { ResolvedJoin } from '../../api/index.ts';
+import { nodeRemoval } from '../../control/index.ts';
 import { wallClock } from '../../daemon/system.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
 import { readMember } from './member-file.ts';
@@ -188,4 +189,38 @@ test("a worker records the swarm's feature level in its member file", async () =
   await cluster();
   const { memberFile } = new SwarmDirectory(join(directory, 'node2'));
   await expect.poll(() => readMember(memberFile)).toMatchObject({ role: 'worker', featureLevel: 1 });
+});
+
+test('a worker that has left can be removed immediately', async () => {
+  const { manager, worker, id } = await cluster();
+  await expect.poll(() => stateOf(manager, id)).toBe('ready');
+  await worker.leave(signal);
+  await commitChange(
+    manager,
+    (view) => nodeRemoval(view, view.get('node', id) ?? expect.unreachable(), false, 0).changes,
+  );
+  expect(stateOf(manager, id)).toBeUndefined();
+});
+
+test('a worker with a replaced certificate says so, and joins as a new node only with a valid token', async () => {
+  const { manager, worker, joinRequest, id } = await cluster();
+  await worker.stop();
+  await commitChange(manager, (view) => {
+    const node = view.get('node', id) ?? expect.unreachable();
+    const Certificates = (node.Internal.Certificates ?? []).map((listed) => ({ ...listed, Fingerprint: 'newer' }));
+    return [put('node', { ...node, Internal: { ...node.Internal, Certificates } })];
+  });
+  const restored = await open('node2');
+  const pending = { kind: 'pending', nodeId: id, error: expect.stringContaining('old snapshot') };
+  await expect.poll(() => restored.membership()).toMatchObject(pending);
+
+  const request = { ...joinRequest.request, JoinToken: manager.newJoinToken() };
+  await expect(restored.join({ ...joinRequest, request }, signal)).rejects.toMatchObject({
+    code: 'join-token-invalid',
+  });
+  expect(restored.membership()).toMatchObject({ kind: 'pending', nodeId: id });
+
+  await restored.join(joinRequest, signal);
+  expect(restored.membership().kind).toBe('active');
+  expect(restored.report()?.nodeId).not.toBe(id);
 });

@@ -162,12 +162,14 @@ export class LivenessTracker {
 
 function withSession(node: Node, session: Session, SessionOwner: NodeId): Node | undefined {
   const Addr = session.address ?? node.Status.Addr;
-  const { DownSince: _downSince, MarkedDown: _markedDown, ...internal } = node.Internal;
+  const { DownSince: _downSince, MarkedDown: _markedDown, HasLeft, ...internal } = node.Internal;
+  // A node that opens another session has not left after all, for example because its disk was restored.
+  const left = HasLeft && internal.SessionID === session.id && { HasLeft };
   const desired: Node = {
     ...node,
     Description: session.description,
     Status: { State: 'ready', ...(Addr === undefined ? {} : { Addr }) },
-    Internal: { ...internal, SessionID: session.id, BootID: session.bootId, SessionOwner },
+    Internal: { ...internal, ...left, SessionID: session.id, BootID: session.bootId, SessionOwner },
   };
   return equalCanonical(desired, node) ? undefined : desired;
 }

@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '../../base/index.ts';
+import type { Cancel, Clock } from '../clock.ts';
 
 export type WaitOutcome = 'satisfied' | 'timeout' | 'aborted';
 
