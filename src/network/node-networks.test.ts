@@ -418,3 +418,24 @@ describe('rejects only tasks on encrypted networks when there is no tunnel', () 
     await joined;
   });
 });
+
+test('a task waits for a host port that the routing mesh has not released yet', async () => {
+  const { clock, setRecords, networks } = setUp();
+  const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 } as const;
+  const service = { Kind: 'service', Network, ID: 'web' as ServiceId, VirtualIPs: [], Names: [] } as const;
+  setRecords({ ...network, Ingress: true }, node, {
+    ...service,
+    Balance: 'source',
+    Ports: [{ ...port, Mode: 'keep' }],
+  });
+  await settle();
+  await expect(networks.publish(web, [port])).rejects.toMatchObject({ code: 'host-port-in-use' });
+  const prepared = networks.prepare(web, [], [port], signal);
+  await settle();
+  setRecords();
+  for (let step = 0; step < 3; step++) {
+    clock.advance(50);
+    await settle();
+  }
+  expect((await prepared).ports).toEqual([port]);
+});
