@@ -229,6 +229,7 @@ export {
   desiredReplicas,
   drainPolicy,
   forwardsPackets,
+  grantsNetAdmin,
   hasNetAdmin,
   limits,
   maxConcurrent,

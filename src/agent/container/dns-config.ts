@@ -1,5 +1,5 @@
 import type { HostConfig } from '../../engine/index.ts';
-import { hasNameServerInSubnets, isLoopbackAddress } from '../../model/index.ts';
+import { grantsNetAdmin, hasNameServerInSubnets, isLoopbackAddress } from '../../model/index.ts';
 
 /** Whether the engine's resolver forwards queries to the embedded DNS server, or containers query it directly. */
 export type DnsMode = 'forwarded' | 'direct';
@@ -13,17 +13,19 @@ export type DnsMode = 'forwarded' | 'direct';
  * on to the next server.
  *
  * @param addresses The task's addresses, in CIDR notation.
+ * @param ownsRoutes Also keeps all name servers in the list, so that the queries go through the container's VPN.
  */
 export function withServiceDiscovery(
   config: HostConfig,
   addresses: readonly string[],
   nameServer: string,
   mode: DnsMode,
+  ownsRoutes = grantsNetAdmin(config),
 ): HostConfig {
   const { Dns = [], DnsOptions = [] } = config;
   return {
     ...config,
-    Dns: [nameServer, ...(hasNameServerInSubnets(Dns, addresses) ? Dns : Dns.filter(isLoopbackAddress))],
+    Dns: [nameServer, ...(ownsRoutes || hasNameServerInSubnets(Dns, addresses) ? Dns : Dns.filter(isLoopbackAddress))],
     DnsOptions:
       mode === 'direct' ? withDefaultNdots(DnsOptions) : DnsOptions.filter((option) => !isNdotsOption(option)),
   };

@@ -114,7 +114,7 @@ export interface ContainerInspect {
     /** The effective health check. Fields set on the container override those of its image. */
     readonly Healthcheck?: Healthcheck;
   };
-  readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig'>;
+  readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged'>;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }> | null>> | null;

@@ -123,11 +123,14 @@ export function hasNameServerInSubnets(nameServers: readonly string[], subnets: 
  * because only the container can reach them. The same applies to a server in one of the container's `subnets`, and the
  * container then queries all of its servers itself, in their order. Returns `undefined` if none are configured, in
  * which case the host's servers are used.
+ *
+ * @param ownsRoutes Whether the container has NET_ADMIN. It then queries its servers itself, through its VPN if it has one.
  */
 export function upstreamNameServers(
   nameServers: readonly string[],
   subnets: readonly string[],
+  ownsRoutes = false,
 ): readonly string[] | undefined {
-  if (hasNameServerInSubnets(nameServers, subnets)) return [];
+  if (hasNameServerInSubnets(nameServers, subnets) || (ownsRoutes && nameServers.length > 0)) return [];
   return nameServers.length === 0 ? undefined : nameServers.filter((address) => !isLoopbackAddress(address));
 }

@@ -213,6 +213,18 @@ export function forwardsPackets(spec: ServiceSpec): boolean {
   return labelValue(spec, 'ruche.network.forwarding') === 'true';
 }
 
+/** Like `hasNetAdmin`, for a container's host configuration. A Docker Engine reports empty lists as null. */
+export function grantsNetAdmin(config: {
+  readonly Privileged?: boolean;
+  readonly CapAdd?: readonly string[] | null;
+  readonly CapDrop?: readonly string[] | null;
+}): boolean {
+  return (
+    config.Privileged === true ||
+    hasNetAdmin({ CapabilityAdd: [...(config.CapAdd ?? [])], CapabilityDrop: [...(config.CapDrop ?? [])] })
+  );
+}
+
 /** Whether a container gets the NET_ADMIN capability, by name or as part of `ALL`. */
 export function hasNetAdmin({ CapabilityAdd = [], CapabilityDrop = [] }: ContainerSpec = {}): boolean {
   const isNetAdmin = (name: string) => /^(CAP_)?NET_ADMIN$/i.test(name);

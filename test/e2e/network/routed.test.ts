@@ -162,6 +162,42 @@ describe('a cluster behind a router', requiresDockerd, () => {
     expect(await seenBy(`${ADDRESSES.node1}:${port}`)).toBe(CLIENT_ADDRESS);
   });
 
+  test.each([
+    ['task', 'node2'],
+    ['task', 'node3'],
+    ['container', 'node2'],
+    ['container', 'node3'],
+  ] as const)('a %s with NET_ADMIN on %s sends external DNS queries along its own routes', async (kind, node) => {
+    const name = `tunnel-${kind}-${node}`;
+    const flags = '--cap-add NET_ADMIN --network plain --dns 100.64.0.53';
+    if (kind === 'task') await createService(name, `${flags} --constraint node.hostname==${node}`);
+    else await docker(node, `run -d --name ${name} ${flags}`, ...SERVER);
+    const [id, namespace] = [await docker(node, `ps -q -f name=${name}`), await inside(node, name)];
+    // Only the container can reach this address, as with a DNS server behind a tunnel.
+    await shellIn(namespace, 'ip address add 100.64.0.53/32 dev lo');
+    await docker(node, `exec -d ${id} sh -c`, 'echo private.example 100.64.0.53 > /zone; dnsd -c /zone -i 100.64.0.53');
+    const exec = async (script: string) => (await cluster.node(node).docker(['exec', id, 'sh', '-c', script])).stdout;
+    await expect.poll(() => exec('nslookup -type=a private.example 169.254.255.53')).toContain('REFUSED');
+    await expect.poll(() => exec('ping -4 -c1 private.example')).toContain('(100.64.0.53)');
+    await expect.poll(() => exec('timeout 3 wget -qO- web/cgi-bin/who')).toMatch(/^10\.0\./);
+  });
+
+  test('an embedded container behind NAT keeps its port while it joins and leaves networks', async () => {
+    await docker('node1', 'network create --subnet 10.9.0.0/24 local');
+    await docker('node1', 'run -d --name standalone --network plain -p 8103:80', ...SERVER);
+    const target = `${ADDRESSES.node1}:8103`;
+    for (const step of ['network connect secret', 'network connect local', 'network disconnect local']) {
+      await docker('node1', step, 'standalone');
+      expect(await seenBy(target)).toBe(CLIENT_ADDRESS);
+      for (const source of ['10.0.1.200', '10.0.2.200', '10.9.0.200'])
+        expect(await get(cluster.clientNsenterPrefix, `${target}/large`, source)).toHaveLength(2 ** 20);
+      for (const port of [8080, 8103])
+        expect(await get(await inside('node1', 'standalone'), `${ADDRESSES.node1}:${port}/large`)).toHaveLength(
+          2 ** 20,
+        );
+    }
+  });
+
   test('a task forwards the packets of others only while its service has the label', async () => {
     const label = 'ruche.network.forwarding';
     await expect(createService('gateway', `--label ${label}=true`)).rejects.toThrow(

@@ -1,4 +1,5 @@
 // Connects standalone containers to their networks. A task's container gets its network namespace from the agent instead.
+import { grantsNetAdmin } from '../../../model/index.ts';
 import type {
   ContainerNetworking,
   EndpointRequest,
@@ -39,14 +40,14 @@ export async function networkFields(
 }
 
 function sandboxRequest({ id, name, hostname, endpoints = [], create, image }: ContainerRecord): SandboxRequest {
-  const { CapAdd = [], Privileged = false, Dns = [], DnsOptions = [] } = create.HostConfig ?? {};
+  const { Dns = [], DnsOptions = [] } = create.HostConfig ?? {};
   return {
     id,
     name,
     hostname,
     endpoints,
     ports: requestedPorts(create, image.config.ExposedPorts),
-    hasNetAdmin: Privileged || CapAdd.some((name) => /^(ALL|(CAP_)?NET_ADMIN)$/i.test(name)),
+    hasNetAdmin: grantsNetAdmin(create.HostConfig ?? {}),
     dns: { Dns, DnsOptions },
   };
 }

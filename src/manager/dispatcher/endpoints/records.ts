@@ -155,10 +155,10 @@ function nameServersOf(
   { ServiceID, Internal, NetworksAttachments = [] }: Task,
 ): readonly string[] | undefined {
   if (Internal.Attachment !== undefined) return Internal.Attachment.NameServers;
-  const { DNSConfig } = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
-  const configured = DNSConfig?.Nameservers ?? [];
+  const container = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec;
+  const configured = container?.DNSConfig?.Nameservers ?? [];
   const addresses = NetworksAttachments.flatMap(({ Addresses }) => Addresses);
-  return upstreamNameServers(configured, addresses);
+  return upstreamNameServers(configured, addresses, hasNetAdmin(container));
 }
 
 /** Returns one record for each network on which the service has a VIP or that its spec references. */

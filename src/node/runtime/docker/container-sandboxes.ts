@@ -3,7 +3,12 @@ import { isIPv4 } from 'node:net';
 import { type Clock, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine } from '../../../engine/index.ts';
-import { hasNameServerInSubnets, isLoopbackAddress, upstreamNameServers } from '../../../model/index.ts';
+import {
+  grantsNetAdmin,
+  hasNameServerInSubnets,
+  isLoopbackAddress,
+  upstreamNameServers,
+} from '../../../model/index.ts';
 import {
   type ContainerInterface,
   hostNameServers,
@@ -346,6 +351,7 @@ async function containerNameServers(
       nameServers: upstreamNameServers(
         configured.filter((address) => address !== NAME_SERVER),
         subnets,
+        grantsNetAdmin(HostConfig ?? {}),
       ),
     };
   // A container that runs a DNS server may itself be one of the node's upstream servers, which would cause a loop.

@@ -167,7 +167,7 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
       ...member.sandbox,
       path,
       ports,
-      dns: withServiceDiscovery(request.dns, addresses, NAME_SERVER, 'direct'),
+      dns: withServiceDiscovery(request.dns, addresses, NAME_SERVER, 'direct', request.hasNetAdmin),
     };
     const linked = this.#link(member);
     // The engine receives the error when it awaits `linked`.

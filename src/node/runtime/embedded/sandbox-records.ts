@@ -31,6 +31,7 @@ export function toLocalEndpoints(
   const NameServers = upstreamNameServers(
     request.dns.Dns ?? [],
     endpoints.flatMap(({ addresses }) => addresses),
+    request.hasNetAdmin,
   );
   return ranked.map((endpoint, RouteRank) => {
     const { aliases = [], mac } = settingsOf(endpoint) ?? {};
