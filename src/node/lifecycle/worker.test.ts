@@ -71,7 +71,13 @@ test('a worker knows its managers, restarts without them, and leaves no state be
   await manager.stop();
   await worker.stop();
   const restarted = await open('node2');
-  expect(restarted.membership()).toEqual({ kind: 'pending', nodeId: id, nodeAddr: '127.0.0.1', isManager: false });
+  expect(restarted.membership()).toEqual({
+    kind: 'pending',
+    nodeId: id,
+    nodeAddr: '127.0.0.1',
+    isManager: false,
+    error: expect.stringContaining('not connected to a manager'),
+  });
   const managerAgain = await open('node1');
   await expect.poll(() => restarted.membership()).toMatchObject(workerMembership);
   await expect.poll(() => stateOf(managerAgain, id)).toBe('ready');
