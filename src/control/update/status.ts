@@ -1,4 +1,4 @@
-import { type Service, type TaskId, type UpdateStatus } from '../../model/index.ts';
+import type { Service, TaskId, UpdateStatus } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
