@@ -1,6 +1,6 @@
 import { formatMs, type Instant } from '../../base/index.ts';
 import { WAITING_MESSAGE } from '../../control/index.ts';
-import { isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
+import { isDirty, isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   isJob,
@@ -68,6 +68,27 @@ export function serviceProblems(view: View, service: Service, now: Instant): Pro
   return Array.from(groups.values(), ({ finding, count }) => toProblem(view, finding, count)).sort(
     (a, b) => rank(a) - rank(b) || b.Count - a.Count,
   );
+}
+
+/** Returns a problem if a replica has recently failed more than once with the current spec, even if it runs now. */
+export function crashLoopOf(view: View, service: Service, now: Instant): Problem | undefined {
+  const failed: Task[] = [];
+  for (const task of view.tasksOfService(service.ID))
+    if (
+      task.Status.State === 'failed' &&
+      task.Internal.AppliedAt > now - RECENT_FAILURE_MS &&
+      !isDirty(view, service, task)
+    )
+      failed.push(task);
+  if (failed.length < 2) return undefined;
+  const placeOf = ({ Slot, NodeID }: Task) => Slot || NodeID;
+  const occupied = new Set([...view.tasksOfService(service.ID)].filter(isLive).map(placeOf));
+  const looping = [...Map.groupBy(failed, placeOf)].filter(([place, tasks]) => tasks.length > 1 && occupied.has(place));
+  const task = newestOf(looping.flatMap(([, tasks]) => tasks));
+  const cause = task && causeOf(view, task, now);
+  if (task === undefined || cause === undefined) return undefined;
+  const Message = `failing repeatedly: ${cause.Message}`;
+  return toProblem(view, { task, cause: { ...cause, Message }, isCurrent: false }, looping.length);
 }
 
 function isOnActiveNode(view: View, task: Task | undefined): boolean {

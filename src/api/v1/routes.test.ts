@@ -57,6 +57,14 @@ const oneShot = { spec: { TaskTemplate: { RestartPolicy: { Condition: 'none' as 
 test.each<[string, string, ClusterInput]>([
   ['healthy', 'all replicas run', { tasks: [running] }],
   ['degraded', 'a replica is missing', { tasks: [crashed] }],
+  ['healthy', 'a replica has crashed once', { tasks: [crashed, running] }],
+  ['degraded', 'a replica runs between crashes', { tasks: [crashed, crashed, running] }],
+  ['healthy', 'a crash loop has ended', { tasks: [{ ...crashed, internal: { AppliedAt: 1 } }, crashed, running] }],
+  [
+    'healthy',
+    'a crashing replica was scaled away',
+    { tasks: [running, { ...crashed, slot: 2 }, { ...crashed, slot: 2 }] },
+  ],
   ['degraded', 'a node is down', { tasks: [running], nodes: [{}, { state: 'down' }] }],
   ['healthy', 'a drained node is down', { tasks: [running], nodes: [{}, { state: 'down', availability: 'drain' }] }],
   [
@@ -84,6 +92,11 @@ test.each<[string, string, ClusterInput]>([
   const status = await (await serve(input))('status');
   expect(findViolation(statusSchema, status)).toBeUndefined();
   expect(status.Health).toBe(health);
+});
+
+test.each([[[crashed]], [[crashed, restarting]]])('a failing global service still desires its task', async (tasks) => {
+  const get = await serve({ service: global, tasks: tasks.map((task) => ({ ...task, slot: 0 })) });
+  expect((await get('status')).Services.Unconverged).toMatchObject([{ Service: { RunningTasks: 0, DesiredTasks: 1 } }]);
 });
 
 test.each(['feed?cursor=12', 'feed?kinds=task,pod', 'nodes/node1/usage?window=1h'])('rejects %s', async (path) => {

@@ -10,7 +10,7 @@ import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import type { Operation } from './openapi.ts';
-import { serviceProblems } from './problems.ts';
+import { crashLoopOf, serviceProblems } from './problems.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 
@@ -109,7 +109,7 @@ async function serviceStatuses(manager: ManagerPort): Promise<Pick<ClusterStatus
   return { Services, Rollouts: Rollouts.sort(byName) };
 }
 
-/** Returns an entry for a service that is missing tasks, or none. */
+/** Returns an entry for a service that is missing tasks or is in a crash loop, or none. */
 function unconverged(
   view: View,
   service: Service,
@@ -117,7 +117,9 @@ function unconverged(
   now: Instant,
 ): ClusterStatus['Services']['Unconverged'] {
   const isShort = Service.RunningTasks < Service.DesiredTasks;
-  // The counts of other modes do not reveal failures, because a task that awaits its restart is not counted as desired.
+  const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
+  if (loop !== undefined) return [{ Service, Problem: loop }];
+  // The counts of other modes do not reveal every failure.
   if (Service.Mode === 'replicated' && !isShort) return [];
   const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);
   if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];

@@ -1,5 +1,7 @@
 // Summaries are small, and they contain no environment values, commands, secrets or config data.
-import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
+
+import { mayRunGlobal } from '../../control/restart/index.ts';
+import { isDirty, isKnownToRun, isLive } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   diskPressureOf,
@@ -57,7 +59,7 @@ export function summarizeNode(node: Node): NodeSummary {
   };
 }
 
-/** Summarizes a service. Its tasks are read only if it is a job or has an unfinished rollout. */
+/** Summarizes a service. Its tasks are read only if it is global, is a job or has an unfinished rollout. */
 export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const Stack = stackOf(service);
@@ -70,6 +72,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     Mode: serviceModeKind(Spec),
     Image: Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
     ...serviceStatus(view, service),
+    ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
     Ports: (Endpoint?.Ports ?? []).map((port) => ({
       Protocol: port.Protocol ?? 'tcp',
       TargetPort: Number(port.TargetPort ?? 0),
@@ -83,6 +86,17 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
       },
     }),
   };
+}
+
+/** Counts the nodes that should run a global service. Swarm's count omits those on which the task has failed. */
+function countNodes(view: View, service: Service): number {
+  const nodes = new Set<string>();
+  for (const task of view.tasksOfService(service.ID)) {
+    const { NodeID = '', Status } = task;
+    const hasFailed = Status.State === 'failed' || Status.State === 'rejected';
+    if (isLive(task) || (hasFailed && mayRunGlobal(service, view.get('node', NodeID)))) nodes.add(NodeID);
+  }
+  return nodes.size;
 }
 
 function countUpdated(view: View, service: Service): number {
