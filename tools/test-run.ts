@@ -3,6 +3,7 @@ import { chmodSync, mkdtempSync, readdirSync, readFileSync, renameSync, statSync
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { messageOf } from '../src/base/index.ts';
 import { removeCgroups } from '../src/lab/processes.ts';
 import { ownerName } from '../src/node/index.ts';
 import { identify, ifExists, isAlive } from '../src/os/index.ts';
@@ -30,7 +31,11 @@ export async function removeAbandonedRuns(): Promise<void> {
     if (!basename(directory).startsWith(PREFIX)) continue;
     if (ifExists(() => statSync(directory))?.uid !== process.getuid?.()) continue;
     const owner = ifExists(() => readFileSync(join(directory, OWNER_FILE), 'utf8'));
-    if (owner !== undefined && !(await isAlive(JSON.parse(owner)))) await removeRun(directory);
+    if (owner === undefined || (await isAlive(JSON.parse(owner)))) continue;
+    // What another checkout has left behind must not fail this run. The next run tries again.
+    await removeRun(directory).catch((error: unknown) =>
+      process.stderr.write(`Cannot remove the abandoned test run ${directory}: ${messageOf(error)}\n`),
+    );
   }
 }
 
