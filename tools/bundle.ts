@@ -7,6 +7,9 @@ import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
 /** The minimum supported major version of Node.js. */
 const NODE_MAJOR = 24;
 
+/** These commands run from src/cli/client-main.ts, because compiling the whole daemon would take most of their time. */
+export const CLIENT_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
+
 /**
  * Runs first, on whichever Node.js version is installed, so it uses only old syntax. The bundle has no import
  * statements, because an older Node.js would reject the import of a missing name with an unhelpful error.
@@ -92,15 +95,29 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     sourcemap: 'external',
     legalComments: 'external',
   });
+  const isClient = `${JSON.stringify(CLIENT_COMMANDS)}.includes(process.argv[2])`;
   await mkdir(dirname(outfile), { recursive: true });
   for (const { path, text } of outputFiles) {
     const isProgram = path === resolve(outfile);
     await writeFile(
       path,
-      isProgram ? `${prelude}\n${await withCompiledCode('ruche', text, 'require, bundleUrl')}` : text,
+      isProgram
+        ? `${prelude}\nif(${isClient}){${await bundleClient(plugins)}}else{${await withCompiledCode('ruche', text, 'require, bundleUrl')}}\n`
+        : text,
     );
   }
   await chmod(outfile, 0o755);
+}
+
+async function bundleClient(plugins: Plugin[]): Promise<string> {
+  const { outputFiles } = await build({
+    ...common,
+    ...asFunction,
+    entryPoints: ['src/cli/client-main.ts'],
+    plugins: [undiciSubset, ...plugins],
+    define: { 'import.meta.url': 'bundleUrl' },
+  });
+  return withCompiledCode('ruche-client', outputFiles[0]?.text ?? '', 'require, bundleUrl');
 }
 
 /**

@@ -1,10 +1,4 @@
-import { messageOf } from '../base/index.ts';
 import { createProgram } from './program.ts';
+import { runProgram } from './root.ts';
 
-createProgram()
-  .parseAsync()
-  .catch((error: unknown) => {
-    process.exitCode = 1;
-    // Exit explicitly, because handles left open by a failed start would keep the process alive.
-    process.stderr.write(`ruche: ${messageOf(error)}\n`, () => process.exit());
-  });
+runProgram(createProgram());

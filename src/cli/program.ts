@@ -1,4 +1,4 @@
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import { registerEndpoint, registerSso } from './access/endpoint.ts';
 import { registerLogin } from './access/login.ts';
 import { registerToken, registerUser } from './access/users.ts';
@@ -14,16 +14,13 @@ import { registerImage } from './image.ts';
 import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
 import { registerPortForward } from './port-forward.ts';
+import { createRoot } from './root.ts';
 import { registerStatus } from './status.ts';
 import { version } from './version.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
 export function createProgram(): Command {
-  const program = new Command('ruche')
-    .description('A container orchestrator compatible with Docker Swarm mode. Manage it with the docker CLI.')
-    .version(version, '-v, --version', 'Print the version')
-    .enablePositionalOptions()
-    .showHelpAfterError('(run with --help for usage)');
+  const program = createRoot();
 
   program
     .command('version')

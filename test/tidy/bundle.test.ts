@@ -4,7 +4,7 @@ import { copyFile, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { bundle } from '../../tools/bundle.ts';
+import { bundle, CLIENT_COMMANDS } from '../../tools/bundle.ts';
 import { skipUnless } from '../support/skip.ts';
 
 /** The system Node.js, which is outdated on many hosts. */
@@ -31,6 +31,10 @@ describe('the bundle', () => {
     const installed = join(directory, 'ruche');
     await copyFile(file, installed);
     expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche [0-9.]+ /);
+  });
+
+  test.each(CLIENT_COMMANDS)('has the command %s in its client program', async (name) => {
+    expect((await run(process.execPath, [file, name, '--help'])).stdout).toContain(`Usage: ruche ${name} `);
   });
 
   test('has no import statements, which an older Node.js would reject before the version check runs', async () => {

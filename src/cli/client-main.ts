@@ -1,0 +1,12 @@
+// The bundle runs this smaller program for the commands that `CLIENT_COMMANDS` in tools/bundle.ts lists.
+import { registerDialStdio } from './connection.ts';
+import { addExamples } from './examples.ts';
+import { registerExec } from './exec.ts';
+import { registerExplain } from './explain.ts';
+import { createRoot, runProgram } from './root.ts';
+import { registerStatus } from './status.ts';
+
+const program = createRoot();
+for (const register of [registerDialStdio, registerExec, registerExplain, registerStatus]) register(program);
+addExamples(program);
+runProgram(program);
