@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 import { EndpointListener } from './access/endpoint-listener.ts';
 import { AccessGate } from './access/gate.ts';
+import { auditRequests } from './audit/middleware.ts';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
@@ -49,7 +50,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   // Every open stream listens to this signal.
   setMaxListeners(0, stopping.signal);
   const locator = new ContainerLocator(ports);
-  const gate = new AccessGate(ports, locator);
+  const gate = new AccessGate(ports, locator, stopping.signal);
   const endpoint = new EndpointListener(ports, (tls) => {
     const options = { ...pipeline, standard: { ...standard, ...browserHeaders } };
     return createHttpServer({ ...options, transport: { kind: 'https', tls } }) as HttpsServer;
@@ -64,6 +65,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
     router: new Router(createRoutes(ports, journal, endpoint).map((route) => withRemoteTasks(ports, locator, route))),
     middleware: [
       ...(ports.middleware ?? []),
+      ...(ports.audit ? [auditRequests(ports, ports.audit, locator)] : []),
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
       gate.middleware,

@@ -3,7 +3,7 @@
  * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
- * - `access/` has the HTTPS endpoint, its users and their permissions.
+ * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
  * - `v1/` is Ruche's own API, under `/ruche/v1`.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
@@ -18,6 +18,8 @@ export type {
   UserInfo,
 } from './access/schemas.ts';
 export { createApi } from './api.ts';
+export { AuditLog } from './audit/log.ts';
+export type { AuditRecord, AuditReport } from './audit/schemas.ts';
 export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export { engineVersion } from './http/path.ts';
@@ -37,6 +39,7 @@ export type {
   ResolvedJoin,
   SwarmControl,
   SwarmMembership,
+  TunnelCaller,
   TunnelsPort,
 } from './ports.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';

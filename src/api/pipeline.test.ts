@@ -77,7 +77,7 @@ type Client = https.RequestOptions;
 
 /** Each function starts a listener and returns the options to connect to it, and the caller that the pipeline should see. */
 const listeners: Record<
-  Exclude<Caller['kind'], 'node' | 'https'>,
+  Extract<Caller['kind'], 'unix' | 'tcp' | 'tls'>,
   () => Promise<{ client: Client; caller: unknown }>
 > = {
   async unix() {

@@ -15,6 +15,7 @@ import type {
   UsageReport,
 } from '../model/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
+import type { AuditLog } from './audit/log.ts';
 import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
 import type { Middleware } from './http/pipeline.ts';
 import type { RouteHandlers } from './http/route.ts';
@@ -213,12 +214,20 @@ export interface ApiEvent {
   readonly stack?: string;
 }
 
+/** The origin of a tunnel: a manager that forwards a request, or the read-only socket of any node. */
+export interface TunnelCaller {
+  readonly kind: 'node' | 'viewer';
+  readonly nodeId: NodeId;
+}
+
 /** API connections between nodes, over the cluster's mutual TLS. */
 export interface TunnelsPort {
   /** Connects to the API of another node. If the connection fails later, it is destroyed with a `RucheError`. */
   openTunnel(node: Node, signal: AbortSignal): Promise<Duplex>;
-  /** Sets the function that serves incoming connections. `from` is the manager that opened or relayed one. */
-  acceptTunnels(accept: (connection: Duplex, from: NodeId) => void): void;
+  /** Connects to the read-only API of a manager. Workers can call this too. */
+  openViewerTunnel(manager: NodeId, signal: AbortSignal): Promise<Duplex>;
+  /** Sets the function that serves incoming connections. */
+  acceptTunnels(accept: (connection: Duplex, caller: TunnelCaller) => void): void;
 }
 
 /** Access to this node's containers that is the same for both engines. */
@@ -279,6 +288,7 @@ export interface ApiPorts {
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;
+  readonly audit?: AuditLog;
   readonly tunnels?: TunnelsPort;
   /** Runs for every request, before the built-in middleware. */
   readonly middleware?: readonly Middleware[];

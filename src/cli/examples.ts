@@ -40,6 +40,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'source <(ruche completion zsh)   # in ~/.zshrc, after compinit',
     'ruche completion fish > ~/.config/fish/completions/ruche.fish',
   ],
+  'ruche audit': [
+    'ruche audit --since 2h --object shop_',
+    'ruche audit --user alice --action exec',
+    'ruche audit --result denied --json',
+  ],
   'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
   'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
   'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],

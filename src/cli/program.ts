@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { registerEndpoint, registerSso } from './access/endpoint.ts';
 import { registerLogin } from './access/login.ts';
 import { registerToken, registerUser } from './access/users.ts';
+import { registerAudit } from './audit.ts';
 import { registerBackup } from './backup.ts';
 import { registerCompletion } from './completion.ts';
 import { registerDialStdio } from './connection.ts';
@@ -37,6 +38,7 @@ export function createProgram(): Command {
   registerSso(program);
   registerExec(program);
   registerPortForward(program);
+  registerAudit(program);
   registerBackup(program);
   registerDoctor(program);
   registerStatus(program);

@@ -1,8 +1,10 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
+import { join } from 'node:path';
 import {
   type ApiListener,
+  AuditLog,
   checkListener,
   createApi,
   type EngineInfoPort,
@@ -18,6 +20,7 @@ import {
   type NodeEngine,
   openDocker,
   openEmbedded,
+  ownerName,
   requireSameEngine,
   requireSupportedLevel,
   SwarmNode,
@@ -83,12 +86,22 @@ async function start(
 
   const context = { ...systemEnvironment(), configuration, log, version };
   const groupId = await socketGroupId(listeners.find(({ kind }) => kind === 'unix'));
-  const apiSocket = new ContainerApiSocket({ ...context, groupId });
+  // Several daemons can share a run directory.
+  const owner = ownerName(configuration.stateDirectory);
+  const listenerFor = (caller: 'mounted' | 'viewer') =>
+    ({ kind: 'unix', caller, path: join(configuration.runDirectory, `${owner}-${caller}.sock`) }) as const;
+  const socketFor = (caller: 'mounted' | 'viewer') =>
+    new ContainerApiSocket({ ...context, groupId, caller, upstream: listenerFor(caller).path });
+  const [apiSocket, viewerSocket] = [socketFor('mounted'), socketFor('viewer')];
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
-  const node = await openEngine(context, apiSocket.resolveBindSource);
+  const node = await openEngine(context, (source) =>
+    apiSocket.resolveBindSource(source).then(viewerSocket.resolveBindSource),
+  );
   shutdown.add('engine', () => node.close());
   await apiSocket.open(node.socketUsers);
   shutdown.add('API socket of containers', () => apiSocket.close());
+  await viewerSocket.open(node.socketUsers);
+  shutdown.add('read-only API socket', () => viewerSocket.close());
 
   const swarm = await SwarmNode.open({
     ...context,
@@ -99,7 +112,10 @@ async function start(
   shutdown.add('swarm node', () => swarm.stop());
 
   const { clock, wall, random } = context;
+  const audit = new AuditLog({ directory: join(configuration.stateDirectory, 'audit'), clock, log });
+  shutdown.add('audit log', () => audit.close());
   const api = createApi({
+    audit,
     clock,
     wall,
     random,
@@ -116,6 +132,7 @@ async function start(
     timeRequest: collector.timeRequest,
   });
   shutdown.add('api', () => api.close());
+  for (const caller of ['mounted', 'viewer'] as const) await api.listen(listenerFor(caller));
   for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
 
   if (metricsServer !== undefined) shutdown.add('readiness', metricsServer.attach({ swarm, engine: node.info }));

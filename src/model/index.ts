@@ -201,6 +201,7 @@ export {
   type SecretSpec,
   secretSpecSchema,
 } from './secret/secret.ts';
+export { DOCKER_SOCKETS, hasViewerSocket, VIEWER_SOCKET_SOURCE } from './service/api-socket.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {
   ContainerSpec,

@@ -11,6 +11,7 @@ export {
   type AttachableNetwork,
   type AttachedContainer,
   apiTunnel,
+  apiViewer,
   certificateRenew,
   clusterMethods,
   imageArchive,

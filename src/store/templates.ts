@@ -1,4 +1,11 @@
-import { equalCanonical, type Service, type ServiceSpec, type TaskTemplate, taskSpecOf } from '../model/index.ts';
+import {
+  equalCanonical,
+  hasViewerSocket,
+  type Service,
+  type ServiceSpec,
+  type TaskTemplate,
+  taskSpecOf,
+} from '../model/index.ts';
 
 /** The templates that a service's accepted spec references. See `Change` for the rules. */
 export interface ChosenTemplate {
@@ -53,11 +60,19 @@ function buildTemplate(
 }
 
 function matchesSpec(template: TaskTemplate, spec: ServiceSpec): boolean {
-  return equalCanonical(template.Spec, taskSpecOf(spec)) && equalCanonical(template.EndpointSpec, spec.EndpointSpec);
+  return (
+    equalCanonical(template.Spec, taskSpecOf(spec)) &&
+    equalCanonical(template.EndpointSpec, spec.EndpointSpec) &&
+    hasViewerSocket(template.ServiceLabels) === hasViewerSocket(spec.Labels)
+  );
 }
 
 function hasSameTemplate(a: ServiceSpec, b: ServiceSpec): boolean {
-  return equalCanonical(taskSpecOf(a), taskSpecOf(b)) && equalCanonical(a.EndpointSpec, b.EndpointSpec);
+  return (
+    equalCanonical(taskSpecOf(a), taskSpecOf(b)) &&
+    equalCanonical(a.EndpointSpec, b.EndpointSpec) &&
+    hasViewerSocket(a.Labels) === hasViewerSocket(b.Labels)
+  );
 }
 
 function isSameRow(a: TaskTemplate, b: TaskTemplate): boolean {

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import type { Exchange } from '../../src/api/http/exchange.ts';
 import { json } from '../../src/api/http/response.ts';
 import type { Route } from '../../src/api/http/route.ts';
-import { type ApiPorts, createApi } from '../../src/api/index.ts';
+import { type ApiPorts, AuditLog, createApi } from '../../src/api/index.ts';
 import { routeTable } from '../../src/api/routes.ts';
 import { STACK_LABEL } from '../../src/api/swarm/stacks.ts';
 import { assert } from '../../src/base/index.ts';
@@ -58,7 +58,17 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
     engineResponse: {} as unknown,
   };
   const solo = { Id: 'solo', Name: '/solo', Config: { Labels: inStack('shop') } } as unknown as ContainerInspect;
+  const log = { info: () => undefined, warn: (fields: object, event: string) => assert(false, event, { fields }) };
+  const audit = new AuditLog({ directory: join(directory, 'audit'), clock, log });
+  let denials = 0;
+  /** Throws unless the stored audit records account for every denial so far. */
+  const checkAudited = async () => {
+    const records = await audit.query(({ Result }) => Result === 'denied', denials + 1);
+    const recorded = records.reduce((sum, { Count = 1 }) => sum + Count, 0);
+    assert(recorded === denials, 'every denied request is audited', { recorded, denials });
+  };
   const ports: ApiPorts = {
+    audit,
     ...createPorts(swarm, random, []),
     clock,
     wall: { now: () => Date.now() + state.skewMs },
@@ -75,9 +85,11 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
       }),
     },
     middleware: [
-      (exchange, next) => {
+      async (exchange, next) => {
         state.last = exchange;
-        return next();
+        const response = await next();
+        if (exchange.denial !== undefined || [401, 403, 429].includes(response.status)) denials++;
+        return response;
       },
     ],
   };
@@ -140,11 +152,19 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
         (await root('POST', '/ruche/v1/credentials', { Name: 'test', User: Name, TTLSeconds: 3_600 })).Token,
       );
     },
+    /** Adds the listener of a socket that containers mount, and returns a function that sends requests to it. */
+    async socketFor(caller: 'mounted' | 'viewer') {
+      const path = join(directory, caller);
+      await api.listen({ kind: 'unix', path, caller });
+      return createRequester(path);
+    },
+    /** Stops the API. It throws if any denied request is missing from the audit log. */
     async stop() {
       agent.destroy();
       await swarm.leave();
       await api.close(0);
-      await rm(directory, { recursive: true });
+      await audit.close();
+      await checkAudited().finally(() => rm(directory, { recursive: true }));
     },
   };
 }

@@ -1,10 +1,13 @@
+import { posix } from 'node:path';
 import { baseError } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
 import {
   type ContainerSpec,
+  DOCKER_SOCKETS,
   expandContainer,
   genericResourceEnv,
   stopGraceMs as graceMs,
+  hasViewerSocket,
   NODE_ID_LABEL,
   type NodeDescription,
   type PayloadFile,
@@ -18,6 +21,7 @@ import {
   type TemplateContext,
   taskDisplayName,
   taskTemplateContext,
+  VIEWER_SOCKET_SOURCE,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
@@ -59,9 +63,19 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('StopSignal', nonEmptyString(spec.StopSignal)),
     ...optionalField('StopTimeout', stopTimeout),
     ...optionalField('Healthcheck', spec.Healthcheck),
-    HostConfig: hostConfig(template.Spec, spec),
+    HostConfig: hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
   };
   return { name, create, files: payloadFiles(spec), context };
+}
+
+/** Mounts the read-only API socket. It also replaces every mount of the Docker socket, which would give full access. */
+function withViewerSocket(spec: ContainerSpec): ContainerSpec {
+  const isSocket = (path = '') => DOCKER_SOCKETS.some((socket) => socket === posix.resolve('/', path));
+  const socketAt = (Target = '') => ({ Type: 'bind', Source: VIEWER_SOCKET_SOURCE, Target, ReadOnly: true }) as const;
+  const others = (spec.Mounts ?? [])
+    .filter(({ Target = '' }) => posix.resolve('/', Target) !== DOCKER_SOCKETS[0])
+    .map((mount) => (isSocket(mount.Source) ? socketAt(mount.Target) : mount));
+  return { ...spec, Mounts: [...others, socketAt(DOCKER_SOCKETS[0])] };
 }
 
 /** Returns the container and task name, `<service>.<slot>.<task ID>`. A global task uses its node ID as the slot. */

@@ -37,6 +37,10 @@ export const accessError = defineErrors({
     message: () =>
       'this manager has no leader and may have missed a revocation, so users can only read; use another manager or the local socket',
   },
+  'viewer-no-manager': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `the read-only socket cannot reach a manager (${reason})`,
+  },
   'access-request-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'user-name-taken': { kind: 'conflict', message: ({ name }: { name: string }) => `user ${name} already exists` },
 });
@@ -46,6 +50,8 @@ export const invalid = (reason: string) => accessError('access-request-invalid',
 
 /** Returns the denial that an error stands for, or `undefined` if it has another cause. */
 export function denialOf(error: unknown): Denial | undefined {
+  if (error instanceof RucheError && error.code === 'origin-forbidden')
+    return { stage: 'authorization', reason: 'the request comes from another origin' };
   if (!(error instanceof RucheError && error.code in accessError.definitions)) return undefined;
   const { code, kind, message: reason, params } = error;
   if (kind === 'unauthorized') return { stage: 'authentication', reason };

@@ -10,6 +10,7 @@ import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter } from './filters.ts';
 import { endpointOf, findIdentity, type Presented, presentedBy, requireIdentity, wallTime } from './identity.ts';
 import { adminOnly, type Rule, ruleFor } from './rules.ts';
+import { ViewerSocket } from './viewer-socket.ts';
 
 /** A manager that has had no leader for this long may have missed a revocation. An election takes much less time. */
 export const MAX_LEADERLESS_MS = 10_000;
@@ -21,12 +22,14 @@ const AMBIGUOUS_PATH = /[#?\\%]|\/\.\.?(\/|$)/;
 export class AccessGate {
   readonly #ports: ApiPorts;
   readonly #locator: ContainerLocator;
+  readonly #viewer: ViewerSocket;
   readonly #open = new Map<Exchange, Presented>();
   #leaderSeenAt: Instant = Number.NEGATIVE_INFINITY;
 
-  constructor(ports: ApiPorts, locator: ContainerLocator) {
+  constructor(ports: ApiPorts, locator: ContainerLocator, stopping: AbortSignal) {
     this.#ports = ports;
     this.#locator = locator;
+    this.#viewer = new ViewerSocket(ports, stopping);
   }
 
   /** Sets `Exchange.identity`, which outer middleware can read once `next` has returned. */
@@ -35,6 +38,7 @@ export class AccessGate {
 
   /** Disconnects the open requests whose credential is no longer valid, or whose user has lost a grant. */
   sweep(): void {
+    this.#viewer.sweep();
     const manager = this.#ports.swarm.manager();
     if (manager?.leader() !== undefined) this.#leaderSeenAt = this.#ports.clock.now();
     const view = manager?.view();
@@ -54,6 +58,7 @@ export class AccessGate {
   }
 
   async #serve(exchange: Exchange, next: () => Promise<ApiResponse>): Promise<ApiResponse> {
+    if (exchange.caller.kind === 'viewer') return this.#viewer.serve(exchange, exchange.caller.nodeId, next);
     const rule = ruleFor(exchange.route) ?? adminOnly;
     const { origin, host } = exchange.request.headers;
     if (origin !== undefined && URL.parse(origin)?.host !== host) throw denied('the request comes from another origin');
@@ -110,10 +115,12 @@ export class AccessGate {
 function isTrusted(caller: Caller): boolean {
   switch (caller.kind) {
     case 'unix':
+    case 'mounted':
     case 'node':
     case 'tcp':
     case 'tls':
       return true;
+    case 'viewer':
     case 'https':
       return false;
     default:

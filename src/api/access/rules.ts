@@ -52,6 +52,7 @@ type Rules<Key extends string> = Readonly<Partial<Record<Key, Rule | 'public'>>>
 
 const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   system: { read: anyUser },
+  audit: { list: adminOnly },
   event: { list: allStacks },
   cluster: { read: allStacks, create: adminOnly, update: adminOnly, export: adminOnly },
   node: { list: anyUser, read: anyUser, update: nodes, delete: nodes },

@@ -9,9 +9,13 @@ import type { RouteInfo } from './route.ts';
 /** The abort reason after a stream has ended. It is shared because capturing a stack trace is slow. */
 const completed = new Error('the request completed');
 
-/** How the client is connected. A task that mounts the API socket uses the node's socket, so its caller is `unix`. */
+/** How the client is connected. */
 export type Caller =
   | { readonly kind: 'unix' }
+  /** A container that mounts the API socket. It has full access. */
+  | { readonly kind: 'mounted' }
+  /** The read-only socket of this node, or of the node `nodeId`. */
+  | { readonly kind: 'viewer'; readonly nodeId?: NodeId }
   /** A manager that forwards a request through a tunnel. The request has passed the pipeline of the first manager. */
   | { readonly kind: 'node'; readonly nodeId: NodeId }
   /** TCP without TLS, which is allowed only on the loopback interface. */
@@ -68,6 +72,8 @@ export class Exchange {
   loginName: string | undefined;
   /** Set if access control has rejected the request. Outer middleware can read it after `next`. */
   denial: Denial | undefined;
+  /** The body, once `readBody` has returned it. */
+  bufferedBody: Buffer | undefined;
   readonly #output: Writable;
   readonly #readUpgradeBody: Incoming['readUpgradeBody'];
   #query: URLSearchParams | undefined;
@@ -157,6 +163,7 @@ export class Exchange {
     this.#body ??= this.#readUpgradeBody?.() ?? readRequestBody(this.request, limitBytes);
     const body = await this.#body;
     if (body.length > limitBytes) throw apiError('body-too-large', { limitBytes });
+    this.bufferedBody = body;
     return body;
   }
 

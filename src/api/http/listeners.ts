@@ -13,6 +13,8 @@ export type ApiListener =
       readonly path: string;
       /** The group that may use the socket in addition to root. Defaults to root's group. */
       readonly group?: string;
+      /** Set if the socket serves containers. */
+      readonly caller?: 'mounted' | 'viewer';
     }
   | {
       readonly kind: 'tcp';
@@ -37,7 +39,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 
 /** Returns the transport of a listener. Throws if the listener would accept unauthenticated remote clients. */
 export function secureListener(listener: ApiListener): Transport {
-  if (listener.kind === 'unix') return { kind: 'unix' };
+  if (listener.kind === 'unix') return { kind: listener.caller ?? 'unix' };
   if (listener.tls !== undefined) {
     return {
       kind: 'tls',

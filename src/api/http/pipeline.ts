@@ -116,7 +116,8 @@ function withDeadline(response: Promise<ApiResponse>, exchange: Exchange): Promi
   });
 }
 
-function cancelWhenStopping(exchange: Exchange, stopping: AbortSignal): void {
+/** Cancels a request when the API stops, unless it has ended by then. */
+export function cancelWhenStopping(exchange: Exchange, stopping: AbortSignal): void {
   const stop = () => exchange.cancel('the daemon is shutting down');
   if (stopping.aborted) stop();
   if (stopping.aborted || exchange.isClosed) return;

@@ -10,6 +10,7 @@ export type Resource =
   | 'plugin'
   | 'registry'
   | 'event'
+  | 'audit'
   /** The caller's own login. */
   | 'session'
   /** The node and its engine as a whole: ping, version, info and disk usage. */

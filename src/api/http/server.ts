@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { addAbortSignal, type Duplex } from 'node:stream';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { assert, RucheError } from '../../base/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import type { TunnelCaller } from '../ports.ts';
 import { readUpgradeBody } from './body.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming } from './exchange.ts';
@@ -32,7 +32,7 @@ const MAX_HEADER_BYTES = 64 * 1024;
 
 /** How clients connect to a listener. It determines the `Caller` of their requests. */
 export type Transport =
-  | { readonly kind: 'unix' | 'tcp' | 'node' }
+  | { readonly kind: 'unix' | 'mounted' | 'viewer' | 'tcp' | 'node' }
   | { readonly kind: 'tls' | 'https'; readonly tls: TlsOptions };
 
 export interface HttpOptions extends Pipeline {
@@ -98,8 +98,8 @@ export function createHttpServer(options: HttpOptions): Server {
 const callers = new WeakMap<Duplex, Caller>();
 
 /** Serves a connection from another node. The server's transport must be `node`. */
-export function serveTunnel(server: Server, connection: Duplex, nodeId: NodeId): void {
-  callers.set(connection, { kind: 'node', nodeId });
+export function serveTunnel(server: Server, connection: Duplex, caller: TunnelCaller): void {
+  callers.set(connection, caller);
   server.emit('connection', connection);
 }
 
@@ -108,7 +108,7 @@ export function serveTunnel(server: Server, connection: Duplex, nodeId: NodeId):
  * not be mistaken for a Unix socket.
  */
 function identifyCaller({ kind }: Transport, socket: Socket): Caller {
-  if (kind === 'unix') return { kind };
+  if (kind === 'unix' || kind === 'mounted' || kind === 'viewer') return { kind };
   let caller = callers.get(socket);
   if (caller === undefined) {
     assert(kind !== 'node', 'a tunnel must be served with serveTunnel');

@@ -87,7 +87,7 @@ export async function forward(
 }
 
 /** Resolves when the response headers have arrived. After an upgrade, the tunnel carries the raw stream. */
-function send(tunnel: Duplex, exchange: Exchange, upgradeBody: Buffer | undefined): Promise<IncomingMessage> {
+export function send(tunnel: Duplex, exchange: Exchange, upgradeBody: Buffer | undefined): Promise<IncomingMessage> {
   const { rawPath, query } = exchange.target;
   return new Promise((resolve, reject) => {
     const upgrade = upgradeBody && { connection: 'Upgrade', upgrade: exchange.header('upgrade') ?? 'tcp' };

@@ -3,6 +3,7 @@ import { endpointOperations } from '../access/endpoint.ts';
 import type { EndpointListener } from '../access/endpoint-listener.ts';
 import { loginOperations } from '../access/login.ts';
 import { userOperations } from '../access/users.ts';
+import { auditOperation } from '../audit/route.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
@@ -25,6 +26,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     },
     feedOperation(ports, history),
     statusOperation(ports),
+    auditOperation(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...usageOperations(ports),

@@ -19,8 +19,8 @@ const comparisonCache = new WeakMap<
  * Reports whether a task must be replaced because its task template or endpoint spec differs from the service's current
  * spec.
  *
- * A placement change counts only if the task's node does not meet the new constraints. Changes to labels, replicas and
- * update settings never count.
+ * A placement change counts only if the task's node does not meet the new constraints. Changes to replicas, update
+ * settings and labels other than `ruche.api.role` never count.
  */
 export function isDirty(view: View, service: Service, task: Task): boolean {
   if (task.Internal.SpecVersion === service.Internal.SpecVersion) return false;

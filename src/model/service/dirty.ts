@@ -2,13 +2,15 @@ import { equalCanonical } from '../json/canonical.ts';
 import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
+import { hasViewerSocket } from './api-socket.ts';
 import { normalPlacement, normalTask } from './equivalence.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
 
-/** Compares the normal forms of two templates. The service's name and labels are ignored. */
+/** Compares the normal forms of two templates. Of the service's name and labels, only `ruche.api.role` counts. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
+  if (hasViewerSocket(old.ServiceLabels) !== hasViewerSocket(current.ServiceLabels)) return 'other';
   if (!equalCanonical(normalTask(old.Spec, old.EndpointSpec), normalTask(current.Spec, current.EndpointSpec)))
     return 'other';
   return equalCanonical(normalPlacement(old.Spec.Placement), normalPlacement(current.Spec.Placement))

@@ -37,6 +37,13 @@ export type VolumeAffinity = (typeof volumeAffinities)[number];
 
 /** The service labels that enable features that Swarm does not have. Add a label only once it is implemented. */
 export const serviceLabels = {
+  'ruche.api.role': {
+    type: 'choice',
+    choices: ['viewer'],
+    default: 'none',
+    description:
+      'Gives the tasks a read-only API socket for service discovery at /var/run/docker.sock, on managers and workers. Adding or removing this label replaces the tasks.',
+  },
   'ruche.dns.publish-unhealthy': {
     type: 'boolean',
     default: 'false',

@@ -29,7 +29,7 @@ import { ImageSearch } from '../images/image-search.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
-import { type AcceptTunnel, openApiTunnel, serveApiTunnels } from './api-tunnels.ts';
+import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { identifyManager, isTokenOf } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
@@ -333,6 +333,10 @@ export class ActiveMember {
   /** Connects this manager to the API of another node. */
   openTunnel(node: Node, signal: AbortSignal): Promise<Duplex> {
     return openApiTunnel(this.#peers, this.#member.nodeId, node, signal);
+  }
+
+  openViewerTunnel(manager: NodeId, signal: AbortSignal): Promise<Duplex> {
+    return openViewerTunnel(this.#peers, manager, signal);
   }
 
   /** Reports whether this node is cut off from all managers and the join token belongs to its own swarm. */

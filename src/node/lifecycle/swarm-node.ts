@@ -231,6 +231,12 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     return await member.openTunnel(node, signal);
   }
 
+  async openViewerTunnel(manager: NodeId, signal: AbortSignal): Promise<Duplex> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.openViewerTunnel(manager, signal);
+  }
+
   acceptTunnels(accept: AcceptTunnel): void {
     this.#acceptTunnel = accept;
   }

@@ -25,6 +25,7 @@ test('each method has the expected channel and allowed callers', () => {
     'raft.snapshot bulk: manager',
     'task.logs bulk: manager',
     'api.tunnel bulk: manager',
+    'api.viewer bulk: worker manager',
     'image.archive bulk: worker manager',
     'image.exists control: manager',
     'image.fetch bulk: manager',

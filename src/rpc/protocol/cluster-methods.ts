@@ -54,6 +54,18 @@ export const apiTunnel = streamMethod({
   limits: { windowBytes: MIB, messageBytes: 64 * KIB, queueBytes: 256 * KIB },
 });
 
+/** Carries one HTTP connection from a node's read-only socket to a manager, which serves only discovery data on it. */
+export const apiViewer = streamMethod({
+  name: 'api.viewer',
+  callers: ['worker', 'manager'],
+  channel: 'bulk',
+  maxConcurrent: 64,
+  request: nothing,
+  up: opaque,
+  down: opaque,
+  limits: { windowBytes: 256 * KIB, messageBytes: 64 * KIB, queueBytes: 256 * KIB },
+});
+
 /** Streams an image that no registry has from a manager's engine to a node, in `docker save` format. */
 export const imageArchive = streamMethod({
   name: 'image.archive',
@@ -276,6 +288,7 @@ export const clusterMethods: readonly Method[] = [
   raftSnapshot,
   taskLogs,
   apiTunnel,
+  apiViewer,
   imageArchive,
   imageExists,
   imageFetch,

@@ -1,5 +1,6 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
 import { isEventVisible } from '../../access/filters.ts';
+import { isDiscoveryEvent } from '../../access/viewer-socket.ts';
 import { apiError } from '../../errors.ts';
 import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
@@ -18,6 +19,7 @@ export function eventRoutes({ swarm }: ApiPorts, journal: EventJournal): readonl
       const { signal, identity } = exchange;
       const matches = (event: ApiEvent) =>
         eventMatches(filters, event) &&
+        (exchange.caller.kind !== 'viewer' || isDiscoveryEvent(event)) &&
         (identity === undefined || isEventVisible(identity.permissions, requireManager(swarm).view(), event));
       const text = exchange.query.get('cursor');
       const isResumable = text !== null || filters.get('type')?.some((type) => extendedEventTypes.includes(type));

@@ -3,7 +3,7 @@ import { chmod, chown, mkdir, rm, symlink } from 'node:fs/promises';
 import { join, resolve as resolvePath } from 'node:path';
 import { type Cancel, type Clock, messageOf, Semaphore } from '../../../base/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
-import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
+import { type ContainerId, DOCKER_SOCKETS, TASK_ID_LABEL, VIEWER_SOCKET_SOURCE } from '../../../model/index.ts';
 import {
   findHelperProcesses,
   helperProgram,
@@ -20,10 +20,12 @@ import type { Log, NodeConfig } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import { SOCKET_NAME, UPSTREAM_NAME } from './relay.ts';
 
-/** The paths from which tools such as Traefik and Portainer mount the Docker API. */
-const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
-/** The same mode as that of the daemon's own socket. */
-const SOCKET_MODE = 0o660;
+const sockets = {
+  /** It has the same mode as the daemon's own socket. */
+  mounted: { directory: 'api', mode: 0o660 },
+  /** Any user of a container can connect. On the host, the mode of the directory protects it. */
+  viewer: { directory: 'api-viewer', mode: 0o666 },
+};
 /** The kernel reports only the exit of a child, and the relay may be the child of an earlier daemon. */
 const CHECK_INTERVAL_MS = 2_000;
 
@@ -37,6 +39,10 @@ export interface SocketUsers {
 }
 
 export interface ContainerApiSocketOptions {
+  /** The `mounted` socket gives full access, and the `viewer` socket is read-only. */
+  readonly caller: keyof typeof sockets;
+  /** The path of the daemon's listener for that caller. */
+  readonly upstream: string;
   readonly configuration: Pick<NodeConfig, 'socket' | 'stateDirectory' | 'dockerSocketMount'>;
   /** The group that may use the socket. Defaults to the daemon's. */
   readonly groupId: number | undefined;
@@ -45,7 +51,8 @@ export interface ContainerApiSocketOptions {
 }
 
 /**
- * The API socket that containers get when they mount the Docker socket or the daemon's socket.
+ * An API socket for containers. They get one if they mount the Docker socket or the daemon's socket, and another one
+ * through the label `ruche.api.role`.
  *
  * A bind mount refers to one inode, and a socket's inode is useless once its listener has closed. A relay process that
  * outlives the daemon therefore holds this socket. See docs/decisions/31-api-socket-relay.md.
@@ -65,10 +72,11 @@ export class ContainerApiSocket {
   constructor(options: ContainerApiSocketOptions) {
     const { socket, stateDirectory, dockerSocketMount } = options.configuration;
     this.#options = options;
-    this.#directory = join(stateDirectory, 'api');
+    this.#directory = join(stateDirectory, sockets[options.caller].directory);
     this.path = join(this.#directory, SOCKET_NAME);
+    const fullAccess = [resolvePath(socket), ...(dockerSocketMount === 'ruche' ? DOCKER_SOCKETS : [])];
     // The socket's own path is included for clients that recreate a container from its inspect output.
-    this.#sources = new Set([this.path, resolvePath(socket), ...(dockerSocketMount === 'ruche' ? DOCKER_SOCKETS : [])]);
+    this.#sources = new Set([this.path, ...(options.caller === 'viewer' ? [VIEWER_SOCKET_SOURCE] : fullAccess)]);
   }
 
   /** Returns the host path to mount for a bind mount's source. Starts the relay if the result is its socket. */
@@ -147,15 +155,15 @@ export class ContainerApiSocket {
 
   async #ensureRelay(): Promise<void> {
     if (this.#relay !== undefined && (await isAlive(this.#relay))) return;
-    const { configuration, groupId } = this.#options;
+    const { caller, groupId } = this.#options;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       const upstream = join(this.#directory, UPSTREAM_NAME);
       await rm(upstream, { force: true });
-      await symlink(resolvePath(configuration.socket), upstream);
+      await symlink(this.#options.upstream, upstream);
       const [running] = existsSync(this.path) ? await findHelperProcesses('api-relay', this.#directory) : [];
       const relay = await identify(running ?? (await this.#startRelay()));
-      await chmod(this.path, SOCKET_MODE);
+      await chmod(this.path, sockets[caller].mode);
       if (groupId !== undefined) await chown(this.path, -1, groupId);
       this.#relay = relay;
     } catch (cause) {

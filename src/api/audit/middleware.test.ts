@@ -1,0 +1,56 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type AccessApi, PASSWORD, stackService, startAccessApi } from '../../../test/support/access.ts';
+
+let api: AccessApi;
+beforeAll(async () => {
+  api = await startAccessApi();
+});
+afterAll(() => api.stop());
+const records = async (query = '') => (await api.root('GET', `/ruche/v1/audit?${query}`)).Records;
+
+test('records who did what, from where and with which result, but not reads', async () => {
+  const alice = await api.user('alice', { Role: 'operator', Stack: 'shop' });
+  await api.send(alice, 'GET', '/services');
+  const { body } = await api.send(alice, 'POST', '/services/create', stackService('shop_api'));
+  await api.send(alice, 'POST', '/services/create', stackService('shop_api'));
+  await api.send(alice, 'DELETE', `/services/${body.ID}`);
+  await api.send(alice, 'POST', '/containers/shop_web.1/exec', { Cmd: ['psql', 'shop'] });
+  await api.send(alice, 'GET', '/services/blog_web');
+  expect(await records('user=alice&result=success')).toMatchObject([
+    { Action: 'service.create', Object: 'shop_api', Via: 'https', Address: '127.0.0.1', Node: 'vm' },
+    { Action: 'service.delete', Object: 'shop_api' },
+    { Action: 'container.exec', Object: expect.stringMatching(/^shop_web\.1\./), Details: { program: 'psql' } },
+  ]);
+  expect(await records('user=alice&result=failure')).toMatchObject([{ Status: 409 }]);
+  expect(await records('user=alice&result=denied')).toMatchObject([{ Action: 'service.read', Object: 'blog_web' }]);
+  expect(await records('action=user&object=ali')).toMatchObject([
+    { Via: 'socket', Details: { grants: '[operator:shop]' } },
+  ]);
+  expect(await records('until=2020-01-01T00:00:00Z')).toEqual([]);
+});
+
+test('records logins, and never a secret, a password or an environment value', async () => {
+  await api.root('POST', '/ruche/v1/users', { Name: 'bob', Grants: [], Password: PASSWORD });
+  await api.send({}, 'POST', '/ruche/v1/login', { Username: 'bob', Password: PASSWORD });
+  await api.send({}, 'POST', '/ruche/v1/login', { Username: 'confidential', Password: PASSWORD });
+  const mounted = await api.socketFor('mounted');
+  await mounted('POST', '/containers/solo/exec', { Cmd: ['A=confidential', 'confidential'], Env: ['A=confidential'] });
+  await mounted('POST', '/services/create', stackService('shop_bad', { Env: ['A={{confidential'] }));
+  await mounted('POST', '/build?buildargs=confidential');
+  await mounted('DELETE', '/ruche/v1/credentials/confidential');
+  expect(await records('action=login')).toMatchObject([{ User: 'bob', Result: 'success' }, { Result: 'denied' }]);
+  expect(await records('action=build')).toMatchObject([{ Via: 'mounted-socket' }]);
+  const text = JSON.stringify(await records());
+  for (const secret of ['confidential', btoa('confidential'), PASSWORD]) expect(text).not.toContain(secret);
+});
+
+test('records a request whose body is invalid or deeply nested', async () => {
+  const admin = await api.user('admin', { Role: 'admin' });
+  for (const body of ['{', 'null', `{"Image":${'['.repeat(50_000)}${']'.repeat(50_000)}}`])
+    await api.send(admin, 'POST', '/containers/solo/exec', body);
+  expect(await records('user=admin')).toHaveLength(3);
+});
+
+test.each(['limit=0', 'since=yesterday', 'result=ok'])('rejects the query %s', async (query) => {
+  await expect(records(query)).rejects.toThrow();
+});

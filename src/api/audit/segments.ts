@@ -1,0 +1,67 @@
+import { appendFile, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+
+/** How much a `SegmentedFile` retains. */
+export interface Retention {
+  readonly segmentBytes: number;
+  readonly segments: number;
+}
+
+/** Stores lines in the numbered files of a directory, and deletes the oldest file when there are too many. */
+export class SegmentedFile {
+  readonly #directory: string;
+  readonly #retention: Retention;
+  /** The segment that receives lines. It is unknown before the first write and after a failed one. */
+  #tail: { readonly number: number; readonly bytes: number } | undefined;
+
+  constructor(directory: string, retention: Retention) {
+    this.#directory = directory;
+    this.#retention = retention;
+  }
+
+  /** Appends lines, or rejects with the error of the file system. Calls must not overlap. */
+  async append(lines: readonly string[]): Promise<void> {
+    const tail = this.#tail;
+    this.#tail = undefined;
+    let { number, bytes } = tail ?? (await this.#findTail());
+    if (bytes >= this.#retention.segmentBytes) {
+      [number, bytes] = [number + 1, 0];
+      for (const old of (await this.#numbers()).slice(this.#retention.segments - 1)) await rm(this.#path(old));
+    }
+    // A crash or a full disk may have left an incomplete line.
+    const text = `${tail === undefined && bytes > 0 ? '\n' : ''}${lines.join('\n')}\n`;
+    await appendFile(this.#path(number), text, { mode: 0o600 });
+    this.#tail = { number, bytes: bytes + Buffer.byteLength(text) };
+  }
+
+  /** Yields the lines of each segment, starting with the newest segment. A line can be incomplete. */
+  async *read(): AsyncGenerator<string[]> {
+    for (const number of await this.#numbers())
+      yield (await readFile(this.#path(number), 'utf8').catch(ifMissing(''))).split('\n').filter(Boolean);
+  }
+
+  async #findTail(): Promise<{ number: number; bytes: number }> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    const [number] = await this.#numbers();
+    return number === undefined ? { number: 1, bytes: 0 } : { number, bytes: (await stat(this.#path(number))).size };
+  }
+
+  async #numbers(): Promise<number[]> {
+    const names = await readdir(this.#directory).catch(ifMissing<string[]>([]));
+    return names
+      .filter((name) => /^\d{8}\.jsonl$/.test(name))
+      .map((name) => Number.parseInt(name, 10))
+      .sort((a, b) => b - a);
+  }
+
+  #path(number: number): string {
+    return join(this.#directory, `${String(number).padStart(8, '0')}.jsonl`);
+  }
+}
+
+function ifMissing<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    if (error.code === 'ENOENT') return fallback;
+    throw error;
+  };
+}

@@ -1,0 +1,93 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { AuditRecord, AuditReport } from '../api/index.ts';
+import { fetchApi } from '../client/index.ts';
+import { nanosToMs, parseDuration } from '../model/index.ts';
+import { errorCode } from '../os/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { alignColumns, printable } from './output.ts';
+
+const filters = ['since', 'until', 'user', 'action', 'object', 'result', 'node', 'limit'] as const;
+type AuditFlags = ConnectionOptions & Partial<Record<(typeof filters)[number], string>> & { readonly json?: true };
+
+const EXIT_INCOMPLETE = 2;
+const HEADER = ['TIME', 'NODE', 'WHO', 'FROM', 'ACTION', 'OBJECT', 'RESULT', 'DETAILS'];
+
+/** Registers `ruche audit`. */
+export function registerAudit(program: Command): void {
+  withConnection(program.command('audit'))
+    .summary('Show who changed what')
+    .description(
+      'Show the changes, execs, logins and denied requests on all managers. Exits with 2 if a node does not respond',
+    )
+    .option('--since <time>', 'Show records from this time on, such as 2h, 7d or 2030-01-31T08:00Z', parseTime)
+    .option('--until <time>', 'Show records up to this time', parseTime)
+    .option('--user <name>', 'Show only this user')
+    .option('--action <action>', 'Show only this action, such as service.update, secret, exec or login')
+    .option('--object <prefix>', 'Show only objects whose name starts with this text')
+    .option('--result <result>', 'Show only this result: success, failure or denied')
+    .option('--node <node>', 'Show the records of one node, which can be a worker')
+    .option('-n, --limit <count>', 'Number of newest records to show', '100')
+    .option('--json', 'Print each record as a line of JSON')
+    .action(showAudit);
+}
+
+async function showAudit(flags: AuditFlags): Promise<void> {
+  const query = new URLSearchParams();
+  for (const name of filters) if (flags[name] !== undefined) query.set(name, flags[name]);
+  const { Records, Missing } = await fetchApi<AuditReport>(await resolveDaemon(flags), `/ruche/v1/audit?${query}`);
+  const lines = flags.json
+    ? Records.map((record) => JSON.stringify(record))
+    : alignColumns([HEADER, ...Records.map(toRow)]);
+  // A reader such as `head` can close the pipe early.
+  process.stdout.on('error', (error) => {
+    if (errorCode(error) !== 'EPIPE') throw error;
+  });
+  process.stdout.write(lines.map((line) => `${line}\n`).join(''));
+  const note = (text: string) => process.stderr.write(`${printable(text)}\n`);
+  if (Records.length === Number(flags.limit))
+    note(`For older records, raise --limit or add: --until ${Records[0]?.Time}`);
+  for (const missing of Missing) note(`ruche: the records of ${missing.Node} are missing (${missing.Error})`);
+  if (Missing.length > 0) process.exitCode = EXIT_INCOMPLETE;
+}
+
+function toRow(record: AuditRecord): string[] {
+  const {
+    Time,
+    Node = '-',
+    User,
+    Via,
+    Address = '-',
+    Action,
+    Request,
+    Result,
+    Status,
+    Count = 1,
+    Details = {},
+    Reason,
+  } = record;
+  const details = Object.entries(Details).map(([name, value]) => `${name}=${value}`);
+  // One action covers several requests, such as `stop` and `kill`.
+  const step = /^(container|image|cluster|network)\.(update|exec|export)$/.test(Action)
+    ? Request.split('/').at(-1)
+    : undefined;
+  return [
+    Time.replace(/\.\d+/, ''),
+    Node,
+    User ?? `(${Via === 'https' ? 'anonymous' : Via})`,
+    Address,
+    step === undefined || Action.endsWith(step) ? Action : `${Action} (${step})`,
+    record.Object ?? '-',
+    `${Result}${Result === 'failure' ? ` (${Status})` : ''}${Count > 1 ? ` x${Count}` : ''}`,
+    [...details, Reason ?? ''].join(' '),
+  ];
+}
+
+/** Converts a date, or a duration before now, to RFC 3339. */
+function parseTime(text: string): string {
+  const age = parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
+  const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  const instant = age === undefined ? date : Date.now() - nanosToMs(age);
+  if (Number.isNaN(instant))
+    throw new InvalidArgumentError('Use a duration such as 2h, or a time such as 2030-01-31T08:00Z.');
+  return new Date(instant).toISOString();
+}
