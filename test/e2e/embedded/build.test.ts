@@ -121,6 +121,27 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     }
   });
 
+  test('prefers a stage to an image with the same name', async () => {
+    const directory = await context(
+      'FROM busybox AS busybox\nCOPY file /\nFROM --platform=$BUILDPLATFORM busybox\nCOPY --from=busybox /file /copy',
+      { file: 'x' },
+    );
+    expect(await docker(`run --rm ${await docker(`build -q ${directory}`)} cat /file /copy`)).toBe('xx');
+  });
+
+  test.each([
+    ['ARG A\nENV B=$A', '--build-arg=A=#', 'printenv B'],
+    ['ARG A=#\nENV B=$A', '--rm', 'printenv B'],
+    ['ARG GLOBAL\nRUN echo $GLOBAL > /a', '--rm', 'cat /a'],
+    ['COPY --chown=# a /', '--rm', 'stat -c %u /a'],
+  ])('does not reuse %j when a value changes', async (steps, flag, command) => {
+    for (const value of ['1', '2']) {
+      const directory = await context(`ARG GLOBAL=#\nFROM busybox\n${steps}`.replaceAll('#', value), { a: '' });
+      const id = await docker(`build -q ${flag.replace('#', value)} ${directory}`);
+      expect(await docker(`run --rm --network none ${id} ${command}`)).toBe(value);
+    }
+  });
+
   test('connects RUN steps to the requested network', async () => {
     const build = async (flags: string, command: string) =>
       docker(`build --no-cache ${flags} ${await context(`FROM busybox\nRUN ${command}`)}`);

@@ -16,7 +16,7 @@ import { selectRegistryAuth } from '../images/registry/credentials.ts';
 import { toEndpointRequest } from '../spec/endpoints.ts';
 import { type BuildahOptions, buildah, requireBuildah } from './buildah.ts';
 import { unpackContext } from './context.ts';
-import { type BaseImage, findBaseImages } from './dockerfile.ts';
+import { type BaseImage, resolveImages } from './dockerfile.ts';
 import { buildError } from './errors.ts';
 import { type BuildOptions, parseBuildOptions } from './options.ts';
 
@@ -145,12 +145,8 @@ export class Builder {
     for (const path of [directory, this.#cache]) await mkdir(path, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#cache, 'used'), build.id);
     const dockerfile = await abortable(unpackContext(build.archive, directory, options.dockerfile, files), signal);
-    const bases: string[] = [];
-    for (const base of findBaseImages(dockerfile, options)) {
-      const cached = await this.#provide(base, build);
-      for (const name of new Set([base.text, base.name]))
-        bases.push(`--build-context=${name}=container-image://${cached}`);
-    }
+    const resolved = await resolveImages(dockerfile, options, (base) => this.#provide(base, build));
+    await writeFile(join(directory, 'Dockerfile'), resolved);
     await buildah(
       [
         ...['build', '--layers', '--force-rm', '--format=docker', '--pull-never', '--identity-label=false'],
@@ -160,7 +156,6 @@ export class Builder {
           `--cgroup-parent=${cgroups.containerPath(build.id)}`,
         ],
         ...[`--file=${directory}/Dockerfile`, `--ignorefile=${directory}/ignore`, `--iidfile=${directory}/id`],
-        ...bases,
         ...options.flags,
         ...(await this.#connect(build)),
         join(directory, 'context'),

@@ -12,7 +12,7 @@ const MAX_DOCKERFILE_BYTES = 1024 * 1024;
 /**
  * Unpacks a build context into `directory`/context, and returns the text of its Dockerfile.
  *
- * The Dockerfile and the ignore file are copied to `directory`, because buildah would follow their symlinks to the host.
+ * The ignore file is copied to `directory`/ignore, because buildah would follow a symlink to the host.
  */
 export async function unpackContext(
   archive: AsyncIterable<Buffer>,
@@ -26,7 +26,6 @@ export async function unpackContext(
     await unpack(root, '/', decompress(archive), { noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } }, files);
     const dockerfile = await readInside(root, dockerfilePath);
     if (dockerfile === undefined) throw buildError('build-dockerfile-missing', { path: dockerfilePath });
-    await writeFile(join(directory, 'Dockerfile'), dockerfile);
     await writeFile(join(directory, 'ignore'), (await readInside(root, '.dockerignore')) ?? '');
     return dockerfile.toString();
   } catch (cause) {

@@ -1,18 +1,19 @@
 import { expect, test } from 'vitest';
-import { findBaseImages } from './dockerfile.ts';
+import { resolveImages } from './dockerfile.ts';
 import { parseBuildOptions } from './options.ts';
 
-const find = (dockerfile: string, query = '') =>
-  findBaseImages(dockerfile, parseBuildOptions(new URLSearchParams(query))).map(({ name }) => name);
+const resolve = async (dockerfile: string, query: string) =>
+  resolveImages(dockerfile, parseBuildOptions(new URLSearchParams(query)), async ({ name }) => `<${name}>`);
 
 test.each([
   ['FROM a AS a\nFROM a\nFROM scratch\nCOPY --from=0 x y\ncopy --chown=1 --from=b x y', '', ['a', 'b']],
   ['from \\\r\n# comment\r\n  --platform=$BUILDPLATFORM a\r\nRUN echo \\\nFROM b', '', ['a']],
   ['# escape=`\nFROM `\n a', '', ['a']],
   ['ARG V="1"\nARG I=a:$V\nFROM $I', 'buildargs={"V":"2","I":null}', ['a:2']],
+  ['FROM a AS Tools\nFROM b\nCOPY --from=tools x y', '', ['a', 'b']],
   ['FROM a AS one\nFROM b', 'target=one', ['a']],
-])('finds the images of %j', (dockerfile, query, names) => {
-  expect(find(dockerfile, query)).toEqual(names);
+])('finds the images of %j', async (dockerfile, query, names) => {
+  expect((await resolve(dockerfile, query)).match(/(?<=<).*(?=>)/g)).toEqual(names);
 });
 
 test.each([
@@ -24,6 +25,6 @@ test.each([
   ['FROM a', 'platform=linux/s390x', '--platform'],
   ['FROM a', 't=UPPER', 'must be lowercase'],
   ['FROM a', 'labels={', 'labels is invalid'],
-])('rejects %j with the options %j', (dockerfile, query, message) => {
-  expect(() => find(dockerfile, query)).toThrow(message);
+])('rejects %j with the options %j', async (dockerfile, query, message) => {
+  await expect(resolve(dockerfile, query)).rejects.toThrow(message);
 });

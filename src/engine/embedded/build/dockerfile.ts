@@ -1,5 +1,6 @@
-// Finds the images that a Dockerfile needs. buildah interprets the file and reports its syntax errors.
+// Resolves the images that a Dockerfile needs. buildah interprets the file and reports its syntax errors.
 import { messageOf } from '../../../base/index.ts';
+import { computeDigest, shortId } from '../images/digest.ts';
 import { hostPlatform, platformName } from '../images/documents/platform.ts';
 import { expand, splitWords } from '../images/operations/shell-words.ts';
 import { buildError } from './errors.ts';
@@ -7,27 +8,45 @@ import type { BuildOptions } from './options.ts';
 
 /** An image in a `FROM` or `COPY --from` instruction. */
 export interface BaseImage {
-  /** The name as it is written, which may contain variables. */
-  readonly text: string;
   readonly name: string;
   /** The value of `--platform`, or an empty string. */
   readonly platform: string;
 }
 
-/** Returns the images that the stages up to `target` use. Throws if the file has a feature that needs BuildKit. */
-export function findBaseImages(
+const BACKTICK_DIRECTIVE = /^(?:#.*=.*\r?\n)*#\s*escape\s*=\s*`/i;
+
+/**
+ * Returns the stages up to `target`, with each image replaced by the name that `provide` returns for it.
+ *
+ * @throws {RucheError} If the file has a feature that needs BuildKit, or if `provide` fails.
+ */
+export async function resolveImages(
   dockerfile: string,
   { args, target }: Pick<BuildOptions, 'args' | 'target'>,
-): BaseImage[] {
+  provide: (image: BaseImage) => Promise<string>,
+): Promise<string> {
   const variables = platformVariables();
   const stages: string[] = [];
-  const images = new Map<string, BaseImage>();
-  const add = (text: string, platform = '') => {
+  const resolve = async (text: string, platform = '') => {
     const name = expand(text, variables);
-    if (name !== 'scratch' && !stages.includes(name))
-      images.set(text, { text, name, platform: expand(platform, variables) });
+    if (name === '') throw new Error('the image name is empty');
+    const stage = ['scratch', ...stages].find((other) => other.toLowerCase() === name.toLowerCase());
+    return stage ?? (await provide({ name, platform: expand(platform, variables) }));
   };
+  const rewrite = async (instruction: string, flags: string, rest: string) => {
+    const source = /--from=(?!\d+\s)(\S+)/.exec(flags)?.[1];
+    if (instruction === 'COPY' && source !== undefined)
+      return `COPY ${flags.replace(/--from=\S+/, `--from=${await resolve(source)}`)}${rest}`;
+    if (instruction === 'ARG' && stages.length === 0) declareArguments(rest, args, variables);
+    if (instruction !== 'FROM') return undefined;
+    const [image = '', ...alias] = rest.split(/\s+/);
+    const resolved = await resolve(image, /--platform=(\S+)/.exec(flags)?.[1]);
+    stages.push(alias[1] ?? '');
+    return ['FROM', flags + resolved, ...alias].join(' ');
+  };
+  const cacheKeys = new CacheKeys(args);
   const lines = logicalLines(dockerfile);
+  const output = BACKTICK_DIRECTIVE.test(dockerfile) ? ['# escape=`'] : [];
   for (const line of lines) {
     const [, keyword = '', flags = '', rest = ''] = /^(\S*)\s*((?:--\S+\s+)*)(.*)$/s.exec(line) ?? [];
     const instruction = keyword.toUpperCase();
@@ -37,19 +56,39 @@ export function findBaseImages(
     if (delimiter !== undefined && (rest.startsWith('<<') || lines.includes(delimiter)))
       throw buildError('build-unsupported', { what: 'a here-document' });
     try {
-      const source = /--from=(?!\d+\s)(\S+)/.exec(flags)?.[1];
-      if (instruction === 'COPY' && source !== undefined) add(source);
-      if (instruction === 'ARG' && stages.length === 0) declareArguments(rest, args, variables);
-      if (instruction !== 'FROM') continue;
-      const [image = '', , stage = ''] = rest.split(/\s+/);
-      if (expand(image, variables) === '') throw new Error('the image name is empty');
-      add(image, /--platform=(\S+)/.exec(flags)?.[1]);
-      stages.push(stage);
+      output.push(...cacheKeys.stepsBefore(instruction, flags, rest));
+      output.push((await rewrite(instruction, flags, rest)) ?? line);
     } catch (cause) {
       throw buildError('build-failed', { reason: `${line}: ${messageOf(cause)}`, cause });
     }
   }
-  return [...images.values()];
+  return output.join('\n');
+}
+
+/**
+ * Works around the cache of buildah 1.28, which ignores `--chown`, `--chmod`, and the values of arguments outside of `RUN`.
+ * It does compare the names of arguments, so an affected step is preceded by an argument whose name contains a hash.
+ */
+class CacheKeys {
+  readonly #args: BuildOptions['args'];
+  /** A hash of everything that the value of each declared argument depends on. */
+  readonly #hashes = new Map<string, string>();
+
+  constructor(args: BuildOptions['args']) {
+    this.#args = args;
+  }
+
+  /** Returns the instructions to insert before this one. Call it for each instruction in order. */
+  stepsBefore(instruction: string, flags: string, rest: string): string[] {
+    const text = flags + rest;
+    const used = [...text.matchAll(/\$\{?(\w+)/g)].flatMap(([, name = '']) => this.#hashes.get(name) ?? []);
+    const hash = (...more: unknown[]) => shortId(computeDigest(Buffer.from(JSON.stringify([text, used, more]))));
+    if (instruction === 'ARG')
+      for (const [name] of rest.matchAll(/(?<=^|\s)\w+/g))
+        this.#hashes.set(name, hash(this.#args[name], this.#hashes.get(name)));
+    if (['ARG', 'FROM', 'RUN', 'CMD', 'ENTRYPOINT'].includes(instruction)) return [];
+    return used.length > 0 || /--ch(own|mod)/.test(flags) ? [`ARG RUCHE_CACHE_${hash()}=1`] : [];
+  }
 }
 
 function declareArguments(text: string, args: BuildOptions['args'], variables: Map<string, string>): void {
@@ -68,12 +107,11 @@ function rejectRunFlags(instruction: string, flags: string, rest: string): void 
 
 /** Removes comments and joins continued lines. */
 function logicalLines(dockerfile: string): string[] {
-  const usesBacktick = /^(?:#.*=.*\r?\n)*#\s*escape\s*=\s*`/i.test(dockerfile);
   return dockerfile
     .split(/\r?\n/)
     .filter((line) => !/^\s*(#|$)/.test(line))
     .join('\n')
-    .replace(usesBacktick ? /`[ \t]*\n/g : /\\[ \t]*\n/g, '')
+    .replace(BACKTICK_DIRECTIVE.test(dockerfile) ? /`[ \t]*\n/g : /\\[ \t]*\n/g, '')
     .split('\n')
     .map((line) => line.trim());
 }

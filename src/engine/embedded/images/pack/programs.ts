@@ -6,6 +6,8 @@ import { regularFile } from './folder.ts';
 import { type LayerFile, toTarName } from './layer.ts';
 
 const ELF = '\x7fELF';
+const PT_INTERP = 3;
+const MAX_PATH_BYTES = 4096;
 
 /** Returns the layer files for a host executable, placed at `/bin/NAME`, and for its shared libraries. */
 export async function programFiles(program: string, searchPath: string): Promise<LayerFile[]> {
@@ -14,6 +16,9 @@ export async function programFiles(program: string, searchPath: string): Promise
   const { libraries, missing } = parseLibraries(stdout);
   if (missing.length > 0) throw imageError('pack-library-missing', { program, libraries: missing.join(', ') });
   const files = [{ path, destination: `/bin/${basename(program)}` }, ...libraries];
+  // ldd lists nothing for a position-independent Go program, which needs the loader but no library.
+  const loader = libraries.length === 0 ? await readInterpreter(path) : undefined;
+  if (loader !== undefined) files.push({ path: loader, destination: loader });
   return Promise.all(files.map((each) => regularFile(toTarName(each.path), toTarName(each.destination.slice(1)))));
 }
 
@@ -36,6 +41,22 @@ async function readMagic(path: string): Promise<string> {
   await using file = await open(path);
   const { buffer, bytesRead } = await file.read(Buffer.alloc(ELF.length), 0, ELF.length, 0);
   return buffer.toString('latin1', 0, bytesRead);
+}
+
+/** Returns the loader that a 64-bit little-endian executable names in its program headers. See elf(5). */
+async function readInterpreter(path: string): Promise<string | undefined> {
+  await using file = await open(path);
+  const read = async (offset: number, length: number) =>
+    (await file.read(Buffer.alloc(length), 0, length, offset)).buffer;
+  const header = await read(0, 64);
+  if (header[4] !== 2 || header[5] !== 1) return undefined;
+  const [tableOffset, entryBytes, count] = [header.readUIntLE(32, 6), header.readUInt16LE(54), header.readUInt16LE(56)];
+  for (let index = 0; index < count; index++) {
+    const entry = await read(tableOffset + index * entryBytes, 16);
+    if (entry.readUInt32LE(0) === PT_INTERP)
+      return (await read(entry.readUIntLE(8, 6), MAX_PATH_BYTES)).toString().split('\0')[0];
+  }
+  return undefined;
 }
 
 /** A shared library that an executable needs, with its path on the host and its destination in the image. */
