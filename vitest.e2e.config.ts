@@ -6,6 +6,7 @@ const SLOWEST = [
   'conformance/differential',
   'chaos/daemon-kill',
   'demos/demo-updates',
+  'demos/examples',
   'conformance/cli-commands',
   'chaos/manager-faults',
   'chaos/random-swarm',

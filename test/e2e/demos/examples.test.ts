@@ -1,0 +1,61 @@
+// Runs the commands in the READMEs of the examples. The other examples need the registry of the first one.
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { succeed } from '../../support/command.ts';
+import { installFromConda, requiresMicromamba } from '../../support/conda.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { requiresPostgres } from '../../support/postgres.ts';
+
+/** A block of commands, and optionally a part of the last command's output. */
+const STEP = /```sh\n(.*?)\n```(?:\n\n```text\n(.*?)\n```)?/gs;
+
+// Debian's docker CLI is too old for `stack deploy --detach` and for jobs in stack files.
+describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 }, () => {
+  let swarm: LabSwarm;
+  let directory: string;
+  let searchPath: string;
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-examples-'));
+    const launcher = `#!/bin/sh\nexec "${process.execPath}" "${resolve('dist/ruche.mjs')}" "$@"\n`;
+    await writeFile(join(directory, 'ruche'), launcher, { mode: 0o755 });
+    const prefixes = [await installFromConda('docker-cli=29'), await installFromConda('traefik=3')];
+    searchPath = [directory, ...prefixes.map((prefix) => join(prefix, 'bin')), process.env.PATH].join(':');
+    swarm = await LabSwarm.up(`examples-${process.pid}`, { managers: 1, workers: 1 });
+  }, 600_000);
+
+  afterAll(async () => {
+    await swarm?.down();
+    await rm(directory, { recursive: true });
+  });
+
+  async function follow(example: string): Promise<void> {
+    const env = {
+      DOCKER_BUILDKIT: '0',
+      DOCKER_CONFIG: directory,
+      DOCKER_CONTEXT: '',
+      DOCKER_HOST: `unix://${swarm.socketOf('node1')}`,
+      PATH: searchPath,
+      TMPDIR: directory,
+      no_proxy: '*',
+    };
+    const command = [`--chdir=examples/${example}`, ...swarm.nsenterPrefix('node1'), 'sh', '-ec'];
+    const shell = (script: string) => succeed('env', [...command, script], { env, timeoutMs: 300_000 });
+    const steps = [...(await readFile(`examples/${example}/README.md`, 'utf8')).matchAll(STEP)];
+    expect(steps.filter(([, , output]) => output !== undefined)).not.toEqual([]);
+    for (const [, script = '', output] of steps) {
+      const lines = script.split('\n');
+      const query = output === undefined ? undefined : lines.pop();
+      await shell(lines.join('\n'));
+      if (query !== undefined)
+        await expect.poll(() => shell(query), { interval: 500, timeout: 60_000 }).toContain(output);
+    }
+  }
+
+  test('registry builds, pushes and deploys an image', () => follow('registry'));
+  test('dockercoins scales, updates and rolls back', () => follow('dockercoins'));
+  test('traefik routes by host name', () => follow('traefik'));
+  test('postgres keeps its data and restores a backup', requiresPostgres, () => follow('postgres'));
+});
