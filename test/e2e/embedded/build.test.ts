@@ -130,8 +130,8 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
   });
 
   test.each([
-    ['ARG A\nENV B=$A', '--build-arg=A=#', 'printenv B'],
-    ['ARG A=#\nENV B=$A', '--rm', 'printenv B'],
+    ['ARG A\nENV B=$A', '--build-arg=A=#', 'awk BEGIN{print(ENVIRON["B"])}'],
+    ['ARG A=#\nENV B=$A', '--rm', 'awk BEGIN{print(ENVIRON["B"])}'],
     ['ARG GLOBAL\nRUN echo $GLOBAL > /a', '--rm', 'cat /a'],
     ['COPY --chown=# a /', '--rm', 'stat -c %u /a'],
   ])('does not reuse %j when a value changes', async (steps, flag, command) => {
