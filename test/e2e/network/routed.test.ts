@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { spawn } from 'node:child_process';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
@@ -18,6 +19,13 @@ const SERVER = [
   `mkdir -p /www/cgi-bin; cd /www; printf '#!/bin/sh\\necho; echo $REMOTE_ADDR\\n' > cgi-bin/who; chmod +x cgi-bin/who
    yes | head -c 1048576 > large; trap 'exit 0' TERM; httpd -f -p 0.0.0.0:80 & wait $!`,
 ];
+
+/** A DNS server at 100.64.0.53 that answers each query with that address. */
+const DNS_SERVER = `const socket = require('node:dgram').createSocket('udp4').bind(53, '100.64.0.53');
+  socket.on('message', (query, { port, address }) => {
+    const [header, answer] = ['81800001000100000000', 'c00c0001000100000000000464400035'].map((hex) => Buffer.from(hex, 'hex'));
+    socket.send([query.subarray(0, 2), header, query.subarray(12, query.indexOf(0, 12) + 5), answer], port, address);
+  });`;
 
 let cluster: Cluster;
 
@@ -175,7 +183,9 @@ describe('a cluster behind a router', requiresDockerd, () => {
     const [id, namespace] = [await docker(node, `ps -q -f name=${name}`), await inside(node, name)];
     // Only the container can reach this address, as with a DNS server behind a tunnel.
     await shellIn(namespace, 'ip address add 100.64.0.53/32 dev lo');
-    await docker(node, `exec -d ${id} sh -c`, 'echo private.example 100.64.0.53 > /zone; dnsd -c /zone -i 100.64.0.53');
+    const [program = '', ...args] = namespace;
+    const server = spawn(program, [...args, process.execPath, '-e', DNS_SERVER], { stdio: 'inherit' });
+    onTestFinished(() => void server.kill());
     const exec = async (script: string) => (await cluster.node(node).docker(['exec', id, 'sh', '-c', script])).stdout;
     await expect.poll(() => exec('nslookup -type=a private.example 169.254.255.53')).toContain('REFUSED');
     await expect.poll(() => exec('ping -4 -c1 private.example')).toContain('(100.64.0.53)');
