@@ -32,6 +32,7 @@ function sourceFingerprint(): string {
     'node_modules/.package-lock.json',
     ...listFiles('src'),
     ...listFiles('tools'),
+    ...listFiles('web'),
   ];
   const lines = files.sort().map((file) => `${file} ${statSync(file, { throwIfNoEntry: false })?.ctimeMs}`);
   return createHash('sha256').update(lines.join('\n')).digest('hex');

@@ -3,6 +3,7 @@ import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
+import { bundleDashboard } from './bundle-dashboard.ts';
 
 /** The minimum supported major version of Node.js. */
 const NODE_MAJOR = 24;
@@ -80,6 +81,7 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
  * licenses of the bundled dependencies and a source map. Tests use `plugins` to build other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
+  const [helpers, dashboard] = await Promise.all([bundleHelpers(plugins), bundleDashboard()]);
   const { outputFiles } = await build({
     ...common,
     ...asFunction,
@@ -88,7 +90,9 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     plugins: [undiciSubset, ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
-      BUNDLED_HELPERS: JSON.stringify(await bundleHelpers(plugins)),
+      BUNDLED_HELPERS: JSON.stringify(helpers),
+      // This is a string, so that it is parsed only when a browser requests the dashboard.
+      BUNDLED_DASHBOARD: JSON.stringify(JSON.stringify(dashboard)),
       // When this is defined, undici omits its second, experimental HTTP parser.
       esbuildDetection: 'true',
     },

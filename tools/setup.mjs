@@ -37,6 +37,7 @@ const packages = {
   full: [
     ...imageTools,
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
+    ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
@@ -114,7 +115,9 @@ async function installSystemPackages(required) {
     if (/^n/i.test(answer.trim())) fail(`installation canceled. To install the packages later, run: ${command}`);
   }
   const environment = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
+  log('updating the package lists');
   run('apt-get', ['update', '-qq'], environment);
+  log('installing the system packages, which can take a minute');
   run('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...names], environment);
   for (const service of names.flatMap((name) => services[name] ?? [])) {
     run('update-rc.d', [service, 'disable']);
@@ -122,10 +125,14 @@ async function installSystemPackages(required) {
   }
 }
 
+/** Runs a command, and shows its output only if it fails. */
 function run(command, args, env = process.env) {
-  const { status, error, signal } = spawnSync(command, args, { stdio: ['ignore', 2, 2], env });
+  const options = { stdio: ['ignore', 'pipe', 'pipe'], env, maxBuffer: 64 * 1024 * 1024 };
+  const { status, error, signal, stdout, stderr } = spawnSync(command, args, options);
   if (error !== undefined) fail(`failed to start ${command}: ${error.message}`);
-  if (status !== 0) fail(`${command} ${args[0]} failed with ${signal ?? `exit status ${status}`}`);
+  if (status === 0) return;
+  process.stderr.write(`${stdout}${stderr}`);
+  fail(`${command} ${args[0]} failed with ${signal ?? `exit status ${status}`}`);
 }
 
 function log(message) {

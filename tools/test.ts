@@ -82,6 +82,7 @@ async function runFastTier(): Promise<void> {
     simulation('sim-three-managers', '--seeds 12 --managers 3'),
   ]);
   await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
+  await runInForeground({ name: 'web types', command: ['node_modules/.bin/tsc', '-p', 'web'] });
   await runInForeground({ name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] });
   await runInForeground(vitest('unit', 'vitest.config.ts', []));
   const hasBundle = await buildBundle();

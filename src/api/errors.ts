@@ -31,6 +31,7 @@ export const apiError = defineErrors({
       `lost the connection to node ${node}, so the output may be incomplete (${reason})`,
   },
   'exec-id-invalid': { kind: 'internal', message: () => "the container's engine returned an invalid exec ID" },
+  'websocket-required': { kind: 'invalid', message: () => 'this endpoint requires a WebSocket connection' },
   'port-forward-invalid': {
     kind: 'invalid',
     message: () => 'port forwarding requires a connection upgrade and a port parameter from 1 to 65535',

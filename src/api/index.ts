@@ -5,9 +5,11 @@
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
  * - `v1/` is Ruche's own API, under `/ruche/v1`.
+ * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
 
+export { SESSION_COOKIE } from './access/identity.ts';
 export type {
   CredentialInfo,
   EndpointInfo,
@@ -20,9 +22,11 @@ export type {
 export { createApi } from './api.ts';
 export { AuditLog } from './audit/log.ts';
 export type { AuditRecord, AuditReport } from './audit/schemas.ts';
+export { type DashboardBuild, dashboardFile } from './dashboard/files.ts';
 export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export { engineVersion } from './http/path.ts';
+export { statusByKind } from './http/pipeline.ts';
 export type {
   ApiEvent,
   ApiPorts,

@@ -141,7 +141,6 @@ async function send(client: Client, request: Client, body?: string): Promise<num
 
 /** Requests that no handler serves: method, URL, and the resource and verb that the pipeline should see. */
 const irregularRequests = [
-  ['GET', '/', 'unknown', 'unknown'],
   ['GET', '/v1.51/nosuch', 'unknown', 'unknown'],
   ['PATCH', '/containers/x/json', 'unknown', 'unknown'],
   ['TRACE', '/info', 'unknown', 'unknown'],

@@ -1,4 +1,6 @@
 import type { EndpointListener } from './access/endpoint-listener.ts';
+import { dashboardRoutes } from './dashboard/files.ts';
+import { terminalRoute } from './dashboard/terminal.ts';
 import { engineRoutes } from './engine-routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
@@ -18,6 +20,7 @@ import { v1Routes } from './v1/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
+  const engine = engineRoutes(ports.engine);
   return [
     ...systemRoutes(ports),
     ...eventRoutes(ports, journal),
@@ -31,6 +34,8 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...networkRoutes(ports),
     ...pluginRoutes,
     portForwardRoute(ports),
-    ...engineRoutes(ports.engine),
+    ...dashboardRoutes,
+    terminalRoute(engine),
+    ...engine,
   ];
 }

@@ -31,6 +31,7 @@ import {
   requireNoBuilder,
   restartHosts,
   runPool,
+  serveDashboard,
   upgradeHosts,
   watchLab,
 } from '../lab/index.ts';
@@ -85,8 +86,20 @@ export function registerLab(program: Command): void {
       '--run <command>',
       'Run a shell command with DOCKER_HOST set once the lab is ready; a newly created lab is removed if it fails',
     )
-    .option('--attach', 'Stay in the foreground and remove the lab on Ctrl-C')
+    .option('--attach', 'Stay in the foreground, serve the dashboard, and remove the lab on Ctrl-C')
     .action(up);
+  lab
+    .command('dashboard')
+    .description("Serve a lab's dashboard on 127.0.0.1 until Ctrl-C, and print a one-time login link")
+    .option(...labOption)
+    .action(async (flags: LabFlag) => {
+      const selected = await selectLab(flags);
+      const waitForStop = await watchLab(selected);
+      const serving = new AbortController();
+      await openDashboard(selected, serving.signal);
+      await waitForStop(serving.signal);
+      serving.abort();
+    });
   lab.command('ls').description('List labs and their hosts').action(list);
   lab
     .command('exec <host> [command...]')
@@ -182,16 +195,28 @@ async function up(flags: UpFlags): Promise<void> {
   if (flags.attach !== true) return;
   if (wasUp) {
     process.stdout.write('The lab was already running and will stay up. To remove it, run `ruche lab down`.\n');
+    if (lab.isSwarm) process.stdout.write('To open its dashboard, run `ruche lab dashboard`.\n');
     return;
   }
   const waitForStop = await watchLab(lab);
+  // The lab is usable without its dashboard, and Ctrl-C must still remove it.
+  if (lab.isSwarm)
+    await openDashboard(lab, stop.signal).catch((error: unknown) =>
+      process.stderr.write(`${messageOf(error)}\nTo start the dashboard again, run \`ruche lab dashboard\`.\n`),
+    );
   process.stdout.write('Press Ctrl-C to remove the lab.\n');
   if (!(await waitForStop(stop.signal))) {
+    stop.abort();
     process.stderr.write('\nthe lab was removed by another process\n');
     return;
   }
   process.stderr.write('\nremoving the lab\n');
   await removeLab(lab);
+}
+
+async function openDashboard(lab: Lab, signal: AbortSignal): Promise<void> {
+  const link = await serveDashboard(lab, await daemonLaunchOptions(), signal);
+  process.stdout.write(`Open the dashboard. This link logs you in once:\n\n  ${link}\n\n`);
 }
 
 /** Runs one process of simulated workers for `lab up`. */

@@ -73,6 +73,23 @@ export const labError = defineErrors({
     message: ({ name, lab, hosts }: { name: string; lab: string; hosts: string }) =>
       `lab "${lab}" has no host ${name}; its hosts are ${hosts}`,
   },
+  'lab-no-manager': {
+    kind: 'unavailable',
+    message: () => 'no manager of the lab is responding; start the hosts with "ruche lab start"',
+  },
+  'lab-dashboard-failed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `cannot serve the dashboard: ${reason}`,
+  },
+  'lab-link-invalid': {
+    kind: 'unauthorized',
+    message: () => 'this login link is invalid or has been used; get another one with "ruche lab dashboard"',
+  },
+  'lab-request-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => `access denied: ${reason}` },
+  'lab-control-unknown': {
+    kind: 'notFound',
+    message: ({ endpoint }: { endpoint: string }) => `${endpoint} is not a host control`,
+  },
   'lab-command-failed': {
     kind: 'internal',
     message: ({ command, reason }: { command: string; reason: string }) => `${command} failed: ${reason}`,

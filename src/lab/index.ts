@@ -10,6 +10,7 @@
  * - `simulated/` contains workers that have no host. They use the real protocol, and each process runs a pool of them.
  */
 
+export { serveDashboard } from './dashboard/server.ts';
 export { labError } from './errors.ts';
 export type { DaemonLaunchOptions } from './hosts.ts';
 export {

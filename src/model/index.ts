@@ -9,7 +9,6 @@
 export {
   type Grant,
   grantSchema,
-  Permissions,
   type Privilege,
   type Role,
   roles,
@@ -24,6 +23,7 @@ export {
   type SsoProvider,
   type User,
 } from './access/kinds.ts';
+export { Permissions } from './access/permissions.ts';
 export {
   backupRequestSchema,
   type Cluster,

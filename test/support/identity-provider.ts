@@ -7,7 +7,7 @@ import Provider from 'oidc-provider';
 export const REDIRECT_URI = 'http://127.0.0.1:8250/callback';
 
 /** Starts a real OpenID provider on loopback, with the client `ruche`. `accounts` has the claims of each subject. */
-export async function startIdentityProvider(accounts: Readonly<Record<string, object>>) {
+export async function startIdentityProvider(accounts: Readonly<Record<string, object>>, redirectUri = REDIRECT_URI) {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -16,7 +16,7 @@ export async function startIdentityProvider(accounts: Readonly<Record<string, ob
       {
         client_id: 'ruche',
         client_secret: 'client-secret',
-        redirect_uris: [REDIRECT_URI],
+        redirect_uris: [redirectUri],
         id_token_signed_response_alg: 'ES256',
       },
     ],
@@ -30,11 +30,11 @@ export async function startIdentityProvider(accounts: Readonly<Record<string, ob
 }
 
 /** Fills in the provider's login and consent forms as a browser would. Returns the address that it redirects to. */
-export async function signIn(start: string, subject: string): Promise<string> {
+export async function signIn(start: string, subject: string, redirectUri = REDIRECT_URI): Promise<string> {
   const cookies = new Map<string | undefined, string>();
   const prompts = ['login', 'consent'];
   let url = start;
-  while (!url.startsWith(REDIRECT_URI)) {
+  while (!url.startsWith(redirectUri)) {
     const form = url.includes('/interaction/') && {
       method: 'POST',
       body: new URLSearchParams({ prompt: prompts.shift() ?? '', login: subject }),

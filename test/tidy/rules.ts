@@ -49,7 +49,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'diagnostics',
   ],
   client: ['base', 'os'],
-  lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'client', 'node'],
+  lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'api', 'client', 'node'],
   cli: ['base', 'ca', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };

@@ -20,8 +20,9 @@ function pack(name: keyof typeof VERSIONS, stamp: string, extraChanges: readonly
   const files = {
     folder: join(EXAMPLE, name),
     destination: `/${name}`,
-    programs: ['node'],
-    searchPath: dirname(process.execPath),
+    // The shell and its tools are for the dashboard's terminal.
+    programs: ['node', 'sh', 'ls', 'cat', 'env', 'sleep'],
+    searchPath: `${dirname(process.execPath)}:/usr/bin:/bin`,
   };
   const changes = [
     `ENTRYPOINT ["node", "/${name}/${name}.mjs"]`,

@@ -31,7 +31,7 @@ const stackKinds = ['service', 'secret', 'config', 'network'];
 /** States the documented policy independently of the rules. Whatever it does not name is for administrators. */
 function lowestLevel(route: Route): (typeof levels)[number] {
   const { path, resource, verb } = route;
-  if (path.startsWith('/ruche/v1/login')) return 'anonymous';
+  if (path === '/' || path.startsWith('/ui') || path.startsWith('/ruche/v1/login')) return 'anonymous';
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
   if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
   const readable = [

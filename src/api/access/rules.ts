@@ -103,6 +103,9 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
 
 /** The rules that depend on the format of one request or response. They take precedence. */
 export const byEndpoint: Rules<string> = {
+  'GET /': 'public',
+  'GET /ui': 'public',
+  'GET /ui/{path:.*}': 'public',
   'GET /ruche/v1/login': 'public',
   'POST /ruche/v1/login': 'public',
   'GET /ruche/v1/login/sso': 'public',

@@ -125,7 +125,8 @@ export function cancelWhenStopping(exchange: Exchange, stopping: AbortSignal): v
   exchange.once('close', () => stopping.removeEventListener('abort', stop));
 }
 
-const statusByKind: Readonly<Record<ErrorKind, number>> = {
+/** The HTTP status of each kind of error. */
+export const statusByKind: Readonly<Record<ErrorKind, number>> = {
   invalid: 400,
   unauthorized: 401,
   forbidden: 403,

@@ -33,6 +33,8 @@ export interface UpgradeResponse {
   readonly status: number;
   readonly statusText: string;
   readonly headers: ResponseHeaders;
+  /** True if `takeOver` writes the status line and the headers itself. */
+  readonly writesHead?: true;
   /** Called after the headers have been written. `head` is what the client has sent beyond the request body. */
   takeOver(socket: Duplex, head: Buffer): Promise<void>;
 }

@@ -166,7 +166,8 @@ async function serveUpgrade(
   try {
     const response = await handle(options, { request, output: socket, readUpgradeBody: readBody });
     if (response.kind === 'upgrade') {
-      socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
+      if (!response.writesHead)
+        socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
       // The HTTP server cannot close an upgraded connection, but it waits for it when it stops.
       await response.takeOver(addAbortSignal(options.stopping, socket), remainder);
     } else if (!socket.destroyed) {

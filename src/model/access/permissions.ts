@@ -1,0 +1,49 @@
+// The dashboard imports this file, so it must import only types.
+import type { Grant, Privilege } from './grant.ts';
+
+/** What a list of grants permits. The stack `undefined` stands for the objects outside stacks. */
+export class Permissions {
+  readonly grants: readonly Grant[];
+
+  constructor(grants: readonly Grant[]) {
+    this.grants = grants;
+  }
+
+  get isAdmin(): boolean {
+    return this.grants.some(({ Role }) => Role === 'admin');
+  }
+
+  get viewsAllStacks(): boolean {
+    return this.views(undefined);
+  }
+
+  get operatesAnyStack(): boolean {
+    return this.grants.some(({ Role }) => Role !== 'viewer');
+  }
+
+  views(stack: string | undefined): boolean {
+    return this.grants.some((grant) => covers(grant, stack));
+  }
+
+  operates(stack: string | undefined): boolean {
+    return this.grants.some((grant) => grant.Role !== 'viewer' && covers(grant, stack));
+  }
+
+  /** Reports whether the privilege is granted for the objects of a stack. */
+  allowsIn(stack: string | undefined, privilege: Privilege): boolean {
+    return this.grants.some((grant) => covers(grant, stack) && includes(grant, privilege));
+  }
+
+  /** Reports whether any grant has the privilege. */
+  allows(privilege: Privilege): boolean {
+    return this.grants.some((grant) => includes(grant, privilege));
+  }
+}
+
+function covers({ Stack }: Grant, stack: string | undefined): boolean {
+  return Stack === undefined || Stack === stack;
+}
+
+function includes({ Role, Allow = [] }: Grant, privilege: Privilege): boolean {
+  return Role === 'admin' || Allow.some((allowed) => allowed === privilege || allowed === privilege.split(':')[0]);
+}

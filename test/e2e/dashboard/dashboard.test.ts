@@ -1,0 +1,255 @@
+// Drives the dashboard in Chromium. Each test builds on the state that the previous one left.
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { get } from 'node:http';
+import axe from 'axe-core';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import type { EndpointInfo } from '../../../src/api/index.ts';
+import { fetchApi } from '../../../src/client/index.ts';
+import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const WAIT_MS = 90_000;
+const TEST_TIMEOUT_MS = 600_000;
+const HOSTILE = '<img src=x onerror=alert(1)>';
+const PASSWORD = 'correct horse battery staple';
+const SCRIPT = `test -z "$BROKEN" || exit 3; echo '${HOSTILE}'; while :; do echo tick $((i+=1)); sleep 1; done`;
+
+let swarm: LabSwarm;
+let browser: Browser;
+let dashboard: Awaited<ReturnType<typeof startLabDashboard>>;
+/** The administrator's page, which the lab serves. */
+let page: Page;
+/** The origin of a manager's HTTPS endpoint. */
+let endpoint: string;
+const consoleErrors: string[] = [];
+
+const api = <T>(path: string, body?: object) => fetchApi<T>(swarm.socketOf('node1'), path, { body });
+const see = (text: string | RegExp, on = page) => on.getByText(text).first().waitFor();
+const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
+const link = (name: string) => page.getByRole('link', { name, exact: true }).first();
+/** Changes the view without a reload. */
+const visit = (path: string) => page.evaluate(`history.pushState(null, '', ${JSON.stringify(`/ui${path}`)})`);
+
+async function newPage(): Promise<Page> {
+  const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
+  opened.setDefaultTimeout(WAIT_MS);
+  return opened;
+}
+
+async function submit(): Promise<void> {
+  await page.locator('dialog [type=submit]').click();
+  await page.locator('dialog').waitFor({ state: 'detached' });
+}
+
+async function expectAccessible(on = page): Promise<void> {
+  if (await on.evaluate('window.axe === undefined')) await on.evaluate(axe.source);
+  for (const colorScheme of ['dark', 'light'] as const) {
+    await on.emulateMedia({ colorScheme });
+    const violations = await on.evaluate<axe.Result[]>(
+      `axe.run({ preload: false, resultTypes: ['violations'] }).then((result) => result.violations)`,
+    );
+    const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+    expect
+      .soft(
+        serious.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`),
+        `${on.url()} (${colorScheme})`,
+      )
+      .toEqual([]);
+  }
+}
+
+beforeAll(async () => {
+  [swarm, browser] = await Promise.all([
+    LabSwarm.up(`dashboard-${process.pid}`, { managers: 3, workers: 1 }),
+    launchBrowser(),
+  ]);
+  [dashboard, page] = await Promise.all([
+    startLabDashboard(swarm.lab.name),
+    newPage(),
+    swarm.switchToDockerEngine('node4'),
+  ]);
+  [endpoint = ''] = (await api<EndpointInfo>('/ruche/v1/endpoint')).URLs;
+  page.on('console', (message) => message.type() === 'error' && consoleErrors.push(message.text()));
+  page.on('pageerror', (error) => consoleErrors.push(error.message));
+}, TEST_TIMEOUT_MS);
+
+afterAll(async () => {
+  dashboard?.stop();
+  await browser?.close();
+  await swarm?.down();
+}, TEST_TIMEOUT_MS);
+
+describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
+  test('logs in with the link of a lab only once', async () => {
+    await page.goto(dashboard.link);
+    await see('No services yet');
+    expect(page.url()).toBe(`${dashboard.origin}/ui/map`);
+    const headers = { origin: dashboard.origin, 'x-login-code': dashboard.link.split('=')[1] ?? '' };
+    expect((await fetch(`${dashboard.origin}/lab/login`, { method: 'POST', headers })).status).toBe(401);
+  });
+
+  test('shows a new service on the map, and scales it', async () => {
+    await api('/services/create', {
+      Name: 'web',
+      Labels: { 'com.docker.stack.namespace': HOSTILE },
+      TaskTemplate: { ContainerSpec: { Image: 'busybox', Command: ['sh', '-c', SCRIPT], StopSignal: 'SIGKILL' } },
+      UpdateConfig: { Parallelism: 1, FailureAction: 'rollback', Monitor: 60e9 },
+    });
+    await link('web.1: Running').waitFor();
+    await expectAccessible();
+    await visit('/services/web');
+    await button('Scale web').click();
+    await page.getByLabel('Replicas').fill('4');
+    await see('docker service scale web=4');
+    await submit();
+    await see('4 / 4');
+  });
+
+  test.each([
+    ['node2', 'the embedded engine'],
+    ['node4', 'a Docker Engine'],
+  ])('opens a terminal on %s, which has %s', async (node) => {
+    await visit(`/nodes/${node}`);
+    await page.getByRole('heading', { name: node }).waitFor();
+    await link('Terminal').click();
+    await see('/ #');
+    await page.keyboard.type('echo is$((6*7))\n');
+    await see('is42');
+    await page.keyboard.type('exit 7\n');
+    await see('The process exited with code 7');
+  });
+
+  test('follows, searches and downloads logs, and renders hostile lines and names as text', async () => {
+    await visit('/services');
+    await link(HOSTILE).click();
+    await link('Logs').click();
+    await see(/tick \d+/);
+    const newest = () => page.locator('.log-line').last().textContent();
+    await expect.poll(newest, { timeout: WAIT_MS }).not.toBe(await newest());
+    await button('Pause').click();
+    await page.getByRole('searchbox').fill('onerror');
+    await page.getByRole('log').getByText(HOSTILE).first().waitFor();
+    expect(await page.locator('img').count()).toBe(0);
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);
+    expect(await readFile(await download.path(), 'utf8')).toMatch(/^(\S+ web\.\d <img.*\n)+$/);
+    await expectAccessible();
+  });
+
+  test('shows the diff of a bad update, and then its rollback', async () => {
+    await visit('/services/web');
+    await button('Update web').click();
+    await button('Add a variable').click();
+    await page.getByPlaceholder('KEY=VALUE').fill('BROKEN=1');
+    await see('+ TaskTemplate.ContainerSpec.Env: "BROKEN=1"');
+    await expectAccessible();
+    await submit();
+    await see('Rolled back');
+    await expectAccessible();
+    await link('Events').click();
+    await see('rollout rollback completed');
+  });
+
+  test('labels a node, and drains it after a preview', async () => {
+    await visit('/nodes/node4');
+    await button('Label node4').click();
+    await button('Add a label').click();
+    await page.getByPlaceholder('KEY=VALUE').fill(`zone=${HOSTILE}`);
+    await see(`--label-add 'zone=${HOSTILE}'`);
+    await submit();
+    await see(`zone=${HOSTILE}`);
+    await button('Drain node4').click();
+    await see(/It fits on 3 other nodes|no tasks to move/);
+    await submit();
+    await see('Drained');
+    await see('There are no active tasks');
+    for (const path of ['/', '/nodes']) {
+      await visit(path);
+      await see('Entries behind');
+      await expectAccessible();
+    }
+  });
+
+  test('has written no errors to the console', () => {
+    expect(consoleErrors).toEqual([]);
+  });
+
+  test('blocks inline scripts and styles', async () => {
+    const inject = (tag: string) =>
+      page.evaluate(`new Promise((resolve) => {
+        document.addEventListener('securitypolicyviolation', (event) => resolve(event.effectiveDirective));
+        document.body.append(Object.assign(document.createElement('${tag}'), { textContent: '{}' }));
+      })`);
+    expect([await inject('script'), await inject('style')]).toEqual(['script-src-elem', 'style-src-elem']);
+  });
+
+  test('rejects requests and WebSockets from other origins, and host controls without a login', async () => {
+    const [session] = await page.context().cookies();
+    const cookie = `${session?.name}=${session?.value}; __Host-ruche-session=${session?.value}`;
+    const origin = 'http://127.0.0.1:8080';
+    const heal = async (headers: Record<string, string>) =>
+      (await fetch(`${dashboard.origin}/lab/heal`, { method: 'POST', headers })).status;
+    expect(await heal({ cookie, origin: dashboard.origin })).toBe(200);
+    for (const headers of [{ cookie, origin }, { cookie }, { origin: dashboard.origin }])
+      expect(await heal(headers)).toBe(403);
+    const [rebound] = await once(
+      get(`${dashboard.origin}/nodes`, { headers: { cookie, host: 'example.com' } }),
+      'response',
+    );
+    expect(rebound.resume().statusCode).toBe(403);
+
+    const connect = async (from: string) => {
+      const socket = new WebSocket(`${endpoint}/exec/unknown/ws`, {
+        origin: from,
+        headers: { cookie },
+        rejectUnauthorized: false,
+      });
+      return String(await once(socket, 'error')).slice(-3);
+    };
+    expect([await connect(origin), await connect(endpoint)]).toEqual(['403', '404']);
+    expect((await page.request.delete(`${endpoint}/services/web`, { headers: { cookie, origin } })).status()).toBe(403);
+    expect((await page.request.get(`${endpoint}/lab/hosts`, { headers: { cookie } })).status()).toBe(404);
+  });
+
+  test("lets a viewer log in on a manager's endpoint, and disables the actions with their reasons", async () => {
+    await api('/ruche/v1/users', { Name: 'vera', Password: PASSWORD, Grants: [{ Role: 'viewer' }] });
+    await using viewer = await newPage();
+    await viewer.goto(`${endpoint}/ui/services/web/logs`);
+    await viewer.getByLabel('Username').fill('vera');
+    await viewer.getByLabel('Password').fill(PASSWORD);
+    await button('Log in', viewer).click();
+    await see(/tick \d+/, viewer);
+    const [session] = await viewer.context().cookies();
+    expect(session).toMatchObject({ secure: true, httpOnly: true, sameSite: 'Strict' });
+    for (const action of ['Scale', 'Update', 'Restart', 'Roll back', 'Remove'])
+      expect(await button(`${action} web`, viewer).isDisabled()).toBe(true);
+    await button('Scale web', viewer).focus();
+    await see('This requires the operator role', viewer);
+    await viewer.goto(`${endpoint}/ui/nodes/node2`);
+    expect(await button('Drain node2', viewer).isDisabled()).toBe(true);
+    await viewer.getByRole('link', { name: 'Terminal' }).first().click();
+    await see('The terminal is not available', viewer);
+    const headers = { origin: dashboard.origin, cookie: `ruche-lab${swarm.lab.number}-session=${session?.value}` };
+    expect((await fetch(`${dashboard.origin}/lab/hosts/node1/kill`, { method: 'POST', headers })).status).toBe(403);
+    await button('Log out', viewer).click();
+    await see('Log in to Ruche', viewer);
+  });
+
+  test('marks its data as stale when the leader is killed, and catches up without a reload', async () => {
+    await visit('/map');
+    // The lab connects to node1, which normally is the leader too.
+    for (const host of new Set(['node1', await swarm.leader()])) {
+      const card = page.getByRole('article', { name: host });
+      await button(`Kill ${host}`).click();
+      await Promise.all([host === 'node1' && see('This data is stale'), submit()]);
+      await card.getByText('Down').waitFor();
+      await see(/^Live$/);
+      await see('4 tasks running');
+      await button(`Start ${host}`).click();
+      await submit();
+      await card.getByText('Ready').waitFor();
+    }
+  });
+});

@@ -1,0 +1,22 @@
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { type Browser, chromium } from 'playwright-core';
+import { succeed } from './command.ts';
+
+/** Starts the Chromium that is on the `PATH`, without a window. */
+export async function launchBrowser(): Promise<Browser> {
+  const executablePath = await succeed('sh', ['-c', 'command -v chromium']);
+  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
+}
+
+/** Runs `ruche lab dashboard` from the bundle, and returns its login link. */
+export async function startLabDashboard(lab: string): Promise<{ link: string; origin: string; stop(): void }> {
+  const child = spawn(process.execPath, ['dist/ruche.mjs', 'lab', 'dashboard', '--lab', lab], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  for await (const line of createInterface(child.stdout)) {
+    const link = /http:\S+/.exec(line)?.[0];
+    if (link !== undefined) return { link, origin: new URL(link).origin, stop: () => void child.kill() };
+  }
+  throw new Error('ruche lab dashboard exited without printing a link');
+}

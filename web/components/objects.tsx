@@ -1,0 +1,199 @@
+// The parts that several pages use to show services, tasks and nodes.
+import { lazy } from 'react';
+import { Link } from 'wouter';
+import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
+import { bytes, compare, cores, count, sentence } from '../data/format.ts';
+import { isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
+import type {
+  ClusterStatus,
+  Explanation,
+  NodeUsage,
+  ServiceSummary,
+  TaskSummary,
+  WorkloadUsage,
+} from '../data/types.ts';
+import { Ago, Badge, Bar, Boundary, Card, Failure, Loading, Table, useParam } from './basics.tsx';
+
+const Chart = lazy(() => import('./chart.tsx'));
+export const Logs = lazy(() => import('./logs.tsx'));
+
+export const Swatch = ({ serviceId }: { serviceId: string }) => (
+  <span className="swatch" style={{ background: serviceColor(useCluster(), serviceId) }} />
+);
+
+export const ServiceLink = ({ service }: { service: ServiceSummary }) => (
+  <Link className="name" href={`/services/${service.Name}`}>
+    <Swatch serviceId={service.ID} />
+    {service.Name}
+  </Link>
+);
+
+export const TaskLink = ({ task }: { task: TaskSummary }) => (
+  <Link className="name" href={`/tasks/${task.ID}`}>
+    <Swatch serviceId={task.ServiceID} />
+    {taskName(useCluster(), task)}
+  </Link>
+);
+
+export function NodeLink({ id }: { id: string | undefined }) {
+  const node = useCluster().nodeById.get(id);
+  return node ? (
+    <Link className="name" href={`/nodes/${id}`}>
+      {node.Name || id}
+    </Link>
+  ) : (
+    <span className="muted">No node</span>
+  );
+}
+
+export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
+  const cluster = useCluster();
+  const [history, setHistory] = useParam('history');
+  const rows = tasks
+    .filter((task) => history || isActive(task))
+    .sort(
+      (a, b) =>
+        compare(taskName(cluster, a), taskName(cluster, b)) || Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt),
+    );
+  return (
+    <Card
+      title="Tasks"
+      aside={
+        <label className="row">
+          <input
+            type="checkbox"
+            checked={history !== ''}
+            onChange={(event) => setHistory(event.target.checked ? '1' : '')}
+          />
+          Show history
+        </label>
+      }
+    >
+      <Table
+        rows={rows}
+        empty="There are no active tasks."
+        columns={{
+          Task: (task) => <TaskLink task={task} />,
+          State: (task) => <Badge {...taskState(cluster, task)} />,
+          Node: ({ NodeID }) => <NodeLink id={NodeID} />,
+          Since: ({ Since }) => <Ago time={Since} />,
+          Message: (task) => <span className="muted">{task.Error ?? task.Message}</span>,
+          Open: ({ ID, State }) => (
+            <span className="links">
+              <Link href={`/tasks/${ID}/logs`}>Logs</Link>
+              {State === 'running' && <Link href={`/tasks/${ID}/terminal`}>Terminal</Link>}
+            </span>
+          ),
+        }}
+      />
+    </Card>
+  );
+}
+
+/** Shows the CPU and memory charts of an object, such as `/services/ID`. */
+export function Usage({ path }: { path: string }) {
+  const { data, error } = useApi<NodeUsage | WorkloadUsage>(`${V1}${path}/usage`, { everyMs: USAGE_MS });
+  const last = data?.Samples.at(-1);
+  const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {
+    if (data === undefined) return <Loading error={error} />;
+    return (
+      <Boundary>
+        {data.Samples.length < 2 ? (
+          <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
+        ) : (
+          <Chart samples={data.Samples} field={field} />
+        )}
+        {data.Missing.length > 0 && <small>{count(data.Missing.length, 'node')} did not report.</small>}
+      </Boundary>
+    );
+  };
+  return (
+    <div className="columns">
+      <Card title="CPU" aside={last && cores(last.NanoCPUs)}>
+        {chart('NanoCPUs')}
+      </Card>
+      <Card title="Memory" aside={last && bytes(last.MemoryBytes)}>
+        {chart('MemoryBytes')}
+      </Card>
+    </div>
+  );
+}
+
+/** Explains why the tasks of `/services/ID` or `/tasks/ID` do not run. It shows nothing if all is well. */
+export function Problems({ path, version }: { path: string; version: unknown }) {
+  const { data, error } = useApi<Explanation>(`${V1}${path}/explanation`, { everyMs: 5_000, version });
+  const problems = data?.Problems.filter(({ Reason }) => Reason !== 'waiting') ?? [];
+  if (problems.length === 0) return <Failure error={error} />;
+  return (
+    <Card title={problems.some(({ Current }) => Current) ? 'Why is this not running?' : 'Recent failures'}>
+      {problems.map(({ Message, Hint, Count, Current, Task, Logs: lines }) => (
+        <div className="field" key={`${Task?.ID} ${Message}`}>
+          <p>
+            <Badge tone={Current ? 'bad' : 'warn'} label={count(Count, 'task')} /> {sentence(Message)}
+          </p>
+          {Hint && <p className="muted">{sentence(Hint)}</p>}
+          {lines !== undefined && lines.length > 0 && <pre>{lines.join('\n')}</pre>}
+        </div>
+      ))}
+    </Card>
+  );
+}
+
+export function RolloutProgress({ service }: { service: ServiceSummary }) {
+  const { Rollout, DesiredTasks } = service;
+  if (Rollout === undefined) return null;
+  const { State, UpdatedTasks, Message, CompletedAt, StartedAt } = Rollout;
+  return (
+    <div className="field">
+      <div className="row spread">
+        <span className="row">
+          <ServiceLink service={service} />
+          <Badge {...rolloutStates[State]} />
+          <span className="muted">{sentence(Message)}</span>
+        </span>
+        {UpdatedTasks === undefined ? (
+          <Ago time={CompletedAt ?? StartedAt} />
+        ) : (
+          `${UpdatedTasks} of ${count(DesiredTasks, 'task')}`
+        )}
+      </div>
+      {UpdatedTasks !== undefined && <Bar value={UpdatedTasks} max={DesiredTasks} tone={rolloutStates[State].tone} />}
+    </div>
+  );
+}
+
+export function tolerance({ Available, Required, FailuresTolerated }: ClusterStatus['Quorum']): string {
+  if (!Available) return `A quorum needs ${count(Required, 'manager')}`;
+  return FailuresTolerated === 0 ? 'Cannot lose a manager' : `Can lose ${count(FailuresTolerated, 'manager')}`;
+}
+
+export function Managers({ quorum }: { quorum: ClusterStatus['Quorum'] }) {
+  return (
+    <Card title="Managers" aside={tolerance(quorum)}>
+      <Table
+        rows={quorum.Managers}
+        empty="No managers are known."
+        columns={{
+          Manager: ({ ID }) => <NodeLink id={ID} />,
+          State: ({ Leader, Reachable }) => (
+            <Badge
+              tone={Reachable ? 'good' : 'bad'}
+              label={Leader ? 'Leader' : Reachable ? 'Follower' : 'Unreachable'}
+            />
+          ),
+          Address: ({ Addr }) => <code>{Addr}</code>,
+          'Entries behind': ({ Lag, Leader }) =>
+            Lag ??
+            (Leader ? (
+              '–'
+            ) : (
+              <span className="muted" title="Only the leader reports this.">
+                Unknown
+              </span>
+            )),
+        }}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,56 @@
+import { Permissions } from '../../src/model/access/permissions.ts';
+import { ApiError, get, isLab, post, queries, request, V1 } from './api.ts';
+import type { SessionInfo } from './types.ts';
+
+const SSO_PATH = '/ui/callback';
+
+/** Returns the current session, or `null` if the user has to log in. */
+export function fetchSession(): Promise<SessionInfo | null> {
+  return get<SessionInfo>(`${V1}/session`).catch((error: unknown) => {
+    if (error instanceof ApiError && error.status === 401) return null;
+    throw error;
+  });
+}
+
+/** Completes the login that the address contains, if any: a lab's link, or the return from an identity provider. */
+export async function loginFromAddress(): Promise<void> {
+  const code = new URLSearchParams(location.hash.slice(1)).get('code');
+  if (isLab && code !== null) {
+    history.replaceState(null, '', location.pathname);
+    await request('/lab/login', { method: 'POST', headers: { 'X-Login-Code': code } });
+  } else if (location.pathname === SSO_PATH) {
+    const CallbackURL = location.href;
+    const { State, CodeVerifier, returnTo = '/ui/' } = JSON.parse(sessionStorage.getItem('sso') ?? '{}');
+    sessionStorage.removeItem('sso');
+    history.replaceState(null, '', returnTo);
+    if (State === undefined) throw new Error('this login was not started in this tab; try again');
+    await post(`${V1}/login`, { Sso: { CallbackURL, State, CodeVerifier } });
+  }
+}
+
+/** Sends the browser to the identity provider. */
+export async function startSso(): Promise<void> {
+  const [State, CodeVerifier] = [crypto.randomUUID(), crypto.randomUUID() + crypto.randomUUID()];
+  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(CodeVerifier)));
+  const challenge = btoa(String.fromCharCode(...digest))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replace('=', '');
+  const query = new URLSearchParams({
+    redirect_uri: location.origin + SSO_PATH,
+    state: State,
+    code_challenge: challenge,
+  });
+  sessionStorage.setItem('sso', JSON.stringify({ State, CodeVerifier, returnTo: location.pathname + location.search }));
+  location.assign((await get<{ URL: string }>(`${V1}/login/sso?${query}`)).URL);
+}
+
+const permissions = () => new Permissions(queries.getQueryData<SessionInfo>(['session'])?.User.Grants ?? []);
+
+/** Each function returns the reason why the user may not take an action, or `undefined`. The server checks it again. */
+export const denial = {
+  admin: () => (permissions().isAdmin ? undefined : 'This requires the admin role.'),
+  nodes: () => (permissions().allows('nodes') ? undefined : 'This requires the admin role or the privilege “nodes”.'),
+  operate: (stack: string | undefined) =>
+    permissions().operates(stack) ? undefined : `This requires the operator role for ${stack ?? 'all stacks'}.`,
+};

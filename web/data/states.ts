@@ -1,0 +1,67 @@
+import type { Cluster } from './cluster.ts';
+import { sentence } from './format.ts';
+import type { NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
+
+/** Each tone has its own color and its own icon. */
+export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
+export interface State {
+  readonly tone: Tone;
+  readonly label: string;
+}
+
+const endStates = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
+export const hasEnded = ({ State }: TaskSummary) => endStates.has(State);
+export const hasFailed = ({ State }: TaskSummary) => State === 'failed' || State === 'rejected';
+/** Reports whether a task runs or is meant to. */
+export const isActive = (task: TaskSummary) =>
+  !hasEnded(task) && task.DesiredState !== 'shutdown' && task.DesiredState !== 'remove';
+
+export function taskName({ serviceById, nodeById }: Cluster, { ServiceID, Slot, NodeID, ID }: TaskSummary): string {
+  return `${serviceById.get(ServiceID)?.Name ?? 'removed'}.${Slot || (nodeById.get(NodeID)?.Name ?? ID.slice(0, 6))}`;
+}
+
+export function taskState({ nodeById }: Cluster, task: TaskSummary): State {
+  const label = sentence(task.State);
+  if (hasEnded(task)) return { tone: hasFailed(task) ? 'bad' : 'idle', label };
+  if (nodeById.get(task.NodeID)?.State === 'down') return { tone: 'bad', label: 'Lost' };
+  if (!isActive(task)) return { tone: 'idle', label: 'Stopping' };
+  return { tone: task.State === 'running' ? 'good' : task.State === 'pending' ? 'warn' : 'busy', label };
+}
+
+export function nodeState({ State, Availability, DiskPressure, Reachability }: NodeSummary): State {
+  if (State !== 'ready') return { tone: State === 'down' ? 'bad' : 'warn', label: sentence(State) };
+  if (Reachability === 'unreachable') return { tone: 'warn', label: 'Unreachable' };
+  if (Availability !== 'active') return { tone: 'idle', label: Availability === 'drain' ? 'Drained' : 'Paused' };
+  return DiskPressure ? { tone: 'warn', label: 'Low disk' } : { tone: 'good', label: 'Ready' };
+}
+
+export const roleOf = ({ leader }: Cluster, { ID, Role }: NodeSummary) => (ID === leader ? 'Leader' : sentence(Role));
+
+export const rolloutStates = {
+  updating: { tone: 'busy', label: 'Updating' },
+  paused: { tone: 'warn', label: 'Update paused' },
+  completed: { tone: 'good', label: 'Updated' },
+  rollback_started: { tone: 'busy', label: 'Rolling back' },
+  rollback_paused: { tone: 'bad', label: 'Rollback paused' },
+  rollback_completed: { tone: 'warn', label: 'Rolled back' },
+} as const satisfies Record<string, State>;
+
+export function serviceState({ Rollout, Mode, RunningTasks, DesiredTasks, CompletedTasks }: ServiceSummary): State {
+  if (Rollout && !Rollout.State.endsWith('completed')) return rolloutStates[Rollout.State];
+  if (Mode.endsWith('job')) return { tone: RunningTasks > 0 ? 'busy' : 'idle', label: `${CompletedTasks} completed` };
+  if (DesiredTasks === 0) return { tone: 'idle', label: 'No tasks' };
+  if (RunningTasks >= DesiredTasks) return { tone: 'good', label: 'Running' };
+  return RunningTasks === 0 ? { tone: 'bad', label: 'Not running' } : { tone: 'warn', label: 'Degraded' };
+}
+
+/** Red is left out, because it marks failures. */
+const HUES = [255, 75, 165, 305, 205, 125, 345, 50, 280, 100];
+const colors = new Map<string, string>();
+
+/** Returns the color of a service. It stays the same while the page is open. */
+export function serviceColor({ services }: Cluster, id: string): string {
+  if (!colors.has(id))
+    for (const { ID } of [...services, { ID: id }])
+      if (!colors.has(ID)) colors.set(ID, `oklch(0.78 0.135 ${HUES[colors.size % HUES.length]})`);
+  return colors.get(id) ?? '';
+}

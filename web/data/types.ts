@@ -1,0 +1,5 @@
+// The dashboard shares these types with the server.
+export type * from '../../src/api/access/schemas.ts';
+export type * from '../../src/api/v1/schemas.ts';
+export type * from '../../src/lab/dashboard/lab-info.ts';
+export type { Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';

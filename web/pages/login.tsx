@@ -1,0 +1,56 @@
+import { useMutation } from '@tanstack/react-query';
+import { Failure } from '../components/basics.tsx';
+import { isLab, post, queries, useApi, V1 } from '../data/api.ts';
+import { startSso } from '../data/session.ts';
+import type { LoginOptions } from '../data/types.ts';
+
+export function Login({ error }: { error: Error | undefined }) {
+  const options = useApi<LoginOptions>(`${V1}/login`);
+  const sso = useMutation({ mutationFn: startSso });
+  const login = useMutation({
+    mutationFn: (form: FormData) => post(`${V1}/login`, Object.fromEntries(form)),
+    onSuccess: (session) => queries.setQueryData(['session'], session),
+    gcTime: 0,
+  });
+  return (
+    <main className="login">
+      <form
+        className="card"
+        onSubmit={(event) => {
+          event.preventDefault();
+          login.mutate(new FormData(event.currentTarget));
+        }}
+      >
+        <h1 className="brand">Log in to Ruche</h1>
+        <Failure error={login.error ?? sso.error ?? error ?? options.error} />
+        <label className="field">
+          Username
+          <input name="Username" autoComplete="username" autoCapitalize="none" required />
+        </label>
+        <label className="field">
+          Password
+          <input name="Password" type="password" autoComplete="current-password" required />
+        </label>
+        <button type="submit" className="primary" disabled={login.isPending}>
+          Log in
+        </button>
+        {options.data?.Sso && (
+          <button type="button" onClick={() => sso.mutate()}>
+            Use single sign-on
+          </button>
+        )}
+        <small>
+          {isLab ? (
+            <>
+              For a new login link, run <code>ruche lab dashboard</code>.
+            </>
+          ) : (
+            <>
+              Administrators add users with <code>ruche user create</code>.
+            </>
+          )}
+        </small>
+      </form>
+    </main>
+  );
+}

@@ -1,0 +1,156 @@
+import { useQuery } from '@tanstack/react-query';
+import { type ComponentType, useState } from 'react';
+import { useLocation } from 'wouter';
+import { Action, Confirm } from '../components/action.tsx';
+import { Loading } from '../components/basics.tsx';
+import { Diff } from '../components/diff.tsx';
+import { Entries } from '../components/entries.tsx';
+import { get, post, request } from '../data/api.ts';
+import { changeFlags, count, quote } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import type { Service, ServiceSpec, ServiceSummary } from '../data/types.ts';
+
+type FormProps = { service: Service };
+
+const update = ({ ID, Version }: Service, spec: ServiceSpec, query = '') =>
+  post(`/services/${ID}/update?version=${Version.Index}${query}`, spec);
+
+export function ServiceActions({ service: { ID, Name, Stack, Mode, RunningTasks } }: { service: ServiceSummary }) {
+  const [, navigate] = useLocation();
+  const denied = denial.operate(Stack);
+  const remove = () => request(`/services/${ID}`, { method: 'DELETE' }).then(() => navigate('/services'));
+  return (
+    <>
+      <Action
+        label="Scale"
+        kind="primary"
+        subject={Name}
+        denied={denied ?? (Mode === 'replicated' ? undefined : 'This is not a replicated service.')}
+      >
+        <WithSpec id={ID} form={Scale} />
+      </Action>
+      <Action label="Update" subject={Name} denied={denied}>
+        <WithSpec id={ID} form={Update} />
+      </Action>
+      <Action label="Restart" subject={Name} denied={denied}>
+        <WithSpec id={ID} form={Restart} />
+      </Action>
+      <Action label="Roll back" subject={Name} denied={denied}>
+        <WithSpec id={ID} form={RollBack} />
+      </Action>
+      <Action label="Remove" subject={Name} denied={denied}>
+        <Confirm verb="Remove" isDestructive command={`docker service rm ${Name}`} run={remove}>
+          This stops {count(RunningTasks, 'task')} and deletes the service with its logs. It cannot be undone. Volumes
+          are kept.
+        </Confirm>
+      </Action>
+    </>
+  );
+}
+
+/** Reads the spec once. If someone else changes it while the form is open, the update fails instead of undoing that. */
+function WithSpec({ id, form: Form }: { id: string; form: ComponentType<FormProps> }) {
+  const { data, error } = useQuery({
+    queryKey: ['edit', id],
+    queryFn: () => get<Service>(`/services/${id}`),
+    gcTime: 0,
+    staleTime: Number.POSITIVE_INFINITY,
+  });
+  return data ? <Form service={data} /> : <Loading error={error} />;
+}
+
+const focus = (input: HTMLInputElement | null) => input?.focus();
+
+function Scale({ service }: FormProps) {
+  const { Spec } = service;
+  const [text, setText] = useState(String(Spec.Mode?.Replicated?.Replicas ?? 1));
+  const Replicas = Number(text);
+  return (
+    <Confirm
+      verb="Scale"
+      isDestructive={Replicas === 0}
+      command={`docker service scale ${Spec.Name}=${Replicas}`}
+      run={() => update(service, { ...Spec, Mode: { Replicated: { Replicas } } })}
+    >
+      <label className="field">
+        Replicas
+        <input
+          ref={focus}
+          type="number"
+          min={0}
+          required
+          value={text}
+          onChange={(event) => setText(event.target.value)}
+        />
+      </label>
+    </Confirm>
+  );
+}
+
+function Update({ service }: FormProps) {
+  const { Spec } = service;
+  const container = Spec.TaskTemplate?.ContainerSpec;
+  const [image, setImage] = useState(container?.Image ?? '');
+  const [entries, setEntries] = useState<readonly string[]>(container?.Env ?? []);
+  const Env = entries.filter((entry) => entry.trim() !== '');
+  const next = { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec: { ...container, Image: image, Env } } };
+  const flags = [
+    ...(image === container?.Image ? [] : [`--no-resolve-image --image ${quote(image)}`]),
+    ...changeFlags('env', container?.Env ?? [], Env),
+  ];
+  return (
+    <Confirm
+      verb="Apply"
+      isDisabled={flags.length === 0}
+      command={['docker service update', ...flags, Spec.Name].join(' ')}
+      run={() => update(service, next)}
+    >
+      <label className="field">
+        Image
+        <input
+          ref={focus}
+          required
+          spellCheck={false}
+          value={image}
+          onChange={(event) => setImage(event.target.value.trim())}
+        />
+      </label>
+      {image !== container?.Image && image.includes('@') && (
+        <small>The digest selects the image. To use the tag, remove the digest.</small>
+      )}
+      <div className="field">
+        Environment
+        <Entries noun="variable" entries={entries} onChange={setEntries} />
+      </div>
+      <Diff before={Spec} after={next} />
+    </Confirm>
+  );
+}
+
+function Restart({ service }: FormProps) {
+  const { Spec } = service;
+  const TaskTemplate = { ...Spec.TaskTemplate, ForceUpdate: Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1 };
+  return (
+    <Confirm
+      verb="Restart"
+      command={`docker service update --force ${Spec.Name}`}
+      run={() => update(service, { ...Spec, TaskTemplate })}
+    >
+      All tasks are replaced, in the order and at the pace of the service's update settings.
+    </Confirm>
+  );
+}
+
+function RollBack({ service }: FormProps) {
+  const { Spec, PreviousSpec } = service;
+  return (
+    <Confirm
+      verb="Roll back"
+      isDisabled={!PreviousSpec}
+      command={`docker service rollback ${Spec.Name}`}
+      run={() => update(service, Spec, '&rollback=previous')}
+    >
+      {PreviousSpec ? <Diff before={Spec} after={PreviousSpec} /> : 'The service has no previous spec.'}
+    </Confirm>
+  );
+}

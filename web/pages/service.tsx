@@ -1,0 +1,186 @@
+import { lazy, useEffect, useState } from 'react';
+import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
+import { Diff } from '../components/diff.tsx';
+import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
+import { linesOf, messageOf, RETRY_MS, request, sleep, useApi } from '../data/api.ts';
+import { findTask, useCluster } from '../data/cluster.ts';
+import { clock, count, sentence, withoutDigest } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import { isActive, serviceState, taskName, taskState } from '../data/states.ts';
+import type { Service, ServiceSummary } from '../data/types.ts';
+import { ServiceActions } from './service-actions.tsx';
+import { portsOf, StackLink } from './services.tsx';
+
+const Terminal = lazy(() => import('../components/terminal.tsx'));
+const MAX_EVENTS = 500;
+
+export function ServicePage({ name, tab }: { name: string; tab: string | undefined }) {
+  const cluster = useCluster();
+  const service = cluster.services.find(({ Name, ID }) => Name === name || ID === name);
+  if (service === undefined) return <NotFound what="service" />;
+  const { ID, Name, Stack, Mode, Rollout } = service;
+  const path = `/services/${ID}`;
+  const state = serviceState(service);
+  const tasks = cluster.tasks.filter(({ ServiceID }) => ServiceID === ID);
+  return (
+    <Page
+      title={Name}
+      state={state}
+      about={
+        <>
+          {sentence(Mode)} service{' '}
+          {Stack && (
+            <>
+              in <StackLink name={Stack} />
+            </>
+          )}
+        </>
+      }
+      actions={<ServiceActions service={service} />}
+    >
+      <Tabs
+        key={ID}
+        base={`/services/${Name}`}
+        current={tab}
+        views={{
+          summary: (
+            <>
+              <div className="stats facts">
+                <Stat label="Replicas" value={service.RunningTasks} of={service.DesiredTasks} />
+                <Stat
+                  label="Placed on"
+                  value={count(new Set(tasks.filter(isActive).flatMap(({ NodeID }) => NodeID ?? [])).size, 'node')}
+                />
+                <Stat label="Image" value={withoutDigest(service.Image)} />
+                <Stat label="Published ports" value={portsOf(service) || 'None'} />
+              </div>
+              {Rollout && (
+                <div className="card">
+                  <RolloutProgress service={service} />
+                </div>
+              )}
+              <Problems path={path} version={state.label} />
+              <Usage path={path} />
+              <Tasks tasks={tasks} />
+            </>
+          ),
+          logs: <Logs name={Name} sources={[path]} command={`docker service logs -f ${Name}`} />,
+          events: <Events serviceId={ID} />,
+          spec: <Spec service={service} />,
+        }}
+      />
+    </Page>
+  );
+}
+
+function Spec({ service: { ID, Version } }: { service: ServiceSummary }) {
+  const { data, error } = useApi<Service>(`/services/${ID}`, { version: Version });
+  if (data === undefined) return <Loading error={error} />;
+  return (
+    <>
+      {data.PreviousSpec && (
+        <Card title="Changes from the previous spec">
+          <Diff before={data.PreviousSpec} after={data.Spec} />
+        </Card>
+      )}
+      <Card title="Current spec">
+        <pre>{JSON.stringify(data.Spec, null, 2)}</pre>
+      </Card>
+    </>
+  );
+}
+
+interface ClusterEvent {
+  readonly ID: string;
+  readonly Type: string;
+  readonly Action: string;
+  /** Seconds since the epoch. */
+  readonly time: number;
+  readonly Actor: { readonly Attributes: Readonly<Record<string, string>> };
+}
+
+function Events({ serviceId }: { serviceId: string }) {
+  const [events, setEvents] = useState<readonly ClusterEvent[]>([]);
+  const [error, setError] = useState<Error>();
+  useEffect(() => {
+    const stop = new AbortController();
+    const filters = encodeURIComponent(JSON.stringify({ type: ['service', 'task', 'rollout'], service: [serviceId] }));
+    const follow = async () => {
+      const response = await request(`/events?since=1&filters=${filters}`, { signal: stop.signal });
+      setError(undefined);
+      setEvents([]);
+      for await (const lines of linesOf(response)) {
+        const added = lines.map((line) => ({ ...JSON.parse(line), ID: crypto.randomUUID() })).reverse();
+        setEvents((old) => [...added, ...old].slice(0, MAX_EVENTS));
+      }
+    };
+    void (async () => {
+      for (; !stop.signal.aborted; await sleep(RETRY_MS))
+        await follow().catch((cause) => setError(new Error(`Cannot read the events: ${messageOf(cause)}`)));
+    })();
+    return () => stop.abort();
+  }, [serviceId]);
+  return (
+    <Card title="Events" aside="Newest first">
+      <Failure error={error} />
+      <Table
+        rows={events}
+        empty="This manager has no recent events of the service."
+        columns={{
+          Time: ({ time }) => <time className="muted">{clock(time * 1_000)}</time>,
+          Object: ({ Actor }) => Actor.Attributes.name?.replace(/\.\w{25}$/, ''),
+          Event: ({ Type, Action }) => (
+            <span className="tag">
+              {Type} {Action.replace('_', ' ')}
+            </span>
+          ),
+          Node: ({ Actor }) => Actor.Attributes['node.name'],
+          Message: ({ Actor }) => Actor.Attributes.error ?? Actor.Attributes.message,
+        }}
+      />
+    </Card>
+  );
+}
+
+export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
+  const cluster = useCluster();
+  const task = findTask(id);
+  if (task === undefined) return <NotFound what="task" />;
+  const [name, path, service] = [taskName(cluster, task), `/tasks/${id}`, cluster.serviceById.get(task.ServiceID)];
+  const denied = denial.operate(task.Stack) ?? (task.State === 'running' ? undefined : 'The task is not running.');
+  const replicas = cluster.tasks.filter(
+    ({ ServiceID, Slot, NodeID }) =>
+      ServiceID === task.ServiceID && Slot === task.Slot && (Slot > 0 || NodeID === task.NodeID),
+  );
+  return (
+    <Page
+      title={name}
+      state={taskState(cluster, task)}
+      about={
+        <span className="row">
+          {service && <ServiceLink service={service} />}·<NodeLink id={task.NodeID} />·<Ago time={task.Since} />
+        </span>
+      }
+    >
+      <Tabs
+        base={path}
+        current={tab}
+        views={{
+          summary: (
+            <>
+              <Problems path={path} version={task.State} />
+              <Usage path={path} />
+              <Tasks tasks={replicas} />
+            </>
+          ),
+          logs: <Logs name={name} sources={[path]} command={`docker service logs -f ${id}`} />,
+          terminal: denied ? (
+            <Empty title="The terminal is not available">{denied}</Empty>
+          ) : (
+            <Terminal taskId={id} name={name} />
+          ),
+        }}
+      />
+    </Page>
+  );
+}

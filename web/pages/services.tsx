@@ -1,0 +1,119 @@
+import { Link } from 'wouter';
+import {
+  Badge,
+  Bar,
+  Card,
+  Command,
+  Empty,
+  NotFound,
+  Page,
+  Search,
+  Table,
+  Tabs,
+  useMatcher,
+} from '../components/basics.tsx';
+import { Logs, ServiceLink, Tasks } from '../components/objects.tsx';
+import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
+import { bytes, cores, count, quote, withoutDigest } from '../data/format.ts';
+import { serviceState } from '../data/states.ts';
+import type { ClusterUsage, ServiceSummary } from '../data/types.ts';
+
+export const portsOf = ({ Ports }: ServiceSummary) =>
+  Ports.map((port) => `${port.PublishedPort || '*'}:${port.TargetPort}/${port.Protocol}`).join(', ');
+
+export function StackLink({ name }: { name: string }) {
+  return (
+    <Link className="tag" href={`/stacks/${encodeURIComponent(name)}`}>
+      {name}
+    </Link>
+  );
+}
+
+export function NoServices() {
+  return (
+    <div className="card">
+      <Empty title="No services yet">
+        Create one, and it appears here at once.
+        <Command text="docker service create --name web --replicas 3 nginx" />
+      </Empty>
+    </div>
+  );
+}
+
+export function Services() {
+  const { services } = useCluster();
+  const matches = useMatcher();
+  return (
+    <Page
+      title="Services"
+      about="Open a stack to see the tasks and logs of all its services."
+      actions={<Search label="Filter services" />}
+    >
+      {services.length === 0 ? (
+        <NoServices />
+      ) : (
+        <ServiceTable services={services.filter(({ Name, Image, Stack = '' }) => [Name, Image, Stack].some(matches))} />
+      )}
+    </Page>
+  );
+}
+
+export function StackPage({ name, tab }: { name: string; tab: string | undefined }) {
+  const cluster = useCluster();
+  // The router decodes a path with `decodeURI`, which leaves reserved characters encoded.
+  const services = cluster.services.filter(({ Stack }) => Stack && decodeURI(encodeURIComponent(Stack)) === name);
+  const stack = services[0]?.Stack;
+  if (stack === undefined) return <NotFound what="stack" />;
+  return (
+    <Page title={stack} about="Stack">
+      <Tabs
+        base={`/stacks/${encodeURIComponent(stack)}`}
+        current={tab}
+        views={{
+          services: <ServiceTable services={services} />,
+          tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
+          logs: (
+            <Logs
+              name={stack}
+              sources={services.map(({ ID }) => `/services/${ID}`)}
+              command={`docker stack services -q ${quote(stack)} | xargs -n1 -P0 docker service logs -f`}
+            />
+          ),
+        }}
+      />
+    </Page>
+  );
+}
+
+function ServiceTable({ services }: { services: readonly ServiceSummary[] }) {
+  const { data } = useApi<ClusterUsage>(`${V1}/usage`, { everyMs: USAGE_MS });
+  const samples = new Map(data?.Services.map(({ ID, Sample }) => [ID, Sample]));
+  return (
+    <Card title={count(services.length, 'service')}>
+      <Table
+        rows={services}
+        empty="No services match."
+        columns={{
+          Service: (service) => <ServiceLink service={service} />,
+          Stack: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : '–'),
+          State: (service) => <Badge {...serviceState(service)} />,
+          Replicas: (service) => (
+            <span className="gauge">
+              <Bar value={service.RunningTasks} max={service.DesiredTasks} tone={serviceState(service).tone} />
+              {service.RunningTasks}/{service.DesiredTasks}
+            </span>
+          ),
+          Image: ({ Image }) => <code>{withoutDigest(Image)}</code>,
+          Ports: (service) => <code>{portsOf(service) || '–'}</code>,
+          Usage: ({ ID }) => {
+            const sample = samples.get(ID);
+            return (
+              <span className="muted">{sample ? `${cores(sample.NanoCPUs)} · ${bytes(sample.MemoryBytes)}` : '–'}</span>
+            );
+          },
+        }}
+      />
+    </Card>
+  );
+}
