@@ -1,4 +1,4 @@
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { Agent, type RequestOptions, request } from 'node:https';
@@ -10,6 +10,7 @@ import type { Exchange } from '../../src/api/http/exchange.ts';
 import { json } from '../../src/api/http/response.ts';
 import type { Route } from '../../src/api/http/route.ts';
 import { type ApiPorts, AuditLog, createApi } from '../../src/api/index.ts';
+import type { ApiEvent } from '../../src/api/ports.ts';
 import { routeTable } from '../../src/api/routes.ts';
 import { STACK_LABEL } from '../../src/api/swarm/stacks.ts';
 import { assert } from '../../src/base/index.ts';
@@ -67,9 +68,18 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
     const recorded = records.reduce((sum, { Count = 1 }) => sum + Count, 0);
     assert(recorded === denials, 'every denied request is audited', { recorded, denials });
   };
+  const basePorts = createPorts(swarm, random, []);
+  const engineEvents = new EventEmitter();
   const ports: ApiPorts = {
     audit,
-    ...createPorts(swarm, random, []),
+    ...basePorts,
+    engineInfo: {
+      ...basePorts.engineInfo,
+      watchEvents(listener) {
+        engineEvents.on('event', listener);
+        return () => void engineEvents.off('event', listener);
+      },
+    },
     clock,
     wall: { now: () => Date.now() + state.skewMs },
     containers: {
@@ -138,6 +148,8 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
     root,
     deploy,
     open,
+    /** Publishes an event of the engine. */
+    emit: (event: ApiEvent) => engineEvents.emit('event', event),
     /** Sends a request to the HTTPS endpoint. The result includes the denial that outer middleware sees. */
     async send(...args: Parameters<typeof open>) {
       const response = await open(...args);

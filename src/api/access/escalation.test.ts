@@ -66,6 +66,7 @@ describe('an operator', () => {
     ['network:blog_net', spec({}, { Networks: [{ Target: 'blog_net' }] })],
     ['log-driver:syslog', spec({}, { LogDriver: { Name: 'syslog', Options: { 'syslog-address': 'unix:///run/x' } } })],
     ['log-driver:default', spec({}, { LogDriver: { Options: { 'syslog-address': 'unix:///run/x' } } })],
+    ['log-driver:local', spec({}, { LogDriver: { Name: 'local', Options: { 'env-regex': '(.*)*!' } } })],
     ['port:22', port(22)],
     ['port:2377', port(2377, 'host')],
     ['port:4790', port(4790)],
@@ -170,6 +171,42 @@ describe('an operator', () => {
       `${await updatePath('/services/shop_agent')}&rollback=previous`,
       harmless,
     );
+    // The rollout is unfinished, so the privileged spec remains the target of an automatic rollback.
+    const failing = { ...stackService('shop_agent', { Args: ['false'] }), UpdateConfig: { FailureAction: 'rollback' } };
+    await expectDenied('previous spec', 'POST', await updatePath('/services/shop_agent'), failing);
+    await api.root('POST', await updatePath('/services/shop_agent'), { ...harmless, UpdateConfig: {} });
+    expect(JSON.stringify((await api.root('GET', '/services/shop_agent')).PreviousSpec)).toContain('bind');
+  });
+
+  test('can use automatic rollbacks after the secret of the previous spec has been removed', async () => {
+    const { ID } = await api.root('POST', '/secrets/create', {
+      Name: 'shop_old',
+      Labels: inStack('shop'),
+      Data: btoa('x'),
+    });
+    const File = { Name: 'x', UID: '0', GID: '0', Mode: 0o400 };
+    const rotated = {
+      ...stackService('shop_rotated'),
+      Mode: { Replicated: { Replicas: 0 } },
+      UpdateConfig: { FailureAction: 'rollback' },
+    };
+    const { TaskTemplate } = spec({ Secrets: [{ SecretID: ID, SecretName: 'shop_old', File }] });
+    await api.root('POST', '/services/create', { ...rotated, TaskTemplate });
+    await api.root('POST', await updatePath('/services/shop_rotated'), rotated);
+    await api.root('DELETE', '/secrets/shop_old');
+    expect((await api.send(operator, 'POST', await updatePath('/services/shop_rotated'), rotated)).status).toBe(200);
+  });
+
+  test.each([
+    ['/containers/json', 'name', '(.*)*!'],
+    ['/volumes', 'name', '.*.*.*.*.*.*.*.*!'],
+    ['/volumes', 'driver', '(|)(|)(|)(|)!'],
+    ['/images/json', 'reference', '********************!'],
+  ])('cannot block the manager with a pattern for %s and the filter %s', async (path, key, pattern) => {
+    const filtered = (value: string) => `${path}?filters=${encodeURIComponent(JSON.stringify({ [key]: [value] }))}`;
+    api.state.engineResponse = [];
+    await expectDenied('pattern', 'GET', filtered(pattern));
+    expect((await api.send(operator, 'GET', filtered('^shop.*web|[0-9a-f]{64}'))).status).toBe(200);
   });
 
   test("cannot run a privileged exec, start someone else's, or enter a standalone container", async () => {
@@ -263,6 +300,22 @@ describe('a user of one stack', () => {
     }
     expect(received).toContain('shop_web');
     expect(received).not.toMatch(/blog|"stack"/);
+  });
+
+  test('gets the events of its containers, without the arguments of execs', async () => {
+    const stream = await api.open(operator, 'GET', '/events?since=0&filters={"type":["container"]}');
+    for (const name of ['blog_web', 'shop_web']) {
+      const Actor = { ID: name, Attributes: { [SERVICE_ID_LABEL]: (await api.root('GET', `/services/${name}`)).ID } };
+      const Action = 'exec_start: mysql -pconfidential';
+      api.emit({ Type: 'container', Action, Actor, scope: 'local', time: 1, timeNano: 1_000_000_000n, status: Action });
+    }
+    let received = '';
+    for await (const chunk of stream) {
+      received += chunk;
+      if (received.includes('shop_web')) break;
+    }
+    expect(received).toContain('exec_start: mysql');
+    expect(received).not.toMatch(/blog|confidential/);
   });
 
   test('gets a filtered status', async () => {

@@ -80,3 +80,9 @@ export function isEventVisible(permissions: Permissions, view: View, { Type, Act
   if (Type === 'container') return permissions.views(stackOfServiceId(view, Actor.Attributes[SERVICE_ID_LABEL]));
   return permissions.views(stack ?? (Type === 'service' ? stackOfServiceId(view, Actor.ID) : undefined));
 }
+
+/** Keeps only the program in the event of an exec, as the audit log does, because arguments often contain passwords. */
+export function withoutExecArguments(event: ApiEvent): ApiEvent {
+  const Action = /^exec_\w+: *[^\s=]*/.exec(event.Action)?.[0];
+  return Action === undefined ? event : { ...event, Action, ...(event.status && { status: Action }) };
+}

@@ -51,8 +51,12 @@ const priorityLimits = words('rtprio nice');
 /** The usual ports of the Docker API, the managers, the metrics and the DNS server. */
 const WELL_KNOWN_PORTS = [2375, 2376, 2377, 9323, 10_053];
 
-/** Yields the requirements of a service spec in its stored form. Its networks may be names or IDs. */
-export function* serviceRequirements(view: View, spec: ServiceSpec): Generator<Requirement> {
+/**
+ * Yields the requirements of a service spec in its stored form. Its networks may be names or IDs.
+ *
+ * @param isStored A stored spec refers to objects by ID, so those that have been removed require nothing.
+ */
+export function* serviceRequirements(view: View, spec: ServiceSpec, isStored = false): Generator<Requirement> {
   const stack = stackOf({ Spec: spec });
   const { TaskTemplate: task = {} } = spec;
   const { ContainerSpec: container = {} } = task;
@@ -69,7 +73,7 @@ export function* serviceRequirements(view: View, spec: ServiceSpec): Generator<R
   for (const mount of container.Mounts ?? []) yield* mountRequirements(mount, stack);
   for (const { PublishedPort: port = 0 } of spec.EndpointSpec?.Ports ?? [])
     if (port !== 0 && isReservedPort(view, port)) yield `port:${port}`;
-  yield* referenceRequirements(view, spec, stack);
+  yield* referenceRequirements(view, spec, isStored);
 }
 
 /** Yields the requirements of a new network. Other drivers and chosen subnets can capture the traffic of a node. */
@@ -106,7 +110,11 @@ function weakensSecurity({ Privileges = {}, OomScoreAdj = 0, Ulimits = [] }: Con
 }
 
 function* logRequirements({ LogDriver: { Name = 'default', Options = {} } = {} }: TaskSpec): Generator<Requirement> {
-  if (!safeLogDrivers.has(Name) || Object.keys(Options).some((name) => !safeLogOptions.has(name)))
+  // The node matches these expressions against names of any length, and backtracking would block its daemon.
+  const canBacktrack = ['env-regex', 'labels-regex'].some((name) =>
+    /[(*+?{]/.test((Options[name] ?? '').replace(/\.[*+]$/, '')),
+  );
+  if (canBacktrack || !safeLogDrivers.has(Name) || Object.keys(Options).some((name) => !safeLogOptions.has(name)))
     yield `log-driver:${Name}`;
 }
 
@@ -125,17 +133,19 @@ function* mountRequirements(mount: Mount, stack: string | undefined): Generator<
   if (Type === 'volume' && Source !== '' && !isOwn) yield `volume:${Source}`;
 }
 
-function* referenceRequirements(view: View, spec: ServiceSpec, stack: string | undefined): Generator<Requirement> {
+function* referenceRequirements(view: View, spec: ServiceSpec, isStored: boolean): Generator<Requirement> {
+  const stack = stackOf({ Spec: spec });
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
   for (const table of ['secret', 'config'] as const) {
     // The handler rejects a reference whose name does not belong to its ID.
     for (const { id, name } of (table === 'secret' ? secretReferences : configReferences)(container)) {
       const object = view.get(table, id);
-      if (object === undefined || stackOf(object) !== stack) yield `${table}:${name}`;
+      if (object === undefined ? !isStored : stackOf(object) !== stack) yield `${table}:${name}`;
     }
   }
   for (const { Target = '' } of taskNetworks(spec)) {
     const network = isPredefinedNetwork(Target) ? undefined : findNetwork(view, Target);
+    if (network === undefined && isStored && !isPredefinedNetwork(Target)) continue;
     if (network === undefined || stackOf(network) !== stack) yield `network:${network?.Spec.Name ?? Target}`;
     else if (!isClusterWide(network.Spec)) yield 'network-options';
   }

@@ -2,6 +2,7 @@
 import { RucheError } from '../../base/index.ts';
 import { type Permissions, SERVICE_ID_LABEL, type SecretSpec, type Service } from '../../model/index.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
+import { parseFilters } from '../http/filters.ts';
 import type { ContainerLocation } from '../remote/locator.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
@@ -27,6 +28,23 @@ function visiblePart(permissions: Permissions, stack: string | undefined, docume
 export function pin({ exchange, permissions }: RuleContext, id: string, stack: string | undefined): undefined {
   if (!permissions.views(stack)) throw hidden(exchange);
   exchange.replaceParam('id', id);
+}
+
+const MAX_WILDCARDS = 2;
+const MAX_PATTERN_LENGTH = 1_024;
+
+/** Limits the patterns in list filters. The engine matches them by backtracking, so `(.*)*!` would block the daemon. */
+export function withSimplePatterns(rule: Rule): Rule {
+  return (context) => {
+    const filters = parseFilters(context.exchange.query);
+    const text = ['name', 'driver', 'reference'].flatMap((key) => filters.get(key) ?? []).join('');
+    const wildcards = text.match(/[*+?{]/g)?.length ?? 0;
+    if (text.includes('(') || wildcards > MAX_WILDCARDS || text.length > MAX_PATTERN_LENGTH)
+      throw denied(
+        `filter patterns with parentheses, over ${MAX_WILDCARDS} wildcards or over ${MAX_PATTERN_LENGTH} characters require the admin role`,
+      );
+    return rule(context);
+  };
 }
 
 export const services: Rule =

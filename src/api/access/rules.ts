@@ -68,7 +68,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
     delete: write.removeNetwork,
   },
   container: {
-    list: containersOr(read.containers),
+    list: containersOr(read.withSimplePatterns(read.containers)),
     read: containersOr(read.container),
     logs: containersOr(read.container),
     exec: containersOr(write.enterContainer),
@@ -77,14 +77,14 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
     delete: containers,
   },
   volume: {
-    list: containersOr(read.volumes),
+    list: containersOr(read.withSimplePatterns(read.volumes)),
     read: containersOr(read.volume),
     create: containers,
     update: containers,
     delete: containers,
   },
   image: {
-    list: read.images,
+    list: read.withSimplePatterns(read.images),
     read: read.images,
     create: images,
     update: images,

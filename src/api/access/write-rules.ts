@@ -9,6 +9,7 @@ import {
   type Service,
   type ServiceSpec,
   secretSpecSchema,
+  updatePolicy,
 } from '../../model/index.ts';
 import type { Tables } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
@@ -95,9 +96,19 @@ export const updateService: Rule = async (context) => {
   checkService(context, 'the service', submitted);
   if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
     checkService(context, 'the previous spec of the service', stored.PreviousSpec);
-  else checkRegistry(context, stored, submitted);
+  else {
+    checkRegistry(context, stored, submitted);
+    checkAutomaticRollback(context, stored, submitted);
+  }
   return checkVersion(context, 'service', stored);
 };
+
+/** An update can keep the previous spec as its rollback target, and an operator can make an update fail on purpose. */
+function checkAutomaticRollback(context: RuleContext, { PreviousSpec }: Service, submitted: ServiceSpec): void {
+  if (PreviousSpec === undefined || updatePolicy(submitted).failureAction !== 'rollback') return;
+  const what = 'the failure action rollback can restore the previous spec (use pause for this update), which';
+  check(context, what, PreviousSpec, serviceRequirements(context.view(), PreviousSpec, true));
+}
 
 /** An update keeps the stored registry credentials, which may be someone else's. They must not go to another registry. */
 function checkRegistry(

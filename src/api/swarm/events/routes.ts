@@ -1,5 +1,5 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
-import { isEventVisible } from '../../access/filters.ts';
+import { isEventVisible, withoutExecArguments } from '../../access/filters.ts';
 import { isDiscoveryEvent } from '../../access/viewer-socket.ts';
 import { apiError } from '../../errors.ts';
 import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
@@ -17,8 +17,10 @@ export function eventRoutes({ swarm }: ApiPorts, journal: EventJournal): readonl
       const window = eventWindow(exchange.query);
       const filters = parseFilters(exchange.query);
       const { signal, identity } = exchange;
+      const present = (event: ApiEvent) =>
+        identity === undefined || identity.permissions.isAdmin ? event : withoutExecArguments(event);
       const matches = (event: ApiEvent) =>
-        eventMatches(filters, event) &&
+        eventMatches(filters, present(event)) &&
         (exchange.caller.kind !== 'viewer' || isDiscoveryEvent(event)) &&
         (identity === undefined || isEventVisible(identity.permissions, requireManager(swarm).view(), event));
       const text = exchange.query.get('cursor');
@@ -26,13 +28,16 @@ export function eventRoutes({ swarm }: ApiPorts, journal: EventJournal): readonl
       const from = text ? parseCursor(text) : window.since === undefined ? 'head' : 'oldest';
       const cursor = isResumable ? await journal.startOf(from, signal) : undefined;
       const events = journal.follow({ ...window, cursor, matches, signal });
-      return { kind: 'stream', status: 200, contentType: 'application/json', chunks: jsonLines(events) };
+      return { kind: 'stream', status: 200, contentType: 'application/json', chunks: jsonLines(events, present) };
     }),
   ];
 }
 
-async function* jsonLines(events: AsyncIterable<ApiEvent>): AsyncGenerator<string> {
-  for await (const { stack: _, ...event } of events) yield `${encodeJson(event)}\n`;
+async function* jsonLines(
+  events: AsyncIterable<ApiEvent>,
+  present: (event: ApiEvent) => ApiEvent,
+): AsyncGenerator<string> {
+  for await (const { stack: _, ...event } of events) yield `${encodeJson(present(event))}\n`;
 }
 
 /** Filter keys that select an object by ID or name, or by a prefix of either. */
