@@ -284,7 +284,6 @@ function TaskCell({ task, display: { byState, focus, positions } }: { task: Task
       href={`/tasks/${task.ID}`}
       className={`cell ${isDimmed ? 'vacant' : tone}`}
       title={`${name}: ${label}`}
-      aria-label={`${name}: ${label}`}
       style={hasServiceColor ? { background: serviceColor(cluster, task.ServiceID) } : undefined}
     >
       {short.slice(0, 5)}

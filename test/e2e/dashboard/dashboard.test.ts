@@ -98,7 +98,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       TaskTemplate: { ContainerSpec: { Image: 'busybox', Command: ['sh', '-c', SCRIPT], StopSignal: 'SIGKILL' } },
       UpdateConfig: { Parallelism: 1, FailureAction: 'rollback', Monitor: 60e9 },
     });
-    await link('web.1: Running').waitFor();
+    await page.getByTitle('web.1: Running').waitFor();
     await expectAccessible();
     await visit('/services/web');
     await button('Scale web').click();
@@ -250,6 +250,21 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       await button(`Start ${host}`).click();
       await submit();
       await card.getByText('Ready').waitFor();
+    }
+  });
+
+  test('isolates a host, heals the network, and promotes and demotes the node', async () => {
+    await visit('/nodes/node4');
+    for (const [action, result] of [
+      ['Isolate node4', /^Down$/],
+      ['Heal the network', /^Drained$/],
+      ['Activate node4', /^Ready$/],
+      ['Promote node4', /^Manager ·/],
+      ['Demote node4', /^Worker ·/],
+    ] as const) {
+      await button(action).click();
+      await submit();
+      await see(result);
     }
   });
 });
