@@ -195,7 +195,7 @@ const HeatCell = memo(
     const share = tasks / busiest;
     const style =
       tone === 'good' && tasks > 0
-        ? { background: `oklch(${0.95 - 0.22 * share} ${0.05 + 0.12 * share} ${98 - 38 * share})` }
+        ? { background: `color-mix(in srgb, var(--fill) ${10 + 35 * share}%, var(--surface))`, color: 'var(--text)' }
         : undefined;
     return (
       <Link

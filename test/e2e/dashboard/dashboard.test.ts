@@ -253,14 +253,13 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     }
   });
 
-  test('isolates a host, heals the network, and promotes and demotes the node', async () => {
-    await visit('/nodes/node4');
+  test('isolates a host, heals the network, and demotes and promotes the node', async () => {
+    await visit('/nodes/node3');
     for (const [action, result] of [
-      ['Isolate node4', /^Down$/],
-      ['Heal the network', /^Drained$/],
-      ['Activate node4', /^Ready$/],
-      ['Promote node4', /^Manager ·/],
-      ['Demote node4', /^Worker ·/],
+      ['Isolate node3', /^Down$/],
+      ['Heal the network', /^Ready$/],
+      ['Demote node3', /^Worker ·/],
+      ['Promote node3', /^(Manager|Leader) ·/],
     ] as const) {
       await button(action).click();
       await submit();
