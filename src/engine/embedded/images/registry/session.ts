@@ -23,6 +23,8 @@ export class RegistrySession {
   readonly #reference: Reference;
   readonly #clock: Clock;
   readonly #actions: string;
+  /** The challenge and scopes with which the last token was obtained. */
+  #challenge: Challenge | undefined;
   #authorization: { readonly value: string; readonly expiresAt: Instant } | undefined;
 
   constructor(
@@ -48,11 +50,15 @@ export class RegistrySession {
 
   /** Sends a request and returns the response, whatever its status. After a 401, authenticates and retries once. */
   async send(request: RegistryRequest): Promise<HttpResponse> {
-    const response = await this.#sendWithAuthorization(request, this.#cachedAuthorization());
+    let current = this.#cachedAuthorization();
+    // An expired token is renewed before an upload, so that the body is not sent only to be refused.
+    if (current === undefined && request.body !== undefined && this.#challenge !== undefined)
+      current = await this.#authorize(this.#challenge, request);
+    const response = await this.#sendWithAuthorization(request, current);
     if (response.status !== 401 || this.#isForeign(request)) return response;
     const challenge = parseChallenge(response.headers.get('www-authenticate'));
     if (challenge === undefined) return response;
-    const authorization = await this.#authorize(challenge, request.signal);
+    const authorization = await this.#authorize(challenge, request);
     if (authorization === undefined) return response;
     await discard(response);
     return await this.#sendWithAuthorization(request, authorization);
@@ -80,24 +86,35 @@ export class RegistrySession {
     });
   }
 
-  async #authorize(challenge: Challenge, signal: AbortSignal): Promise<string | undefined> {
+  /** Returns the space-separated scopes of a new token, given those that the registry's challenge named. */
+  #scopeFor({ path }: RegistryRequest, challenged: string | undefined): string {
+    const own = `repository:${this.#reference.path}:${this.#actions}`;
+    // The version check concerns no repository, but GHCR names a placeholder in its challenge.
+    if (challenged === undefined || path === '/v2/') return own;
+    if (this.#actions === 'pull') return challenged;
+    // Parallel uploads share the token, so it must always allow pushing.
+    return [...new Set([own, ...challenged.split(' ')])].join(' ');
+  }
+
+  async #authorize(challenge: Challenge, request: RegistryRequest): Promise<string | undefined> {
     const credentials = this.#credentials;
     if (challenge.scheme === 'basic') {
       const value = basicAuthorization(credentials);
       if (value !== undefined) this.#authorization = { value, expiresAt: Number.POSITIVE_INFINITY };
       return value;
     }
-    const scope = challenge.scope ?? `repository:${this.#reference.path}:${this.#actions}`;
+    const scope = this.#scopeFor(request, challenge.scope);
     const response = await fetchToken(this.#transport, {
       endpoint: this.endpoint,
       challenge,
       scope,
       credentials,
-      signal,
+      signal: request.signal,
     });
     if (response.kind === 'denied') {
       throw errorFromTokenDenial(response, { reference: this.#reference, isAnonymous: isAnonymous(credentials) });
     }
+    this.#challenge = { ...challenge, scope };
     const value = `Bearer ${response.token}`;
     this.#authorization = { value, expiresAt: this.#clock.now() + response.expiresInSeconds * 1000 - TOKEN_MARGIN_MS };
     return value;

@@ -78,7 +78,8 @@ export class RepositoryUploader {
     try {
       return await this.#send({ method: 'POST', path }, [201, 202]);
     } catch (error) {
-      if (error instanceof RucheError && error.code === 'registry-push-denied') return undefined;
+      if (error instanceof RucheError && ['registry-push-denied', 'registry-unauthorized'].includes(error.code))
+        return undefined;
       throw error;
     }
   }
