@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Semaphore } from '../../../base/index.ts';
+import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { readIfExists } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
@@ -120,7 +120,7 @@ export class Builder {
    */
   prune(filters: ReadonlyMap<string, readonly string[]>, keepBytes: number): Promise<object> {
     return this.#lock.run(async () => {
-      const cutoff = pruneCutoff(filters, this.#context.clock.now());
+      const cutoff = pruneCutoff(filters, wallTime(this.#context.clock));
       const [cache] = await this.usage();
       if (!cache || cache.InUse || cache.Size < keepBytes || Date.parse(cache.LastUsedAt) >= cutoff)
         return { CachesDeleted: null, SpaceReclaimed: 0 };

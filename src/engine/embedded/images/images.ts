@@ -99,7 +99,7 @@ export class Images implements ImageSource {
 
   /** Adds the result of a build and returns its ID. Each of `tags` has the form `name:tag`. */
   async addBuilt(image: BuiltImage, tags: readonly string[]): Promise<string> {
-    const taggedAt = new Date(this.#options.clock.now()).toISOString();
+    const taggedAt = new Date(wallTime(this.#options.clock)).toISOString();
     const id = await addBuiltImage(this.#content, image, tags.map(parseReference), taggedAt);
     for (const tag of tags) this.#emit('tag', id, tag);
     return id;
