@@ -17,6 +17,7 @@ test.each([
 });
 
 test.each([
+  ['FROM a\nRUN true\n  && false', '', 'Unknown instruction: "&&" in the line "&& false"'],
   ['FROM $UNSET', '', 'the image name is empty'],
   ['FROM a\nONBUILD RUN --mount=target=/x true', '', 'RUN --mount'],
   ['FROM a\nRUN <<EOF', '', 'here-document'],
@@ -27,4 +28,11 @@ test.each([
   ['FROM a', 'labels={', 'labels is invalid'],
 ])('rejects %j with the options %j', async (dockerfile, query, message) => {
   await expect(resolve(dockerfile, query)).rejects.toThrow(message);
+});
+
+test('ignores the case of stage names', async () => {
+  expect(await resolve('FROM a AS One\nFROM ONE AS Two\nFROM b', 'target=TWO')).toBe(
+    'FROM <a> AS one\nFROM one AS two',
+  );
+  expect(parseBuildOptions(new URLSearchParams('target=TWO')).flags).toEqual(['--target=two']);
 });

@@ -1,4 +1,4 @@
-// Resolves the images that a Dockerfile needs. buildah interprets the file and reports its syntax errors.
+// Resolves the images that a Dockerfile needs. buildah interprets the file and reports most syntax errors.
 import { messageOf } from '../../../base/index.ts';
 import { computeDigest, shortId } from '../images/digest.ts';
 import { hostPlatform, platformName } from '../images/documents/platform.ts';
@@ -13,6 +13,10 @@ export interface BaseImage {
   readonly platform: string;
 }
 
+const INSTRUCTIONS =
+  'ADD ARG CMD COPY ENTRYPOINT ENV EXPOSE FROM HEALTHCHECK LABEL MAINTAINER ONBUILD RUN SHELL STOPSIGNAL USER VOLUME WORKDIR'.split(
+    ' ',
+  );
 const BACKTICK_DIRECTIVE = /^(?:#.*=.*\r?\n)*#\s*escape\s*=\s*`/i;
 
 /**
@@ -30,7 +34,7 @@ export async function resolveImages(
   const resolve = async (text: string, platform = '') => {
     const name = expand(text, variables);
     if (name === '') throw new Error('the image name is empty');
-    const stage = ['scratch', ...stages].find((other) => other.toLowerCase() === name.toLowerCase());
+    const stage = ['scratch', ...stages].find((other) => other === name.toLowerCase());
     return stage ?? (await provide({ name, platform: expand(platform, variables) }));
   };
   const rewrite = async (instruction: string, flags: string, rest: string) => {
@@ -41,6 +45,8 @@ export async function resolveImages(
     if (instruction !== 'FROM') return undefined;
     const [image = '', ...alias] = rest.split(/\s+/);
     const resolved = await resolve(image, /--platform=(\S+)/.exec(flags)?.[1]);
+    // Docker ignores the case of stage names, but buildah does not.
+    if (alias[1] !== undefined) alias[1] = alias[1].toLowerCase();
     stages.push(alias[1] ?? '');
     return ['FROM', flags + resolved, ...alias].join(' ');
   };
@@ -51,6 +57,7 @@ export async function resolveImages(
     const [, keyword = '', flags = '', rest = ''] = /^(\S*)\s*((?:--\S+\s+)*)(.*)$/s.exec(line) ?? [];
     const instruction = keyword.toUpperCase();
     if (instruction === 'FROM' && target !== '' && stages.at(-1) === target) break;
+    rejectUnknownInstruction(instruction, line);
     rejectRunFlags(instruction, flags, rest);
     const delimiter = /<<-?["']?(\w+)/.exec(rest)?.[1];
     if (delimiter !== undefined && (rest.startsWith('<<') || lines.includes(delimiter)))
@@ -96,6 +103,12 @@ function declareArguments(text: string, args: BuildOptions['args'], variables: M
     const [name = '', fallback] = word.split(/=(.*)/s);
     variables.set(name, args[name] ?? fallback ?? variables.get(name) ?? '');
   }
+}
+
+/** buildah would run the earlier steps first, and then print its internal state. */
+function rejectUnknownInstruction(instruction: string, line: string): void {
+  if (line !== '' && !INSTRUCTIONS.includes(instruction))
+    throw buildError('build-failed', { reason: `Unknown instruction: "${instruction}" in the line "${line}"` });
 }
 
 /** The mounts of Debian 12's buildah can reach the host's files (CVE-2024-1753). */

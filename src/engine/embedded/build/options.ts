@@ -12,7 +12,7 @@ export interface BuildOptions {
   readonly tags: readonly string[];
   readonly args: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
-  /** The name of the last stage to build, or an empty string. */
+  /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
   /** The network of `RUN` steps, or `default`. */
   readonly network: string;
@@ -32,7 +32,7 @@ const LIMIT_FLAGS = {
   cpuquota: 'cpu-quota',
   shmsize: 'shm-size',
 };
-const TEXT_FLAGS = { target: 'target', cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
+const TEXT_FLAGS = { cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
 const UNSUPPORTED = {
   remote: 'a context URL',
   cachefrom: '--cache-from',
@@ -61,17 +61,19 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
   if (isSet('platform') && platformRank(parsePlatform(get('platform'), host), host) !== platformRank(host, host))
     throw buildError('build-unsupported', { what: `--platform ${get('platform')}` });
   const args = parseDocument(argsSchema, json('buildargs', '{}'), 'buildargs');
+  const target = get('target').toLowerCase();
   return {
     dockerfile: get('dockerfile') || 'Dockerfile',
     tags: query.getAll('t').filter(Boolean).map(parseTag),
     args,
     labels: parseDocument(textMap, json('labels', '{}'), 'labels'),
-    target: get('target'),
+    target,
     network: get('networkmode') || 'default',
     extraHosts: query.getAll('extrahosts').filter(Boolean),
     isQuiet: isSet('q'),
     alwaysPull: isSet('pull'),
     flags: [
+      ...(target === '' ? [] : [`--target=${target}`]),
       ...Object.entries(LIMIT_FLAGS).flatMap(([name, flag]) => (isSet(name) ? `--${flag}=${get(name)}` : [])),
       ...Object.entries(TEXT_FLAGS).flatMap(([name, flag]) => (get(name) ? `--${flag}=${get(name)}` : [])),
       ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),
