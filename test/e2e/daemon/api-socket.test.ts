@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { engineVersion } from '../../../src/api/index.ts';
 import { findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { waitFor } from '../../support/command.ts';
@@ -69,7 +70,7 @@ describe.each(engineKinds)('the %s engine', (engine) => {
       const steps = [
         { end: () => daemon.stop(), program: undefined, version: Version },
         { end: () => daemon.kill(), program: undefined, version: Version },
-        { end: () => daemon.stop(), program: next, version: NEXT_VERSION },
+        { end: () => daemon.stop(), program: next, version: engineVersion(NEXT_VERSION) },
       ];
       for (const { end, program, version } of steps) {
         await end();
@@ -103,14 +104,14 @@ describe.each(engineKinds)('the %s engine', (engine) => {
         },
         60_000,
       );
-      expect(await versionAt(await pidOf(replacement), '/docker.sock')).toBe(NEXT_VERSION);
+      expect(await versionAt(await pidOf(replacement), '/docker.sock')).toBe(engineVersion(NEXT_VERSION));
       if (restarts) {
         await waitFor(
           'the container has restarted',
           async () => ![oldPid, '0'].includes(await pidOf('always')),
           60_000,
         );
-        expect(await versionAt(await pidOf('always'), '/s')).toBe(NEXT_VERSION);
+        expect(await versionAt(await pidOf('always'), '/s')).toBe(engineVersion(NEXT_VERSION));
       }
       await expect.poll(() => daemon.output).toMatch(/tool.*restart the container/);
       expect(await pidOf('tool')).toBe(toolPid);

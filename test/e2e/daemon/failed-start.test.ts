@@ -56,5 +56,5 @@ test('fails to start a swarm member with a different engine, and resumes with th
   expect(existsSync(join(directory, 'run'))).toBe(false);
   await daemon.launch();
   expect(await daemon.dockerOk(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toBe('active');
-  expect(await daemon.dockerOk(['info', '--format', '{{json .Plugins.Network}}'])).toBe('["host","null"]');
+  expect(await daemon.dockerOk(['info', '--format', '{{.ServerVersion}}'])).toContain('+ruche');
 });
