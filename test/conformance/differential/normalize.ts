@@ -57,7 +57,11 @@ export class Normalizer {
   normalize(step: Step, { status, body }: Outcome): Outcome {
     if (step.kind === 'cli') {
       const { stdout = '', stderr = '' } = body as Record<string, string>;
-      return { status, body: { stdout: this.#lines(stdout).sort(), message: this.#text(stderr).trim() } };
+      // The CLI prints a container's networks by iterating over a Go map, so their order is random.
+      const text = step.args.at(-1)?.endsWith('{{.Networks}}')
+        ? stdout.replace(/\S+$/gm, (names) => names.split(',').sort().join(','))
+        : stdout;
+      return { status, body: { stdout: this.#lines(text).sort(), message: this.#text(stderr).trim() } };
     }
     if (Buffer.isBuffer(body)) {
       const lines = logLines(body).map((line) => this.#text(line));
