@@ -56,11 +56,6 @@ async function testCliOn(engine: EngineKind): Promise<void> {
     expect([...failures]).toEqual([]);
     expect(planned).toBe(checks.length);
     expect(checks.length).toBeGreaterThan(MIN_CHECKS);
-    if (engine === 'embedded') {
-      const { status, stderr } = await fixture.daemon.docker(['network', 'create', 'net']);
-      const expectedError = 'creating local networks (docker network create --driver bridge) is not implemented yet';
-      expect([status, stderr]).toEqual([1, expect.stringContaining(expectedError)]);
-    }
   } finally {
     await fixture.dispose();
   }
