@@ -152,8 +152,8 @@ function testNetworks(engine: EngineKind): void {
       expect(await docker('network', 'rm', 'manual')).toBe('manual');
     });
   } else {
-    test('rejects local networks with an error that names the driver', async () => {
-      expect(await dockerError('network', 'create', 'manual')).toContain('--driver bridge) is not implemented yet');
+    test('rejects a local network with a driver other than bridge, and names the driver', async () => {
+      expect(await dockerError('network', 'create', '-d', 'macvlan', 'manual')).toContain('--driver macvlan');
     });
   }
 
