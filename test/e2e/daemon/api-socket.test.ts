@@ -1,6 +1,7 @@
 // A container's mounted Docker socket, and the other things that a running container needs, outlive the daemon.
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { globalAgent } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { engineVersion } from '../../../src/api/index.ts';
@@ -73,6 +74,8 @@ describe.each(engineKinds)('the %s engine', (engine) => {
         { end: () => daemon.stop(), program: next, version: engineVersion(NEXT_VERSION) },
       ];
       for (const { end, program, version } of steps) {
+        // Idle connections end with the daemon, and a request could reuse one before the relay has closed it.
+        globalAgent.destroy();
         await end();
         // These requests start while no daemon is running.
         const [found] = await Promise.all([versions(), daemon.launch(program)]);
