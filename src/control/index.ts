@@ -49,6 +49,12 @@ export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { runSteps } from './runtime/steps.ts';
 export { putIfUnchanged } from './runtime/writes.ts';
-export { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from './scheduler/index.ts';
+export {
+  explainNode,
+  explainVolumes,
+  type NodeExplanation,
+  previewDrain,
+  type VolumeExplanation,
+} from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
 export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';

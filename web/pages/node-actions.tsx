@@ -7,8 +7,8 @@ import { get, post, useApi, V1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { changeFlags, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import { isActive, type Tone } from '../data/states.ts';
-import type { Node, NodePlacement, NodeSummary, Service, ServiceSummary } from '../data/types.ts';
+import type { State } from '../data/states.ts';
+import type { DrainEffect, Node, NodeSummary } from '../data/types.ts';
 
 type NodeProps = { node: NodeSummary };
 
@@ -97,46 +97,39 @@ function EditLabels(props: NodeProps) {
   );
 }
 
-function DrainPreview({ node }: NodeProps) {
-  const { services, tasksByNode } = useCluster();
-  const tasks = Map.groupBy(tasksByNode.get(node.ID)?.filter(isActive) ?? [], (task) => task.ServiceID);
-  return (
-    <>
-      <Table
-        rows={services.filter(({ ID }) => tasks.has(ID))}
-        empty="The node has no tasks to move."
-        columns={{
-          Service: (service) => <ServiceLink service={service} />,
-          Tasks: ({ ID }) => tasks.get(ID)?.length,
-          Outcome: (service) => <DrainOutcome node={node} service={service} />,
-        }}
-      />
-      <small>The preview checks one task of each service. A nearly full cluster may not fit all of them.</small>
-    </>
-  );
-}
+const outcomes: Record<DrainEffect['Outcome'], State> = {
+  pending: { tone: 'bad', label: 'Cannot move' },
+  'moves-without-data': { tone: 'warn', label: 'Moves without data' },
+  stops: { tone: 'idle', label: 'Stops' },
+  moves: { tone: 'good', label: 'Moves' },
+};
 
-function DrainOutcome({ node, service: { ID, Mode, Version } }: NodeProps & { service: ServiceSummary }) {
-  const placement = useApi<NodePlacement[]>(`${V1}/services/${ID}/placement`, { version: Version });
-  const details = useApi<Service>(`/services/${ID}`, { version: Version });
-  const outcome = (tone: Tone, label: string, reason: string) => (
-    <>
-      <Badge tone={tone} label={label} /> <small>{sentence(reason)}</small>
-    </>
+function DrainPreview({ node }: NodeProps) {
+  const { serviceById } = useCluster();
+  const { data, error } = useApi<DrainEffect[]>(`${V1}/nodes/${node.ID}/drain-preview`, {
+    everyMs: 5_000,
+    version: node.Version,
+  });
+  if (data === undefined) return <Loading error={error} />;
+  const rows = Object.keys(outcomes)
+    .flatMap((outcome) => data.filter(({ Outcome }) => Outcome === outcome))
+    .map((effect) => ({
+      ...effect,
+      ID: effect.ServiceID + effect.Outcome,
+      service: serviceById.get(effect.ServiceID),
+    }));
+  return (
+    <Table
+      rows={rows}
+      empty="The node has no tasks to move."
+      columns={{
+        Service: ({ service }) => service && <ServiceLink service={service} />,
+        Tasks: ({ Tasks }) => Tasks,
+        Outcome: ({ Outcome }) => <Badge {...outcomes[Outcome]} />,
+        Reason: ({ Reason }) => <span className="muted">{sentence(Reason)}</span>,
+      }}
+    />
   );
-  if (Mode.startsWith('global')) return outcome('idle', 'Stops', 'The service is global.');
-  if (!placement.data || !details.data) return (placement.error ?? details.error)?.message ?? 'Checking…';
-  const { Labels, TaskTemplate } = details.data.Spec;
-  const others = placement.data.filter((other) => other.ID !== node.ID);
-  const fitting = others.filter(({ Fits }) => Fits).length;
-  const hasData = placement.data.some((each) => each.ID === node.ID && each.Volumes);
-  if (hasData && Labels?.['ruche.volume.affinity'] === 'require')
-    return outcome('bad', 'Cannot move', 'It requires its volumes on this node.');
-  if (fitting === 0) return outcome('bad', 'Cannot move', others[0]?.Reasons[0]?.Text ?? 'There is no other node.');
-  if (hasData) return outcome('warn', 'Moves without data', 'Its volumes stay on this node.');
-  if ((TaskTemplate?.RestartPolicy?.Condition ?? 'any') !== 'any')
-    return outcome('warn', 'May stop', 'Its restart policy may prevent a replacement.');
-  return outcome('good', 'Moves', `It fits on ${count(fitting, 'other node')}.`);
 }
 
 export function JoinCommands() {

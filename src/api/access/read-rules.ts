@@ -7,7 +7,7 @@ import type { ContainerLocation } from '../remote/locator.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { findNewestTask } from '../v1/find-task.ts';
-import type { ClusterStatus, ClusterUsage, NodeUsage } from '../v1/schemas.ts';
+import type { ClusterStatus, ClusterUsage, DrainEffect, NodeUsage } from '../v1/schemas.ts';
 import { denied } from './errors.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext } from './rules.ts';
@@ -169,3 +169,8 @@ export const nodeUsage: Rule =
     ...usage,
     Tasks: usage.Tasks.filter(({ ID }) => permissions.views(stackOfTaskId(view(), ID))),
   });
+
+export const drainPreview: Rule =
+  ({ permissions, view }) =>
+  (effect: DrainEffect) =>
+    permissions.views(stackOfServiceId(view(), effect.ServiceID)) ? effect : undefined;

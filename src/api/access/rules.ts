@@ -117,6 +117,7 @@ export const byEndpoint: Rules<string> = {
   'GET /ruche/v1/status': read.status,
   'GET /ruche/v1/usage': read.clusterUsage,
   'GET /ruche/v1/nodes/{id}/usage': read.nodeUsage,
+  'GET /ruche/v1/nodes/{id}/drain-preview': read.drainPreview,
   'GET /services/{id}': read.services,
   'GET /tasks/{id}': read.tasks,
   'POST /services/create': write.createService,

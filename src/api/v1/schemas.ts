@@ -168,6 +168,15 @@ const nodePlacement = named('NodePlacement', {
 export type NodePlacement = Type.Static<typeof nodePlacement>;
 export const placementSchema = list(nodePlacement);
 
+const drainEffect = named('DrainEffect', {
+  ServiceID: text(),
+  Tasks: integer("The number of the service's tasks with this outcome."),
+  Outcome: oneOf('moves', 'moves-without-data', 'stops', 'pending'),
+  Reason: text(),
+});
+export type DrainEffect = Type.Static<typeof drainEffect>;
+export const drainPreviewSchema = list(drainEffect);
+
 export const statusSchema = named('ClusterStatus', {
   ClusterID: text(),
   Health: oneOf('healthy', 'degraded', 'unavailable'),
