@@ -5,11 +5,11 @@ import { createRoot } from 'react-dom/client';
 import { Link, Route, Router, Switch, useLocation } from 'wouter';
 import { Badge, Boundary, Empty, Failure, Loading, NotFound, Notice } from './components/basics.tsx';
 import { Icon, type IconName } from './components/icon.tsx';
-import { PartitionNotice } from './components/lab.tsx';
-import { isLab, queries, RETRY_MS, request, V1 } from './data/api.ts';
+import { LabNotices } from './components/lab.tsx';
+import { isLab, queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
 import { followFeed, useCluster } from './data/cluster.ts';
 import { clock, number } from './data/format.ts';
-import { fetchSession, loginFromAddress } from './data/session.ts';
+import { fetchSession, loginFromAddress, logOut } from './data/session.ts';
 import type { UserInfo } from './data/types.ts';
 import { Login } from './pages/login.tsx';
 import { ClusterMap } from './pages/map.tsx';
@@ -49,10 +49,7 @@ function Shell({ user }: { user: UserInfo }) {
   const { isLoaded, outage, leader, nodes, services } = useCluster();
   const [path] = useLocation();
   const hasRole = user.Grants.length > 0;
-  const logout = useMutation({
-    mutationFn: () => request(`${V1}/session`, { method: 'DELETE' }),
-    onSuccess: () => location.assign('/ui/'),
-  });
+  const logout = useMutation({ mutationFn: logOut });
   useEffect(() => {
     const stop = new AbortController();
     if (hasRole) void followFeed(stop.signal);
@@ -95,14 +92,15 @@ function Shell({ user }: { user: UserInfo }) {
         <Failure error={logout.error} />
         {outage && (
           <Notice tone="warn">
-            The connection to the manager was lost at {clock(outage.since)} ({outage.reason}). This data is stale.
+            The connection to the manager was lost at {clock(outage.since)} ({outage.reason}).{' '}
+            {isLoaded && 'This data is stale. '}
             Reconnecting…
           </Notice>
         )}
         {isStale && !outage && (
           <Notice tone="warn">The manager has no leader. This data may be stale, and changes are not possible.</Notice>
         )}
-        <PartitionNotice />
+        <LabNotices />
         {hasRole ? (
           <Boundary>{isLoaded ? <Pages /> : <Loading />}</Boundary>
         ) : (
@@ -140,4 +138,6 @@ function render(loginError?: Error): void {
 
 // A login link that is pasted into an open dashboard changes only the fragment.
 addEventListener('hashchange', () => location.hash.startsWith('#code=') && location.reload());
+// Another tab has logged in or out.
+addEventListener('storage', ({ key }) => key === SESSION_KEY && location.reload());
 loginFromAddress().then(() => render(), render);

@@ -1,6 +1,7 @@
 // The host controls. Only the server of `ruche lab` has these routes.
 import { useQuery } from '@tanstack/react-query';
 import { get, isLab, post, queries } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
 import { denial } from '../data/session.ts';
 import type { LabInfo } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
@@ -56,19 +57,30 @@ export function HostControls({ name }: { name: string }) {
   );
 }
 
-/** This notice is part of every page, so it also keeps the state of the hosts current. */
-export function PartitionNotice() {
+/** These notices are part of every page, so they also keep the state of the hosts current. */
+export function LabNotices() {
   const lab = useLab(3_000);
+  const { outage, leader } = useCluster();
+  // Without a quorum, nothing marks the hosts as down, and the map may not load at all.
+  const stopped = outage || leader === undefined ? lab?.Hosts.filter(({ Up }) => !Up) : [];
   return (
-    lab?.Partition && (
-      <Notice tone="warn">
-        The lab's network is partitioned: {lab.Partition}
-        <Action label="Heal" subject="the network" denied={undefined}>
-          <Confirm verb="Heal" command={command(lab, 'heal')} run={control('heal')}>
-            All hosts can reach each other again.
-          </Confirm>
-        </Action>
-      </Notice>
-    )
+    <>
+      {stopped?.map(({ Name }) => (
+        <Notice key={Name} tone="idle">
+          The host {Name} is stopped.
+          <HostControls name={Name} />
+        </Notice>
+      ))}
+      {lab?.Partition && (
+        <Notice tone="warn">
+          The lab's network is partitioned: {lab.Partition}
+          <Action label="Heal" subject="the network" denied={undefined}>
+            <Confirm verb="Heal" command={command(lab, 'heal')} run={control('heal')}>
+              All hosts can reach each other again.
+            </Confirm>
+          </Action>
+        </Notice>
+      )}
+    </>
   );
 }

@@ -50,11 +50,15 @@ export function NodeLink({ id }: { id: string | undefined }) {
 export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
   const cluster = useCluster();
   const [history, setHistory] = useParam('history');
+  const ranks = new Map(cluster.services.map(({ ID }, at) => [ID, at]));
   const rows = tasks
     .filter((task) => history || isActive(task))
     .sort(
       (a, b) =>
-        compare(taskName(cluster, a), taskName(cluster, b)) || Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt),
+        (ranks.get(a.ServiceID) ?? 0) - (ranks.get(b.ServiceID) ?? 0) ||
+        a.Slot - b.Slot ||
+        compare(taskName(cluster, a), taskName(cluster, b)) ||
+        Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt),
     );
   return (
     <Card

@@ -1,7 +1,7 @@
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal as Xterm } from '@xterm/xterm';
 import { useEffect, useRef, useState } from 'react';
-import { get, messageOf, post } from '../data/api.ts';
+import { get, messageOf, post, SESSION_KEY } from '../data/api.ts';
 import { quote, sentence } from '../data/format.ts';
 import type { Task } from '../data/types.ts';
 import { Command } from './basics.tsx';
@@ -35,7 +35,8 @@ async function connect(
     Env: ['TERM=xterm-256color'],
   });
   signal.throwIfAborted();
-  const socket = new WebSocket(`${location.origin.replace('http', 'ws')}/exec/${Id}/ws`);
+  const protocols = ['ruche', `session-key.${localStorage.getItem(SESSION_KEY)}`];
+  const socket = new WebSocket(`${location.origin.replace('http', 'ws')}/exec/${Id}/ws`, protocols);
   socket.binaryType = 'arraybuffer';
   const isOpen = () => socket.readyState === WebSocket.OPEN;
   const send = (text: string) => isOpen() && socket.send(new TextEncoder().encode(text));

@@ -5,6 +5,9 @@ export const RETRY_MS = 1_000;
 /** Nodes sample their usage at this interval. */
 export const USAGE_MS = 10_000;
 
+/** The name under which `localStorage` has the session key. Other ports of the host get the cookie, but not this key. */
+export const SESSION_KEY = 'session-key';
+
 export const isLab = document.documentElement.dataset.mode === 'lab';
 // A cluster can be reachable while the browser considers itself offline.
 export const queries = new QueryClient({
@@ -25,10 +28,14 @@ export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve
 
 /** Sends a request, and throws an `ApiError` if it is rejected. If the session has ended, the login page appears. */
 export async function request(path: string, init?: RequestInit): Promise<Response> {
-  const response = await fetch(path, init);
+  const headers = { ...init?.headers, 'X-Ruche-Session-Key': localStorage.getItem(SESSION_KEY) ?? '' };
+  const response = await fetch(path, { ...init, headers });
   if (response.ok) return response;
-  // Reloading discards all data of the previous user.
-  if (response.status === 401 && queries.getQueryData(['session'])) location.reload();
+  if (response.status === 401 && queries.getQueryData(['session'])) {
+    // Reloading discards all data of the previous user. On other paths, the status can also mean a wrong password.
+    if (path === `${V1}/session`) location.reload();
+    else void queries.invalidateQueries({ queryKey: ['session'] }, { cancelRefetch: false });
+  }
   const isJson = response.headers.get('content-type')?.includes('json');
   throw new ApiError(response.status, isJson ? (await response.json()).message : `HTTP status ${response.status}`);
 }
@@ -52,6 +59,25 @@ export function useApi<T>(path: string, { everyMs, version }: { everyMs?: number
     placeholderData: (previous, query) => (query?.queryKey[0] === path ? previous : undefined),
     gcTime: version === undefined ? 60_000 : 0,
   });
+}
+
+/**
+ * Waits until the tab is visible, and then reads a stream until the tab is hidden or `signal` is aborted. A browser has
+ * only six connections for all tabs of one server, so hidden tabs must release theirs.
+ */
+export async function whileVisible(signal: AbortSignal, read: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  if (document.hidden)
+    await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));
+  const hidden = new AbortController();
+  const either = AbortSignal.any([signal, hidden.signal]);
+  document.addEventListener('visibilitychange', () => hidden.abort(), { signal: either });
+  try {
+    await read(either);
+  } catch (error) {
+    if (!either.aborted) throw error;
+  } finally {
+    hidden.abort();
+  }
 }
 
 export async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {

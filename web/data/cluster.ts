@@ -1,6 +1,6 @@
 // The browser's copy of the cluster, which follows the feed. See docs/reference/api.md.
 import { useSyncExternalStore } from 'react';
-import { linesOf, messageOf, queries, RETRY_MS, request, sleep, useApi, V1 } from './api.ts';
+import { linesOf, messageOf, queries, RETRY_MS, request, sleep, useApi, V1, whileVisible } from './api.ts';
 import { byName } from './format.ts';
 import type { ClusterStatus, FeedMessage, FeedObject, NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
 
@@ -77,28 +77,25 @@ export async function followFeed(signal: AbortSignal): Promise<void> {
     }
     hasChanged = message.Type !== 'sync';
   };
-  while (!signal.aborted) {
-    // A browser has only six connections for all tabs of one server, so a hidden tab releases its connection.
-    if (document.hidden)
-      await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));
-    const attempt = new AbortController();
-    const watch = () => setTimeout(() => attempt.abort(new Error('the manager stopped responding')), SILENCE_MS);
+  const read = async (visible: AbortSignal) => {
+    const silent = new AbortController();
+    const watch = () => setTimeout(() => silent.abort(new Error('the manager stopped responding')), SILENCE_MS);
     let watchdog = watch();
     try {
       const path = `${V1}/feed?kinds=node,service,task${cursor && `&cursor=${encodeURIComponent(cursor)}`}`;
-      for await (const lines of linesOf(await request(path, { signal: AbortSignal.any([signal, attempt.signal]) }))) {
+      for await (const lines of linesOf(await request(path, { signal: AbortSignal.any([visible, silent.signal]) }))) {
         clearTimeout(watchdog);
         watchdog = watch();
         for (const line of lines) apply(JSON.parse(line));
-        if (document.hidden) break;
       }
-      if (!document.hidden) throw new Error('the manager closed the connection');
-    } catch (error) {
-      publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } });
-      await sleep(RETRY_MS);
+      throw new Error('the manager closed the connection');
     } finally {
       clearTimeout(watchdog);
-      attempt.abort();
     }
-  }
+  };
+  while (!signal.aborted)
+    await whileVisible(signal, read).catch((error: unknown) => {
+      publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } });
+      return sleep(RETRY_MS);
+    });
 }

@@ -1,4 +1,4 @@
-import { chunksOf, linesOf, messageOf, request, sleep } from './api.ts';
+import { chunksOf, linesOf, messageOf, request, sleep, whileVisible } from './api.ts';
 
 export interface LogLine {
   /** RFC 3339 with nine fractional digits, so the text sorts by time. */
@@ -32,9 +32,9 @@ export async function readLog(source: string, { follow, signal, onLine, onProble
     const seen = new Map(newest);
     const last = [...seen.values()].sort().at(-1);
     const range = last ? `since=${Math.floor(Date.parse(last) / 1_000) - OVERLAP_SECONDS}` : `tail=${TAIL_LINES}`;
-    try {
+    await whileVisible(signal, async (visible) => {
       const path = `${source}/logs?stdout=1&stderr=1&timestamps=1&details=1&follow=${follow}&${range}`;
-      const response = await request(path, { signal });
+      const response = await request(path, { signal: visible });
       onProblem(undefined);
       const isFramed = response.headers.get('content-type')?.includes('multiplexed');
       for await (const records of isFramed ? framesOf(response) : linesOf(response))
@@ -46,9 +46,7 @@ export async function readLog(source: string, { follow, signal, onLine, onProble
             onLine({ time, taskId, text: text.replace(ESCAPES, '').trimEnd() });
           }
         }
-    } catch (error) {
-      if (!signal.aborted) onProblem(`The log was interrupted (${messageOf(error)}). Reconnecting…`);
-    }
+    }).catch((error: unknown) => onProblem(`The log was interrupted (${messageOf(error)}). Reconnecting…`));
     await sleep(POLL_MS);
   }
 }

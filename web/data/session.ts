@@ -1,6 +1,6 @@
 import { Permissions } from '../../src/model/access/permissions.ts';
-import { ApiError, get, isLab, post, queries, request, V1 } from './api.ts';
-import type { SessionInfo } from './types.ts';
+import { ApiError, get, isLab, post, queries, request, SESSION_KEY, V1 } from './api.ts';
+import type { LoginRequest, SessionInfo } from './types.ts';
 
 const SSO_PATH = '/ui/callback';
 
@@ -12,19 +12,33 @@ export function fetchSession(): Promise<SessionInfo | null> {
   });
 }
 
+function startSession({ SessionKey = '', ...session }: SessionInfo): void {
+  localStorage.setItem(SESSION_KEY, SessionKey);
+  queries.setQueryData(['session'], session);
+}
+
+export const logIn = async (body: LoginRequest) => startSession(await post<SessionInfo>(`${V1}/login`, body));
+
+export async function logOut(): Promise<void> {
+  await request(`${V1}/session`, { method: 'DELETE' });
+  localStorage.removeItem(SESSION_KEY);
+  location.assign('/ui/');
+}
+
 /** Completes the login that the address contains, if any: a lab's link, or the return from an identity provider. */
 export async function loginFromAddress(): Promise<void> {
   const code = new URLSearchParams(location.hash.slice(1)).get('code');
   if (isLab && code !== null) {
     history.replaceState(null, '', location.pathname);
-    await request('/lab/login', { method: 'POST', headers: { 'X-Login-Code': code } });
+    const response = await request('/lab/login', { method: 'POST', headers: { 'X-Login-Code': code } });
+    startSession(await response.json());
   } else if (location.pathname === SSO_PATH) {
     const CallbackURL = location.href;
     const { State, CodeVerifier, returnTo = '/ui/' } = JSON.parse(sessionStorage.getItem('sso') ?? '{}');
     sessionStorage.removeItem('sso');
     history.replaceState(null, '', returnTo);
     if (State === undefined) throw new Error('this login was not started in this tab; try again');
-    await post(`${V1}/login`, { Sso: { CallbackURL, State, CodeVerifier } });
+    await logIn({ Sso: { CallbackURL, State, CodeVerifier } });
   }
 }
 

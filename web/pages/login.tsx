@@ -1,15 +1,14 @@
 import { useMutation } from '@tanstack/react-query';
 import { Failure } from '../components/basics.tsx';
-import { isLab, post, queries, useApi, V1 } from '../data/api.ts';
-import { startSso } from '../data/session.ts';
+import { isLab, useApi, V1 } from '../data/api.ts';
+import { logIn, startSso } from '../data/session.ts';
 import type { LoginOptions } from '../data/types.ts';
 
 export function Login({ error }: { error: Error | undefined }) {
   const options = useApi<LoginOptions>(`${V1}/login`);
   const sso = useMutation({ mutationFn: startSso });
   const login = useMutation({
-    mutationFn: (form: FormData) => post(`${V1}/login`, Object.fromEntries(form)),
-    onSuccess: (session) => queries.setQueryData(['session'], session),
+    mutationFn: (form: FormData) => logIn(Object.fromEntries(form)),
     gcTime: 0,
   });
   return (

@@ -2,7 +2,7 @@ import { lazy, useEffect, useState } from 'react';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
-import { linesOf, messageOf, RETRY_MS, request, sleep, useApi } from '../data/api.ts';
+import { linesOf, messageOf, RETRY_MS, request, sleep, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, withoutDigest } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -105,8 +105,8 @@ function Events({ serviceId }: { serviceId: string }) {
   useEffect(() => {
     const stop = new AbortController();
     const filters = encodeURIComponent(JSON.stringify({ type: ['service', 'task', 'rollout'], service: [serviceId] }));
-    const follow = async () => {
-      const response = await request(`/events?since=1&filters=${filters}`, { signal: stop.signal });
+    const follow = async (signal: AbortSignal) => {
+      const response = await request(`/events?since=1&filters=${filters}`, { signal });
       setError(undefined);
       setEvents([]);
       for await (const lines of linesOf(response)) {
@@ -116,7 +116,9 @@ function Events({ serviceId }: { serviceId: string }) {
     };
     void (async () => {
       for (; !stop.signal.aborted; await sleep(RETRY_MS))
-        await follow().catch((cause) => setError(new Error(`Cannot read the events: ${messageOf(cause)}`)));
+        await whileVisible(stop.signal, follow).catch((cause) =>
+          setError(new Error(`Cannot read the events: ${messageOf(cause)}`)),
+        );
     })();
     return () => stop.abort();
   }, [serviceId]);

@@ -16,6 +16,15 @@ import { accessError } from './errors.ts';
 /** The prefix makes browsers reject the cookie from other hosts of the domain. */
 export const SESSION_COOKIE = '__Host-ruche-session';
 const sessionPattern = new RegExp(`(?:^|; *)${SESSION_COOKIE}=([\\w-]+)`);
+export const SESSION_KEY_HEADER = 'x-ruche-session-key';
+/** A browser cannot add headers to a WebSocket, so it offers the key as a subprotocol. */
+const KEY_PROTOCOL = /(?:^|, *)session-key\.([\w-]+)/;
+
+/**
+ * Returns the secret of a session, which has two parts. Browsers send the cookie to every port of a host, including
+ * published services. The page keeps the key in the storage of its origin, and only the response to a login contains it.
+ */
+export const sessionSecret = (cookie: string, key: string): string => `${cookie}.${key}`;
 
 /** A credential as a client has presented it. */
 export interface Presented {
@@ -27,12 +36,13 @@ export const digestOf = (secret: string | Buffer): string => hash('sha256', secr
 export const wallTime = ({ clock, wall }: ApiPorts): Instant => (wall ?? clock).now();
 export const endpointOf = (view: View): HttpsEndpoint | undefined => view.get('endpoint', HTTPS_ENDPOINT_ID);
 
-/** Returns a request's bearer token, or else its session cookie, or else its client certificate. */
+/** Returns a request's bearer token, or else its session, or else its client certificate. */
 export function presentedBy({ caller, request: { headers } }: Exchange): Presented | undefined {
   if (headers.authorization !== undefined)
     return { type: 'token', digest: digestOf(headers.authorization.replace(/^Bearer +/i, '')) };
   const session = headers.cookie && sessionPattern.exec(headers.cookie)?.[1];
-  if (session) return { type: 'session', digest: digestOf(session) };
+  const key = headers[SESSION_KEY_HEADER] ?? KEY_PROTOCOL.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
+  if (session && key) return { type: 'session', digest: digestOf(sessionSecret(session, String(key))) };
   return caller.kind === 'https' && caller.fingerprint
     ? { type: 'certificate', digest: caller.fingerprint }
     : undefined;

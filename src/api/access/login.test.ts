@@ -108,10 +108,25 @@ test('password guessing is limited without locking out other addresses', async (
   expect((await login(alice)).status).toBe(200);
 });
 
+test('a session requires both its cookie and its key, because other ports of the host receive the cookie', async () => {
+  const [{ headers, body }, other] = [await login(alice), await login(alice)];
+  const cookie = headers['set-cookie']?.[0]?.split(';')[0] ?? '';
+  const key = { 'x-ruche-session-key': body.SessionKey };
+  const asToken = { authorization: `Bearer ${cookie.split('=')[1]}` };
+  for (const partial of [{ cookie }, key, asToken, { cookie, 'x-ruche-session-key': other.body.SessionKey }])
+    expect(await statusOf({ headers: partial })).toBe(401);
+  const session = await api.send({ headers: { cookie, ...key } }, 'GET', '/ruche/v1/session');
+  expect(session.status).toBe(200);
+  expect(session.raw).not.toContain(body.SessionKey);
+});
+
 test('a session cookie works only for pages of the same origin', async () => {
-  const [header = ''] = (await login(alice)).headers['set-cookie'] ?? [];
+  const session = await login(alice);
+  const [header = ''] = session.headers['set-cookie'] ?? [];
   expect(header).toMatch(/^__Host-.*Secure; HttpOnly; SameSite=Strict$/);
-  const browser = (headers: object = {}) => ({ headers: { cookie: header.split(';')[0], ...headers } });
+  const browser = (headers: object = {}) => ({
+    headers: { cookie: header.split(';')[0], 'x-ruche-session-key': session.body.SessionKey, ...headers },
+  });
   const change = async (client: RequestOptions, CurrentPassword = PASSWORD) =>
     (await api.send(client, 'POST', '/ruche/v1/session/password', { CurrentPassword, Password: `new ${PASSWORD}` }))
       .status;

@@ -10,7 +10,15 @@ import { commit, consistentView, requireManager } from '../swarm/manager-access.
 import type { Operation } from '../v1/openapi.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
 import { accessError, invalid } from './errors.ts';
-import { digestOf, endpointOf, grantsOf, requireIdentity, SESSION_COOKIE, wallTime } from './identity.ts';
+import {
+  digestOf,
+  endpointOf,
+  grantsOf,
+  requireIdentity,
+  SESSION_COOKIE,
+  sessionSecret,
+  wallTime,
+} from './identity.ts';
 import { hashPassword, LoginLimiter, verifyPassword } from './passwords.ts';
 import { readRequest } from './requests.ts';
 import {
@@ -126,8 +134,9 @@ async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange)
     return describeSession(manager.view(), exchange.identity);
   };
   if (SigningRequest === undefined) {
-    const secret = newSecret();
-    return withCookie(await issue('session', secret), secret, expiresAt - now);
+    const [cookie, SessionKey] = [newSecret(), newSecret()];
+    const session = await issue('session', sessionSecret(cookie, SessionKey));
+    return withCookie({ ...session, SessionKey }, cookie, expiresAt - now);
   }
   const issuer = { certificate: CACert, privateKey: CAKey };
   const Certificate = await signEndpointCertificate(

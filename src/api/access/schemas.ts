@@ -87,6 +87,9 @@ export const sessionSchema = response('Session', {
   User: userSchema,
   Credential: credentialSchema,
   Certificate: optional(Type.String()),
+  SessionKey: optional(
+    Type.String({ description: 'Present only in the response that sets the cookie, which is not valid without it.' }),
+  ),
 });
 export type SessionInfo = Type.Static<typeof sessionSchema>;
 

@@ -52,7 +52,9 @@ test.each<[string, () => Promise<unknown>]>([
 ])('a user has the role of their group until %s', async (_name, withdraw) => {
   const { body, headers } = await login(await authorize('sam'));
   expect(body).toMatchObject({ User: { Name: 'sam', Login: 'sso', Grants } });
-  const client = { headers: { cookie: headers['set-cookie']?.[0]?.split(';')[0] } };
+  const client = {
+    headers: { cookie: headers['set-cookie']?.[0]?.split(';')[0], 'x-ruche-session-key': body.SessionKey },
+  };
   expect((await api.send(client, 'GET', '/services')).body).toMatchObject([{ Spec: { Name: 'shop_web' } }]);
   await withdraw();
   expect((await api.send(client, 'GET', '/services')).status).toBe(403);

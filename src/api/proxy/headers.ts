@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import { SESSION_KEY_HEADER } from '../access/identity.ts';
 
 export type ForwardedHeaders = Record<string, string | string[]>;
 
@@ -9,7 +10,7 @@ const hopHeaders = new Set([
 ]);
 
 /** The credentials of a user are meant for Ruche only. */
-const credentialHeaders = new Set(['authorization', 'cookie']);
+const credentialHeaders = new Set(['authorization', 'cookie', SESSION_KEY_HEADER]);
 
 /** Response headers that describe the engine. The proxy drops them, and the API server sends its own. */
 const engineHeaders = new Set([

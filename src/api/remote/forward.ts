@@ -64,6 +64,9 @@ export async function forward(
       const onClose = () => onStreamEnd(upgraded.errored instanceof RucheError ? lost(upgraded.errored) : undefined);
       if (upgraded.closed) onClose();
       else upgraded.once('close', onClose);
+      // The node does not see the subprotocols, because one of them is the browser's session key.
+      if (exchange.header('sec-websocket-protocol')?.split(/, */).includes('ruche'))
+        headers['sec-websocket-protocol'] = 'ruche';
       return bridge(exchange, upgraded, headers);
     }
     if (isStream && status === 200 && upgradeBody === undefined) {

@@ -67,7 +67,14 @@ test('a worker sees no credentials, and cannot set cookies, redirect or serve a 
       .writeHead(302, { 'content-type': 'text/html', 'set-cookie': 'a=b', location: '/swarm' })
       .end(JSON.stringify(headers)),
   );
-  const response = await call('/containers/web.1/json', { headers: { authorization: 'secret', cookie: 'secret' } });
+  const response = await call('/containers/web.1/json', {
+    headers: {
+      authorization: 'secret',
+      cookie: 'secret',
+      'x-ruche-session-key': 'secret',
+      'sec-websocket-protocol': 'secret',
+    },
+  });
   expect(Object.keys((await response.json()) as object).sort()).toEqual(['connection', 'host']);
   const headers = ['content-type', 'set-cookie', 'location'].map((name) => response.headers.get(name));
   expect(headers).toEqual(['application/octet-stream', null, null]);

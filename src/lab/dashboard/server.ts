@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { addAbortSignal, type Duplex } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { dashboardFile, SESSION_COOKIE, type SessionInfo, statusByKind } from '../../api/index.ts';
+import { dashboardFile, SESSION_COOKIE, SESSION_KEY_HEADER, type SessionInfo, statusByKind } from '../../api/index.ts';
 import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import { Permissions } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
@@ -18,6 +18,7 @@ import type { LabInfo } from './lab-info.ts';
 import { Upstream } from './upstream.ts';
 
 const PREFERRED_PORT = 7380;
+const SESSION_PATH = '/ruche/v1/session';
 
 /**
  * Serves a lab's dashboard over plain HTTP on 127.0.0.1 until `signal` is aborted. It forwards API requests to a manager
@@ -53,10 +54,8 @@ class LabDashboard {
   readonly #lab: Lab;
   readonly #launch: DaemonLaunchOptions;
   readonly #upstream: Upstream;
-  /** Not all browsers accept a secure cookie over HTTP, and all labs share one host name, so the cookie is renamed. */
-  readonly #cookie: string;
-  /** The expiry of each session that a manager has confirmed. It lets an administrator start the last manager again. */
-  readonly #admins = new Map<string, number>();
+  /** The sessions that a manager has confirmed. They let an administrator start the last manager again. */
+  readonly #sessions = new Map<string, SessionInfo>();
   readonly #controlLock = new Semaphore(1);
   #codeDigest: string | undefined;
 
@@ -64,7 +63,6 @@ class LabDashboard {
     this.#lab = lab;
     this.#launch = launch;
     this.#upstream = upstream;
-    this.#cookie = `ruche-lab${lab.number}-session`;
     this.#codeDigest = hash('sha256', code);
   }
 
@@ -76,9 +74,15 @@ class LabDashboard {
       const file = dashboardFile(path, headers['accept-encoding'], 'lab');
       return void response.writeHead(file.status, file.headers).end(file.body);
     }
+    if (path === SESSION_PATH && method === 'GET') {
+      const session = await this.#findSession(request);
+      return sendJson(response, session ? 200 : 401, session ?? { message: 'this request requires a login' });
+    }
+    if (path === SESSION_PATH && method === 'DELETE') this.#sessions.delete(JSON.stringify(credentialsOf(request)));
     if (!path.startsWith('/lab/')) return this.#relay(request.pipe(this.#forward(request)), response);
     if (method === 'POST' && path === '/lab/login') return this.#login(request, response);
-    await this.#requireAdmin(this.#sessionOf(request));
+    if (!new Permissions((await this.#findSession(request))?.User.Grants ?? []).isAdmin)
+      throw labError('lab-request-denied', { reason: 'the host controls require a login with the admin role' });
     if (method !== 'GET' || path !== '/lab/hosts')
       await this.#controlLock.run(() => this.#control(`${method} ${path}`));
     const lab = await findLab(this.#lab.name);
@@ -110,50 +114,61 @@ class LabDashboard {
   }
 
   async #login({ headers }: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (hash('sha256', String(headers['x-login-code'])) !== this.#codeDigest) throw labError('lab-link-invalid');
+    const digest = hash('sha256', String(headers['x-login-code']));
+    if (digest !== this.#codeDigest) throw labError('lab-link-invalid');
     this.#codeDigest = undefined;
-    const body = JSON.stringify({ Token: await this.#upstream.createToken() });
-    const login = this.#upstream.request('POST', '/ruche/v1/login', { 'content-type': 'application/json' });
-    await this.#relay(login.end(body), response);
+    try {
+      const body = JSON.stringify({ Token: await this.#upstream.createToken() });
+      const login = this.#upstream.request('POST', '/ruche/v1/login', { 'content-type': 'application/json' });
+      await this.#relay(login.end(body), response);
+    } finally {
+      // A login that fails, for example during an election, does not use up the link.
+      if (!response.headersSent || response.statusCode !== 200) this.#codeDigest = digest;
+    }
   }
 
-  async #requireAdmin(cookie: string): Promise<void> {
-    const confirm = async () => {
-      const reply = await responseTo(this.#upstream.request('GET', '/ruche/v1/session', { cookie }).end());
-      const session = (await json(reply)) as SessionInfo;
+  /** Returns the browser's session if it is valid. While no manager responds, the last answer of one applies. */
+  async #findSession(request: IncomingMessage): Promise<SessionInfo | undefined> {
+    const credentials = credentialsOf(request);
+    const id = JSON.stringify(credentials);
+    try {
+      const reply = await responseTo(this.#upstream.request('GET', SESSION_PATH, credentials).end());
+      const body = await json(reply);
       if ((reply.statusCode ?? 500) >= 500) throw labError('lab-no-manager');
-      if (reply.statusCode === 200 && new Permissions(session.User.Grants).isAdmin)
-        this.#admins.set(cookie, Date.parse(session.Credential.ExpiresAt));
-      else this.#admins.delete(cookie);
-    };
-    await confirm().catch((error: unknown) => {
-      if (!this.#admins.has(cookie)) throw error;
-    });
-    if ((this.#admins.get(cookie) ?? 0) < Date.now())
-      throw labError('lab-request-denied', { reason: 'the host controls require a login with the admin role' });
-  }
-
-  /** Returns the browser's session as a `Cookie` header for a manager. */
-  #sessionOf({ headers: { cookie = '' } }: IncomingMessage): string {
-    const secret = new RegExp(`(?:^|; *)${this.#cookie}=([\\w-]+)`).exec(cookie)?.[1];
-    return secret === undefined ? '' : `${SESSION_COOKIE}=${secret}`;
+      if (reply.statusCode === 200) this.#sessions.set(id, body as SessionInfo);
+      else this.#sessions.delete(id);
+    } catch (error) {
+      if (!this.#sessions.has(id)) throw error;
+    }
+    const session = this.#sessions.get(id);
+    return session && Date.parse(session.Credential.ExpiresAt) > Date.now() ? session : undefined;
   }
 
   #forward(request: IncomingMessage): ClientRequest {
     const { method = 'GET', url = '/', headers } = request;
-    return this.#upstream.request(method, url, { ...headers, cookie: this.#sessionOf(request) });
+    return this.#upstream.request(method, url, { ...headers, cookie: credentialsOf(request).cookie });
   }
 
   async #relay(outgoing: ClientRequest, response: ServerResponse): Promise<void> {
     response.once('close', () => response.writableFinished || outgoing.destroy());
     const reply = await responseTo(outgoing);
     const cookies = reply.headers['set-cookie']?.map((cookie) =>
-      cookie.replace(SESSION_COOKIE, this.#cookie).replace('; Secure', ''),
+      cookie.replace(SESSION_COOKIE, cookieName(response.req)).replace('; Secure', ''),
     );
     response.writeHead(reply.statusCode ?? 502, { ...reply.headers, ...(cookies && { 'set-cookie': cookies }) });
     response.flushHeaders();
     await pipeline(reply, response);
   }
+}
+
+/** Not all browsers accept a secure cookie over HTTP, and all dashboards share one host name, so the cookie is renamed. */
+const cookieName = ({ headers: { host = '' } }: IncomingMessage) => `ruche-session-${host.split(':')[1] ?? 80}`;
+
+/** Returns the browser's session as headers for a manager. */
+function credentialsOf(request: IncomingMessage) {
+  const { cookie = '', [SESSION_KEY_HEADER]: key = '' } = request.headers;
+  const secret = new RegExp(`(?:^|; *)${cookieName(request)}=([\\w-]+)`).exec(cookie)?.[1];
+  return { cookie: secret === undefined ? '' : `${SESSION_COOKIE}=${secret}`, [SESSION_KEY_HEADER]: key };
 }
 
 function responseTo(request: ClientRequest): Promise<IncomingMessage> {
