@@ -33,11 +33,11 @@ const packages = {
     ['busybox-static', 'provides the contents of test images', ['/bin/busybox', '/usr/bin/busybox']],
     ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
+    ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],
   ],
   full: [
     ...imageTools,
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
-    ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],

@@ -2,9 +2,10 @@
 //
 // This file must pass on a slow, busy machine, where a leader election or a rescheduled task can happen at any time.
 // It therefore retries every command, waits for every condition, and asserts no durations.
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { labHostAddress } from '../../src/lab/index.ts';
 import type { Node, Task } from '../../src/model/index.ts';
+import { launchBrowser, startLabDashboard } from '../support/browser.ts';
 import { type CommandOptions, succeed } from '../support/command.ts';
 import { LabSwarm } from '../support/lab-swarm.ts';
 
@@ -131,6 +132,31 @@ describe('a cluster of three managers and one worker', { timeout: TEST_TIMEOUT_M
     await expect.poll(environments, WAIT).toBe(Array(3).fill('[VERSION=2]').join('\n'));
     await expectRunning('web', 3);
     await expectOnEveryNode('/', '2');
+  });
+
+  test('logs in to the dashboard, scales a service, and shows the change without a reload', async () => {
+    await using browser = await launchBrowser();
+    const page = await browser.newPage({ reducedMotion: 'reduce' });
+    page.setDefaultTimeout(WAIT.timeout);
+    const logIn = async () => {
+      const dashboard = await startLabDashboard(swarm.lab.name);
+      onTestFinished(dashboard.stop);
+      await page.goto(dashboard.link);
+      return page.getByRole('heading', { level: 1 }).textContent();
+    };
+    await expect.poll(logIn, WAIT).toBe('Cluster map');
+    await page.getByRole('link', { name: /^Services/ }).click();
+    await page.getByRole('link', { name: 'client', exact: true }).click();
+    const scale = async () => {
+      await page.keyboard.press('Escape');
+      await page.getByRole('button', { name: 'Scale client' }).click();
+      await page.locator('dialog :is(input, [role=alert])').fill('0');
+      await page.keyboard.press('Enter');
+      await page.locator('body:not(:has(dialog)), dialog [role=alert]').waitFor();
+      return page.locator('dialog').allTextContents();
+    };
+    await expect.poll(scale, WAIT).toEqual([]);
+    await page.getByText('0 / 0').waitFor();
   });
 
   test('elects a new leader and keeps scheduling when the leader is killed, and the old leader rejoins', async () => {

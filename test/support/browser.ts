@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
 import { succeed } from './command.ts';
 
 /** Starts the Chromium that is on the `PATH`, without a window. */
@@ -19,4 +19,10 @@ export async function startLabDashboard(lab: string): Promise<{ link: string; or
     if (link !== undefined) return { link, origin: new URL(link).origin, stop: () => void child.kill() };
   }
   throw new Error('ruche lab dashboard exited without printing a link');
+}
+
+/** Returns the headers with which a page that is logged in authenticates. */
+export async function sessionHeaders(page: Page): Promise<{ cookie: string; 'x-ruche-session-key': string }> {
+  const cookie = (await page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join('; ');
+  return { cookie, 'x-ruche-session-key': await page.evaluate<string>(`localStorage.getItem('session-key')`) };
 }

@@ -1,14 +1,16 @@
 // Drives the dashboard in Chromium. Each test builds on the state that the previous one left.
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { get } from 'node:http';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import type { EndpointInfo } from '../../../src/api/index.ts';
 import { fetchApi } from '../../../src/client/index.ts';
-import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
+import { launchBrowser, sessionHeaders, startLabDashboard } from '../../support/browser.ts';
+import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
 const WAIT_MS = 90_000;
@@ -161,7 +163,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await submit();
     await see(`zone=${HOSTILE}`);
     await button('Drain node4').click();
-    await see(/It fits on 3 other nodes|no tasks to move/);
+    await see(/Another node has room|no tasks to move/);
     await submit();
     await see('Drained');
     await see('There are no active tasks');
@@ -170,6 +172,44 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       await see('Entries behind');
       await expectAccessible();
     }
+  });
+
+  test('restarts, rolls back and removes a service', async () => {
+    const ContainerSpec = { Image: 'busybox', Command: ['sleep', '1d'], StopSignal: 'SIGKILL' };
+    const config = { Parallelism: 1, Monitor: 1e8 };
+    await api('/services/create', {
+      Name: 'idle',
+      TaskTemplate: { ContainerSpec },
+      UpdateConfig: config,
+      RollbackConfig: config,
+    });
+    await visit('/services/idle');
+    await see('1 / 1');
+    const first = await link('idle.1').getAttribute('href');
+    await button('Restart idle').click();
+    await submit();
+    await see(/^Updated$/);
+    expect(await link('idle.1').getAttribute('href')).not.toBe(first);
+    await button('Roll back idle').click();
+    await see('- TaskTemplate.ForceUpdate: 1');
+    await submit();
+    await see('Rolled back');
+    await button('Remove idle').click();
+    await submit();
+    await see(/^1 service$/);
+    await expect(api('/services/idle')).rejects.toThrow('not found');
+  });
+
+  test('shows a command that adds a node', async () => {
+    await swarm.leave('node4');
+    await fetchApi(swarm.socketOf('node1'), '/nodes/node4?force=true', { method: 'DELETE' });
+    await visit('/nodes');
+    await see(/^3 nodes$/);
+    await button('Add a node').click();
+    const [, ...args] = (await page.locator('dialog code').first().innerText()).split(' ');
+    await succeed(process.execPath, ['dist/ruche.mjs', ...args, '--socket', swarm.socketOf('node4')]);
+    await button('Close').click();
+    await page.getByRole('row', { name: /node4 Ready Worker/ }).waitFor();
   });
 
   test('has written no errors to the console', () => {
@@ -185,12 +225,25 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     expect([await inject('script'), await inject('style')]).toEqual(['script-src-elem', 'style-src-elem']);
   });
 
+  test('gives no access to a service on another port, which receives the cookie', async () => {
+    const service = createServer(({ headers }, response) => response.end(headers.cookie)).listen(0, '127.0.0.1');
+    onTestFinished(() => service.close().closeAllConnections());
+    await once(service, 'listening');
+    await page.goto(`http://127.0.0.1:${(service.address() as AddressInfo).port}`);
+    const headers = { cookie: await page.innerText('body'), origin: dashboard.origin };
+    expect(await sessionHeaders(page)).toEqual({ cookie: headers.cookie, 'x-ruche-session-key': null });
+    const status = async (path: string) => (await fetch(dashboard.origin + path, { headers })).status;
+    expect(await Promise.all(['/nodes', '/ruche/v1/session', '/lab/hosts'].map(status))).toEqual([401, 401, 403]);
+    await page.goto(dashboard.origin);
+    await see(/^Live$/);
+  });
+
   test('rejects requests and WebSockets from other origins, and host controls without a login', async () => {
-    const [session] = await page.context().cookies();
-    const cookie = `${session?.name}=${session?.value}; __Host-ruche-session=${session?.value}`;
+    const { cookie: labCookie, ...key } = await sessionHeaders(page);
+    const cookie = `${labCookie}; __Host-ruche-session=${labCookie.split('=')[1]}`;
     const origin = 'http://127.0.0.1:8080';
     const heal = async (headers: Record<string, string>) =>
-      (await fetch(`${dashboard.origin}/lab/heal`, { method: 'POST', headers })).status;
+      (await fetch(`${dashboard.origin}/lab/heal`, { method: 'POST', headers: { ...headers, ...key } })).status;
     expect(await heal({ cookie, origin: dashboard.origin })).toBe(200);
     for (const headers of [{ cookie, origin }, { cookie }, { origin: dashboard.origin }])
       expect(await heal(headers)).toBe(403);
@@ -200,17 +253,23 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     );
     expect(rebound.resume().statusCode).toBe(403);
 
-    const connect = async (from: string) => {
-      const socket = new WebSocket(`${endpoint}/exec/unknown/ws`, {
+    const connect = async (from: string, protocols = [`session-key.${key['x-ruche-session-key']}`]) => {
+      const socket = new WebSocket(`${endpoint}/exec/unknown/ws`, protocols, {
         origin: from,
         headers: { cookie },
         rejectUnauthorized: false,
       });
       return String(await once(socket, 'error')).slice(-3);
     };
-    expect([await connect(origin), await connect(endpoint)]).toEqual(['403', '404']);
-    expect((await page.request.delete(`${endpoint}/services/web`, { headers: { cookie, origin } })).status()).toBe(403);
-    expect((await page.request.get(`${endpoint}/lab/hosts`, { headers: { cookie } })).status()).toBe(404);
+    expect([await connect(origin), await connect(endpoint, []), await connect(endpoint)]).toEqual([
+      '403',
+      '401',
+      '404',
+    ]);
+    expect(
+      (await page.request.delete(`${endpoint}/services/web`, { headers: { cookie, origin, ...key } })).status(),
+    ).toBe(403);
+    expect((await page.request.get(`${endpoint}/lab/hosts`, { headers: { cookie, ...key } })).status()).toBe(404);
   });
 
   test("lets a viewer log in on a manager's endpoint, and disables the actions with their reasons", async () => {
@@ -231,7 +290,9 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     expect(await button('Drain node2', viewer).isDisabled()).toBe(true);
     await viewer.getByRole('link', { name: 'Terminal' }).first().click();
     await see('The terminal is not available', viewer);
-    const headers = { origin: dashboard.origin, cookie: `ruche-lab${swarm.lab.number}-session=${session?.value}` };
+    const cookie = `ruche-session-${new URL(dashboard.origin).port}=${session?.value}`;
+    const headers = { ...(await sessionHeaders(viewer)), origin: dashboard.origin, cookie };
+    expect((await fetch(`${dashboard.origin}/nodes`, { headers })).status).toBe(200);
     expect((await fetch(`${dashboard.origin}/lab/hosts/node1/kill`, { method: 'POST', headers })).status).toBe(403);
     await button('Log out', viewer).click();
     await see('Log in to Ruche', viewer);
@@ -247,7 +308,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       await card.getByText('Down').waitFor();
       await see(/^Live$/);
       await see('4 tasks running');
-      await button(`Start ${host}`).click();
+      await card.getByLabel(`Start ${host}`).click();
       await submit();
       await card.getByText('Ready').waitFor();
     }
@@ -265,5 +326,15 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       await submit();
       await see(result);
     }
+  });
+
+  test('starts the managers after a reload while all of them are down', async () => {
+    for (const host of swarm.managers) await swarm.kill(host);
+    await page.goto(`${dashboard.origin}/ui/services`);
+    for (const host of ['node1', 'node2']) {
+      await button(`Start ${host}`).click();
+      await submit();
+    }
+    await see(/^Live$/);
   });
 });
