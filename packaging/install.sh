@@ -1,10 +1,39 @@
 #!/bin/sh
-# Installs the bundle from `npm run build`, the Node.js binary and the systemd unit.
-# Set DESTDIR to install under a different root directory.
+# Installs or upgrades Ruche from the unpacked tarball that contains this script. Running tasks are not affected.
 set -eu
-cd "$(dirname "$0")/.."
-root="${DESTDIR:-}"
-install -D -m 755 node_modules/.bin/node "$root/usr/local/lib/ruche/node"
-install -D -m 644 dist/ruche.mjs "$root/usr/local/lib/ruche/ruche.mjs"
-install -D -m 755 packaging/ruche "$root/usr/local/bin/ruche"
-install -D -m 644 packaging/ruche.service "$root/etc/systemd/system/ruche.service"
+cd "$(dirname "$0")"
+
+fail() {
+  echo "ruche: $*" >&2
+  exit 1
+}
+
+[ $# -eq 0 ] || fail "this script takes no arguments; to uninstall, run: /usr/local/lib/ruche/uninstall.sh"
+[ -d files ] || fail "run this script from an unpacked tarball; to build one, run: npm run package"
+[ "$(id -u)" -eq 0 ] || fail "the installation requires root; run: sudo $0"
+[ ! -e /usr/lib/ruche/node ] || fail "Ruche is installed as a Debian package; upgrade it with apt-get"
+
+# All files are copied before any is replaced, so that a full disk leaves the installed version intact.
+files=$(cd files && find . -type f | cut -c 3-)
+trap 'for file in $files; do rm -f "/usr/local/$file.new"; done' EXIT
+for file in $files; do
+  mode=644
+  case $(stat -c %A "files/$file") in *x*) mode=755 ;; esac
+  install -D -m "$mode" "files/$file" "/usr/local/$file.new"
+done
+/usr/local/lib/ruche/node.new --version >/dev/null ||
+  fail "this tarball does not run here; it must match the architecture ($(uname -m)), and it needs glibc 2.28 or newer"
+for file in $files; do mv -f "/usr/local/$file.new" "/usr/local/$file"; done
+echo "$files" >/usr/local/lib/ruche/installed-files
+
+/usr/local/lib/ruche/host-setup configure
+if ! findings=$(/usr/local/bin/ruche doctor); then
+  echo "$findings" | sed -n '/^MISSING/,$p' >&2
+  fail "this host does not meet the requirements; apply the fixes above, and install again"
+fi
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload
+  systemctl enable --quiet ruche.service
+  systemctl restart ruche.service
+fi
+/usr/local/lib/ruche/host-setup instructions

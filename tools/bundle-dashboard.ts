@@ -1,19 +1,20 @@
 import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { build } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 import type { DashboardBuild } from '../src/api/index.ts';
 
 const WEB = join(import.meta.dirname, '../web');
 
 /** Compiles `web/`. The terminal, the logs and the charts become separate files, which the browser loads on first use. */
-export async function bundleDashboard(): Promise<DashboardBuild> {
+export async function bundleDashboard(plugins: Plugin[] = []): Promise<DashboardBuild> {
   const { outputFiles } = await build({
     entryPoints: [join(WEB, 'main.tsx')],
     outdir: 'assets',
     publicPath: '/ui/assets',
     entryNames: '[name]-[hash]',
     loader: { '.woff2': 'file', '.svg': 'file' },
+    plugins,
     bundle: true,
     splitting: true,
     minify: true,

@@ -81,7 +81,7 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
  * licenses of the bundled dependencies and a source map. Tests use `plugins` to build other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  const [helpers, dashboard] = await Promise.all([bundleHelpers(plugins), bundleDashboard()]);
+  const [helpers, dashboard] = await Promise.all([bundleHelpers(plugins), bundleDashboard(plugins)]);
   const { outputFiles } = await build({
     ...common,
     ...asFunction,

@@ -41,6 +41,8 @@ const packages = {
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
+    ['lintian', 'checks the Debian package', ['/usr/bin/lintian']],
+    ['sudo', 'lets an ordinary user set up test machines', ['/usr/bin/sudo']],
     ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],
   ],
   bench: [

@@ -7,7 +7,7 @@ import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 const LOOKUP_TIMEOUT_MS = 2_000;
 
 /** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
-const scripts: Readonly<Record<string, string>> = {
+export const completionScripts: Readonly<Record<string, string>> = {
   // COMP_WORDS is not used, because bash splits it at the colon of an address.
   bash: `_ruche() {
   local line=\${COMP_LINE:0:COMP_POINT} words
@@ -35,8 +35,8 @@ export function registerCompletion(program: Command): void {
   program
     .command('completion')
     .description('Print a script for bash, zsh or fish that completes commands, options and service names')
-    .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
-    .action((shell: string) => void process.stdout.write(`${scripts[shell]}\n`));
+    .addArgument(new Argument('<shell>').choices(Object.keys(completionScripts)))
+    .action((shell: string) => void process.stdout.write(`${completionScripts[shell]}\n`));
   program.command('__complete [words...]', { hidden: true }).action(async (words: string[]) => {
     process.stdout.write((await complete(program, words)).map((word) => `${word}\n`).join(''));
   });

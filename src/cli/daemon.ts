@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
+import { type FlagValues, type ReadyReport, readConfiguration, runDaemon, systemClock } from '../daemon/index.ts';
+import { tearDown } from '../provision/index.ts';
 import { shellAlias } from './executable.ts';
 import { version } from './version.ts';
 
@@ -57,6 +58,10 @@ export function registerDaemon(program: Command): void {
   ).action((_, command: Command) =>
     start(command, { logLevel: 'warn', onReady: (report) => process.stdout.write(formatStartupMessage(report)) }),
   );
+  // The packages run this command when they are removed.
+  program
+    .command('teardown', { hidden: true })
+    .action(async () => tearDown(await readConfiguration(undefined), systemClock()));
 }
 
 function withFlags(command: Command): Command {

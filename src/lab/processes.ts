@@ -40,8 +40,17 @@ export async function ownerPrefixes(lab: Lab, hosts: readonly Host[]): Promise<s
  * exec`. Monitors are killed before their containers, so that no exit status is recorded.
  */
 export async function powerOff(lab: Lab, hosts: readonly Host[]): Promise<void> {
-  const owners = await ownerPrefixes(lab, hosts);
   const namespaces = hosts.map((host) => hostNamespace(lab, host));
+  await killAll(await ownerPrefixes(lab, hosts), namespaces);
+}
+
+/** Kills the containers and monitors of the stopped daemon with this prefix, and removes their cgroups. */
+export async function killContainers(owner: string): Promise<void> {
+  await killAll([owner], []);
+  await removeCgroups([owner]);
+}
+
+async function killAll(owners: readonly string[], namespaces: readonly string[]): Promise<void> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const found = [
       ...(await pidsInNamespaces(namespaces)),

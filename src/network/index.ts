@@ -40,7 +40,7 @@ export {
   type LocalEndpoint,
   overlappingRange,
 } from './plan/local-networks.ts';
-export { LINK_PREFIX, sandboxName, stripPrefixLength, subnetContains } from './plan/names.ts';
+export { isOwnNamespace, LINK_PREFIX, sandboxName, stripPrefixLength, subnetContains } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';

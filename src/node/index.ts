@@ -24,4 +24,5 @@ export { localContainers } from './runtime/container-ports.ts';
 export { openDocker } from './runtime/docker/docker.ts';
 export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
+export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ensureDirectory, lockState } from './state-lock.ts';

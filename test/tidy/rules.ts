@@ -50,7 +50,8 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   client: ['base', 'os'],
   lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'api', 'client', 'node'],
-  cli: ['base', 'ca', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
+  cli: ['base', 'ca', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab', 'provision'],
+  provision: ['base', 'model', 'os', 'network', 'api', 'client', 'diagnostics', 'node', 'lab'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 

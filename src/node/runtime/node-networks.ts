@@ -93,7 +93,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     onDrift,
   });
   const isNftMissing = options.unsupportedReason !== undefined;
-  const markerPath = join(runDirectory, `${owner}-forwards`);
+  const markerPath = forwardingMarkerPath(runDirectory, owner);
   const hostLock = new HostLock({ run: runWithInput, owner, ...(!isNftMissing && { markerPath }) });
   const firewall = isNftMissing
     ? noopFirewall
@@ -143,4 +143,9 @@ function withInput(run: CommandRunner): RunWithInput {
     if (code === 0) return stdout;
     throw nodeError('network-command-failed', { command: [program, ...args].join(' '), reason: stderr.trim() });
   };
+}
+
+/** Returns the path of the file that exists while IP forwarding is enabled only on this daemon's behalf. */
+export function forwardingMarkerPath(runDirectory: string, owner: string): string {
+  return join(runDirectory, `${owner}-forwards`);
 }

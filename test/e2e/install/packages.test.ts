@@ -1,0 +1,77 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { version } from '../../../src/cli/version.ts';
+import { importBusybox } from '../../support/busybox.ts';
+import { succeed } from '../../support/command.ts';
+import { ARCHITECTURE, buildPackages, INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
+
+let machines: Machines;
+let stem: string;
+const server = (script: string) => machines.on(1, script);
+const docker = (args: string) =>
+  machines.succeed(['docker', '-H', `ssh://root@${Machines.address(1)}`, ...args.split(' ')]);
+const taskPid = () => server('pgrep -fx "sleep 4545" || true');
+const leftovers = () =>
+  server(`find /run/ruche /run/docker.sock /usr/bin/docker {/usr,/usr/local}/{bin,lib,share/doc}/ruche /var/{lib,cache}/ruche /etc/ruche -prune 2>/dev/null || true
+    ip netns; nft list ruleset; { ip address; cat /etc/group; } | grep ruche || true
+    ps -eo comm | grep -vE '^(COMMAND|boot.sh|sshd.*|bash|ps|grep)$' || true`);
+
+beforeAll(async () => {
+  machines = await Machines.start(1);
+  await buildPackages(machines.directory);
+  stem = join(machines.directory, `ruche_${version}_${ARCHITECTURE}`);
+  await server('cp -r /etc/ruche /root/configuration');
+}, INSTALL_TIMEOUT_MS);
+afterAll(() => machines?.stop());
+
+test('the checksums match, and the SBOM lists the shipped software but not the build tools', async () => {
+  expect((await server(`cd ${machines.directory}; sha256sum -c SHA256SUMS`)).match(/: OK/g)).toHaveLength(3);
+  const { components } = JSON.parse(await readFile(`${stem}.cdx.json`, 'utf8'));
+  const names = components.map(({ name }: { name: string }) => name);
+  expect(names).toEqual(expect.arrayContaining([`node-linux-${process.arch}`, 'react', 'commander']));
+  expect(names).not.toContain('vitest');
+});
+
+test('lintian finds no errors', { timeout: INSTALL_TIMEOUT_MS }, async () => {
+  expect(await succeed('lintian', [`${stem}.deb`], { timeoutMs: INSTALL_TIMEOUT_MS })).not.toMatch(/^E:/m);
+});
+
+test('the Debian package serves docker, keeps tasks through an upgrade and state through a removal, and purges', async () => {
+  expect(await server(`dpkg -i ${stem}.deb`)).not.toContain('docker context create');
+  await docker('swarm init');
+  const cli = await succeed('sh', [
+    '-c',
+    'cp "$(command -v docker)" "$0" && echo "$0"',
+    join(machines.directory, 'cli'),
+  ]);
+  expect(await server(`${cli} node ls`)).toContain('server1');
+  expect(await server('man ruche')).toContain('ruche join-token');
+  await importBusybox({ socket: machines.socket(1) });
+  await docker('service create -d --no-resolve-image --name web -p 8080:80 busybox sleep 4545');
+  await expect.poll(taskPid, { timeout: 60_000 }).not.toBe('');
+  const [task, daemon] = [await taskPid(), await server('cat /run/ruche.pid')];
+
+  await server(`dpkg -i ${stem}.deb`);
+  expect(await server('cat /run/ruche.pid')).not.toBe(daemon);
+  expect(await taskPid()).toBe(task);
+
+  expect(await server('dpkg --remove ruche 2>&1')).not.toContain('ruche: ');
+  expect(await taskPid()).toBe('');
+  await server(`dpkg -i ${stem}.deb`);
+  await expect.poll(taskPid, { timeout: 60_000 }).not.toBe('');
+
+  await server('dpkg --purge ruche');
+  await expect.poll(leftovers).toBe('');
+});
+
+test('the tarball leaves the socket of a Docker Engine alone, and it uninstalls', async () => {
+  await server(`cp -rT /root/configuration /etc/ruche; install /bin/true /usr/bin/dockerd; tar -xzf ${stem}.tar.gz`);
+  expect(await server('ruche/install.sh')).toContain(
+    'docker context create ruche --docker host=unix:///run/ruche/ruche.sock',
+  );
+  expect(await server('ls /run')).not.toContain('docker.sock');
+  expect(await server('ruche --version')).toBe(version);
+  await server('systemctl is-active ruche; /usr/local/lib/ruche/uninstall.sh --purge');
+  await expect.poll(leftovers).toBe('');
+});

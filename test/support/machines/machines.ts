@@ -1,0 +1,115 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { removeCgroups } from '../../../src/lab/processes.ts';
+import { ownerName } from '../../../src/node/index.ts';
+import { type CommandOptions, run, succeed, waitFor } from '../command.ts';
+
+export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
+export const INSTALL_TIMEOUT_MS = 300_000;
+
+/** Builds packages for this machine's architecture into `output`. */
+export async function buildPackages(output: string, ...flags: string[]): Promise<void> {
+  const args = ['tools/package.ts', '--fast', '--arch', ARCHITECTURE, '--output', output, ...flags];
+  await succeed(process.execPath, args, { timeoutMs: INSTALL_TIMEOUT_MS });
+}
+
+/** Servers named `server1` and so on, which run only sshd, and a workstation on the same network. */
+export class Machines {
+  readonly directory: string;
+  /** The command prefix that runs a program on the workstation. */
+  readonly workstation: readonly string[];
+  readonly #namespace: string;
+  readonly #servers = new Map<string, ChildProcess>();
+
+  private constructor(directory: string) {
+    this.directory = directory;
+    this.#namespace = `ruche-ssh-${directory.slice(-6)}`;
+    const env = [`PATH=${directory}:${process.env.PATH}`, `DOCKER_CONFIG=${directory}/docker-config`];
+    this.workstation = [`--net=/run/netns/${this.#namespace}`, 'env', '-u', 'DOCKER_HOST', ...env];
+  }
+
+  static async start(count: number): Promise<Machines> {
+    const machines = new Machines(await mkdtemp(join(tmpdir(), 'ruche-ssh-')));
+    try {
+      await machines.#createWorkstation();
+      for (let index = 1; index <= count; index++) await machines.#boot(index);
+      return machines;
+    } catch (error) {
+      await machines.stop();
+      throw error;
+    }
+  }
+
+  static address(index: number): string {
+    return `198.18.0.${index}`;
+  }
+
+  /** Runs a program on the workstation. */
+  run(command: readonly string[], options?: CommandOptions) {
+    return run('nsenter', [...this.workstation, ...command], { timeoutMs: INSTALL_TIMEOUT_MS, ...options });
+  }
+
+  succeed(command: readonly string[], options?: CommandOptions): Promise<string> {
+    return succeed('nsenter', [...this.workstation, ...command], { timeoutMs: INSTALL_TIMEOUT_MS, ...options });
+  }
+
+  /** Runs a script as root on a server, and returns its output. */
+  on(index: number, script: string): Promise<string> {
+    return this.succeed(['ssh', `root@${Machines.address(index)}`, `set -e; ${script}`]);
+  }
+
+  /** Returns a path by which this process reaches the API socket of a server. */
+  socket(index: number): string {
+    return `/proc/${this.#servers.get(`server${index}`)?.pid}/root/run/ruche/ruche.sock`;
+  }
+
+  async stop(): Promise<void> {
+    for (const [name, server] of this.#servers) {
+      if (server.kill('SIGKILL')) await once(server, 'close');
+      await succeed('ip', ['netns', 'delete', `${this.#namespace}-${name}`]);
+      await removeCgroups([ownerName(join(this.directory, name, 'state'))]);
+    }
+    await succeed('ip', ['netns', 'delete', this.#namespace]);
+    await rm(this.directory, { recursive: true, maxRetries: 5 });
+  }
+
+  async #createWorkstation(): Promise<void> {
+    const { directory } = this;
+    await succeed('ip', ['netns', 'add', this.#namespace]);
+    const input = `link set lo up\nlink add lan up type bridge\naddress add ${Machines.address(254)}/24 dev lan\n`;
+    await succeed('ip', ['-n', this.#namespace, '-batch', '-'], { input });
+    await succeed('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(directory, 'key')]);
+    const settings = [
+      `IdentityFile ${directory}/key`,
+      'BatchMode yes',
+      'KexAlgorithms curve25519-sha256',
+      'LogLevel error',
+    ];
+    settings.push('StrictHostKeyChecking accept-new', `UserKnownHostsFile ${directory}/known_hosts`);
+    await writeFile(join(directory, 'ssh_config'), settings.join('\n'));
+    await writeFile(join(directory, 'ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F ${directory}/ssh_config "$@"\n`, {
+      mode: 0o755,
+    });
+  }
+
+  async #boot(index: number): Promise<void> {
+    const name = `server${index}`;
+    const namespace = `${this.#namespace}-${name}`;
+    const address = Machines.address(index);
+    await succeed('ip', ['netns', 'add', namespace]);
+    await this.succeed(`ip link add ${name} up master lan type veth peer name eth0 netns ${namespace}`.split(' '));
+    const input = `link set lo up\nlink set eth0 up\naddress add ${address}/24 dev eth0\nroute add default via ${Machines.address(254)}\n`;
+    await succeed('ip', ['-n', namespace, '-batch', '-'], { input });
+    const isolate = [`--net=/run/netns/${namespace}`, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc'];
+    const boot = [join(import.meta.dirname, 'boot.sh'), join(this.directory, name), name, join(this.directory, 'key')];
+    this.#servers.set(name, spawn('nsenter', [...isolate, ...boot], { stdio: ['ignore', 'pipe', 'inherit'] }));
+    await waitFor(
+      `${name} accepts SSH`,
+      async () => (await this.run(['ssh', `root@${address}`, 'true'])).status === 0,
+      60_000,
+    );
+  }
+}

@@ -1,0 +1,67 @@
+// Implements `npm run package`. See docs/decisions/47-packages.md.
+import { createHash } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Command, Option } from 'commander';
+import type { Plugin } from 'esbuild';
+import { version as sourceVersion } from '../src/cli/version.ts';
+import { bundle } from './bundle.ts';
+import { buildDeb, buildTarball } from './package/archives.ts';
+import { type Architecture, fetchRuntime, formatLicenses, formatSbom, recordLibraries } from './package/components.ts';
+
+const builders = { deb: buildDeb, tar: buildTarball };
+const architectures: Architecture[] = ['amd64', 'arm64'];
+
+const command = new Command('npm run package --')
+  .addOption(new Option('--arch <names...>', 'Architectures').choices(architectures).default(architectures))
+  .addOption(new Option('--format <names...>', 'Formats').choices(['deb', 'tar']).default(['deb', 'tar']))
+  .option('--version <version>', 'Version that the packages and the program report', sourceVersion)
+  .option('--output <directory>', 'Directory for the packages; earlier packages in it are deleted', 'dist/packages')
+  .option('--fast', 'Compress quickly, for tests', false)
+  .parse();
+const { arch, format, version, output, fast } = command.opts<{
+  arch: Architecture[];
+  format: Array<keyof typeof builders>;
+  version: string;
+  output: string;
+  fast: boolean;
+}>();
+if (!/^\d+\.\d+\.\d+(-[a-z0-9.]+)?$/.test(version)) command.error('the version must look like 1.2.3 or 1.2.3-rc.1');
+
+const setVersion: Plugin = {
+  name: 'set version',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /src\/cli\/version\.ts$/ }, () => ({ contents: `export const version = '${version}';` })),
+};
+const artifacts = () => readdirSync(output).filter((name) => /^ruche_.+\.(deb|tar\.gz|cdx\.json)$/.test(name));
+
+process.umask(0o022);
+const work = mkdtempSync(join(tmpdir(), 'ruche-package-'));
+try {
+  const program = join(work, 'ruche.mjs');
+  const libraries = new Set<string>();
+  await bundle(program, [setVersion, recordLibraries(libraries)]);
+  mkdirSync(output, { recursive: true });
+  for (const name of [...artifacts(), 'SHA256SUMS']) rmSync(join(output, name), { force: true });
+  for (const architecture of arch) {
+    const runtime = await fetchRuntime(architecture, work);
+    const components = [runtime, ...[...libraries].sort()];
+    const sbom = formatSbom(version, components);
+    const contents = { version, architecture, program, runtime, sbom, licenses: formatLicenses(components) };
+    const stem = resolve(output, `ruche_${version}_${architecture}`);
+    writeFileSync(`${stem}.cdx.json`, sbom);
+    for (const name of format) {
+      process.stderr.write(`Building the ${name} package for ${architecture}\n`);
+      await builders[name](contents, { directory: join(work, `${name}-${architecture}`), stem, fast });
+    }
+  }
+  const sums = artifacts().map((name) => {
+    const data = readFileSync(join(output, name));
+    process.stdout.write(`${join(output, name)} (${(data.length / 1e6).toFixed(1)} MB)\n`);
+    return `${createHash('sha256').update(data).digest('hex')}  ${name}\n`;
+  });
+  writeFileSync(join(output, 'SHA256SUMS'), sums.join(''));
+} finally {
+  rmSync(work, { recursive: true });
+}
