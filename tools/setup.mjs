@@ -40,6 +40,7 @@ const packages = {
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
+    ['golang-cfssl', 'runs as an external CA in tests', ['/usr/bin/cfssl']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
     ['lintian', 'checks the Debian package', ['/usr/bin/lintian']],
     ['sudo', 'lets an ordinary user set up test machines', ['/usr/bin/sudo']],

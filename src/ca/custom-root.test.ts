@@ -1,7 +1,7 @@
 import { createPrivateKey } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { DAY, foreignRoot, type RootOptions } from '../../test/support/ca/fixtures.ts';
-import { parseCustomRoot } from './custom-root.ts';
+import { initialIssuer, parseCustomRoot } from './custom-root.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 
@@ -65,10 +65,21 @@ test('rejects multiple, missing or malformed certificates', async () => {
   await expect(withCertificate(broken)).rejects.toThrow('it cannot be parsed');
 });
 
-test('rejects an external CA and suggests an alternative', async () => {
-  const { certificate } = await foreignRoot(NOW);
-  const advice = 'provide both the CA certificate and its key with --ca-cert and --ca-key';
-  await expect(parseCustomRoot({ SigningCACert: certificate }, NOW)).rejects.toThrow(advice);
-  const ExternalCAs = [{ Protocol: 'cfssl', URL: 'https://ca.example' }];
-  await expect(parseCustomRoot({ ExternalCAs }, NOW)).rejects.toThrow(advice);
+test('requires the root and the external CAs of a new swarm to belong together', async () => {
+  const [{ certificate }, other] = [await foreignRoot(NOW), await foreignRoot(NOW)];
+  const server = { Protocol: 'cfssl', URL: 'https://ca.example' };
+  const withRoots = (...roots: string[]) =>
+    initialIssuer({ ExternalCAs: roots.map((CACert) => ({ ...server, CACert })) }, NOW);
+  expect(await withRoots('', certificate)).toMatchObject({ certificate, privateKey: '', servers: [server, server] });
+  await expect(withRoots('')).rejects.toThrow('add cacert=FILE');
+  await expect(withRoots(certificate, other.certificate)).rejects.toThrow('the same root');
+  await expect(initialIssuer({ SigningCACert: certificate }, NOW)).rejects.toThrow('use --external-ca');
+});
+
+test.each([
+  [{ URL: 'http://ca.example' }, 'must start with https://'],
+  [{ URL: 'https://me:secret@ca.example' }, 'must not contain credentials'],
+  [{ URL: 'https://ca.example', Options: { hosts: 'x' } }, 'unknown option hosts'],
+])('rejects the external CA %j', async (server, message) => {
+  await expect(parseCustomRoot({ ExternalCAs: [server] }, NOW)).rejects.toThrow(message);
 });

@@ -1,8 +1,10 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import type { Instant, RucheError } from '../base/index.ts';
 import { modelError, type SwarmSpec } from '../model/index.ts';
-import type { KeyedCertificate } from './authority.ts';
+import { createRoot, type KeyedCertificate } from './authority.ts';
 import { caError } from './errors.ts';
+import { checkExternalCa, externalCasOf } from './external-ca.ts';
+import type { Issuer } from './node-certificate.ts';
 import { curveOf, loadX509, splitCertificates } from './x509.ts';
 
 /** One year, as in Swarm. A root that expires sooner would need to be rotated almost immediately. */
@@ -12,9 +14,9 @@ const SIGNATURE_HASHES: readonly string[] = ['SHA-256', 'SHA-384', 'SHA-512'];
 
 /**
  * Validates a user-supplied root CA (`--ca-cert`, `--ca-key`) and returns it with the certificate in normalized form.
- * Returns `undefined` if none was supplied.
+ * Returns `undefined` if none was supplied. The private key is empty if only the certificate was supplied.
  *
- * Rejects the same roots as Swarm, mostly with its messages, and also rejects external CAs.
+ * Rejects the same roots as Swarm, mostly with its messages, and also rejects malformed external CAs.
  */
 export async function parseCustomRoot(
   config: SwarmSpec['CAConfig'],
@@ -22,7 +24,7 @@ export async function parseCustomRoot(
 ): Promise<KeyedCertificate | undefined> {
   const { ExternalCAs = [], SigningCACert = '', SigningCAKey = '' } = config ?? {};
   if (SigningCAKey !== '' && SigningCACert === '') throw modelError('signing-certificate-missing');
-  if (ExternalCAs.length > 0 || (SigningCACert !== '' && SigningCAKey === '')) throw caError('external-ca-unsupported');
+  for (const server of ExternalCAs) checkExternalCa(server);
   if (SigningCACert === '') return undefined;
   const [certificate, ...others] = splitCertificates(SigningCACert);
   if (certificate === undefined) throw invalidRootError('no certificate found');
@@ -30,6 +32,25 @@ export async function parseCustomRoot(
   await checkCertificate(certificate, now);
   checkKey(new X509Certificate(certificate), SigningCAKey);
   return { certificate, privateKey: SigningCAKey };
+}
+
+/**
+ * Returns the root of a new swarm: the supplied root, the root of its external CAs, or else a generated one.
+ *
+ * Throws the errors of `parseCustomRoot`, and if the root and the external CAs do not belong together.
+ */
+export async function initialIssuer(config: SwarmSpec['CAConfig'], now: Instant): Promise<Issuer> {
+  const { ExternalCAs: servers = [] } = config ?? {};
+  const SigningCACert = config?.SigningCACert || servers.find(({ CACert }) => CACert)?.CACert || '';
+  const root = await parseCustomRoot({ ...config, SigningCACert }, now);
+  if (root === undefined) {
+    if (servers.length > 0) throw caError('external-ca-root-missing');
+    return await createRoot(now);
+  }
+  if (externalCasOf(config, root.certificate).length < servers.length)
+    throw caError('external-ca-invalid', { reason: 'all servers must have the same root certificate' });
+  if (root.privateKey === '' && servers.length === 0) throw caError('external-ca-missing', { root: 'desired' });
+  return { ...root, servers };
 }
 
 async function checkCertificate(certificate: string, now: Instant): Promise<void> {
@@ -70,6 +91,7 @@ function signingProperties(root: import('@peculiar/x509').X509Certificate, x509:
 /** Checks that the key is supported and matches the root. Errors never include key material. */
 function checkKey(root: X509Certificate, pem: string): void {
   if (!isSupported(root.publicKey)) throw caError('root-key-unsupported');
+  if (pem === '') return;
   let key: KeyObject;
   try {
     key = createPrivateKey(pem);

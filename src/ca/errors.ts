@@ -39,13 +39,34 @@ export const caError = defineErrors({
     ({ reason }: { reason: string }) => `invalid certificate signing request: ${reason}`,
   ),
 
-  // Errors for a user-supplied root CA, in the order in which they are checked.
-  'external-ca-unsupported': {
-    kind: 'notImplemented',
-    message: () =>
-      'external CAs (--external-ca, or --ca-cert without --ca-key) are not supported: ' +
-      'provide both the CA certificate and its key with --ca-cert and --ca-key, so that the managers can sign with it',
+  'external-ca-invalid': invalidArgument(({ reason }: { reason: string }) => `invalid external CA: ${reason}`),
+  'external-ca-missing': invalidArgument(
+    ({ root }: { root: 'current' | 'desired' }) =>
+      `there must be at least one valid, reachable external CA corresponding to the ${root} CA certificate, because the managers do not have its key: use --external-ca, or provide the key with "docker swarm ca --rotate --ca-cert FILE --ca-key FILE"`,
+  ),
+  'external-ca-root-missing': invalidArgument(
+    () =>
+      'the root certificate of the external CA is required: add cacert=FILE to --external-ca. If your docker CLI does not send it, create the swarm without --external-ca, and then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
+  ),
+  'external-ca-to-external': invalidArgument(
+    () =>
+      'rotating from one external CA to a different external CA is not supported: run "docker swarm ca --rotate" without options first',
+  ),
+  'external-ca-response': {
+    kind: 'unavailable',
+    message: ({ problem }: { problem: string }) => `the server returned ${problem}`,
   },
+  'external-ca-failed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `the external CA did not issue a certificate (${reason})`,
+  },
+  'external-ca-cross-sign': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `unable to generate a cross-signed certificate for root rotation: ${reason}. The server needs a profile named "CA" that signs CA certificates`,
+  },
+
+  // Errors for a user-supplied root CA, in the order in which they are checked.
   'root-certificates-multiple': invalidArgument(
     () => 'the desired CA certificate cannot contain multiple certificates',
   ),

@@ -10,7 +10,7 @@
 export { createRoot, type KeyedCertificate, trustInfo } from './authority.ts';
 export { type BackupMetadata, encryptBackup, openBackup } from './backup-file.ts';
 export { type CertificateInfo, parseNodeCertificate, validUntil } from './certificate-info.ts';
-export { parseCustomRoot } from './custom-root.ts';
+export { initialIssuer, parseCustomRoot } from './custom-root.ts';
 export { signEndpointCertificate } from './endpoint-certificates.ts';
 export { caError } from './errors.ts';
 export {

@@ -1,6 +1,6 @@
 import { assert, type Instant } from '../base/index.ts';
 import { type Cluster, certificateExpiryMs, type Node, type NodeCertificate } from '../model/index.ts';
-import { CLOCK_TOLERANCE_MS } from './authority.ts';
+import { CLOCK_TOLERANCE_MS, type KeyedCertificate } from './authority.ts';
 import { type CertificateInfo, parseNodeCertificate } from './certificate-info.ts';
 import { signNodeCertificate } from './node-certificate.ts';
 import { currentIssuer } from './trust.ts';
@@ -19,6 +19,8 @@ export interface CertifyOptions {
   readonly request: string;
   /** The certificate that the node presented and `verifyPeer` accepted. Absent for a joining node. */
   readonly presented?: CertificateInfo;
+  /** The certificate that this manager presents to an external CA. */
+  readonly client?: KeyedCertificate | undefined;
   /** Wall-clock time. */
   readonly now: Instant;
 }
@@ -30,18 +32,16 @@ export interface CertifyOptions {
  * before sending the certificate. The presented certificate stays valid until the node uses the new one, because the
  * response may be lost.
  *
- * @throws `signing-request-invalid` if the request is malformed.
+ * @throws `signing-request-invalid` if the request is malformed, or `external-ca-failed`.
  */
 export async function certify(options: CertifyOptions): Promise<{ readonly certificate: string; readonly node: Node }> {
-  const { cluster, node, request, presented, now } = options;
+  const { cluster, node, request, presented, client, now } = options;
   const identity = { nodeId: node.ID, clusterId: cluster.ID, role: node.Internal.Role };
   const validity = { now, expiryMs: certificateExpiryMs(cluster.Spec), validFrom: nextValidFrom(node, now) };
-  const certificate = await signNodeCertificate(currentIssuer(cluster), request, identity, validity);
+  const certificate = await signNodeCertificate({ ...currentIssuer(cluster), client }, request, identity, validity);
   const inUse = presented === undefined ? [] : [toEntry(presented), ...unseenAfter(node, presented)];
-  const changed = withCertificates(recordManagerExpiry(node, validity.expiryMs + now), [
-    ...inUse,
-    certificateEntry(certificate),
-  ]);
+  const entry = certificateEntry(certificate);
+  const changed = withCertificates(recordManagerExpiry(node, entry.ValidUntil), [...inUse, entry]);
   if (node.Internal.DesiredIssuer === undefined) return { certificate, node: changed };
   // The node now has a certificate from the current issuer, which satisfies any pending rotation request.
   const { CertIssuerPublicKey: DesiredIssuer } = cluster.TLSInfo;
@@ -99,7 +99,7 @@ function recordManagerExpiry(node: Node, until: Instant): Node {
   if (Role !== 'manager') return node;
   return {
     ...node,
-    Internal: { ...node.Internal, ManagerCertExpiry: Math.max(ManagerCertExpiry, until + CLOCK_TOLERANCE_MS) },
+    Internal: { ...node.Internal, ManagerCertExpiry: Math.max(ManagerCertExpiry, until) },
   };
 }
 

@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { assert } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { trustInfo } from './authority.ts';
+import { externalCasOf } from './external-ca.ts';
 import type { Issuer } from './node-certificate.ts';
 import { splitCertificates } from './x509.ts';
 
@@ -11,13 +12,15 @@ type Roots = Pick<Cluster, 'Internal'>;
  * Returns the issuer of new node certificates. From the start of a rotation this is the new root, with intermediates
  * that chain it to earlier roots.
  */
-export function currentIssuer({ Internal }: Roots): Issuer {
+export function currentIssuer({ Internal, Spec }: Pick<Cluster, 'Internal' | 'Spec'>): Issuer {
   const { RootCACert, RootCAKey, RootRotation: next, FormerRoots = [] } = Internal;
   const intermediates = [
     ...(next === undefined ? [] : [next.CrossSignedCACert]),
     ...FormerRoots.map(({ CrossSignedCACert }) => CrossSignedCACert),
   ];
-  return { certificate: next?.CACert ?? RootCACert, privateKey: next?.CAKey ?? RootCAKey, intermediates };
+  const certificate = next?.CACert ?? RootCACert;
+  const servers = externalCasOf(Spec.CAConfig, certificate, RootCACert);
+  return { certificate, privateKey: next?.CAKey ?? RootCAKey, intermediates, servers };
 }
 
 /** Returns the PEM roots that nodes trust. During a rotation, the new root follows the old one. */

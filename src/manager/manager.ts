@@ -9,6 +9,7 @@ import {
   type Stopwatch,
   withTimeout,
 } from '../base/index.ts';
+import type { KeyedCertificate } from '../ca/index.ts';
 import { createLoops, demoteNode, type Loop, putIfUnchanged, type QuarantineReport } from '../control/index.ts';
 import {
   clockOffsetMs,
@@ -70,6 +71,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly clock: Clock;
   /** The wall clock for certificate validity. Defaults to `clock`. */
   readonly wall?: Pick<Clock, 'now'>;
+  /** Returns this manager's certificate, which it presents to an external CA. */
+  readonly credentials?: (() => KeyedCertificate) | undefined;
   readonly random: Random;
   readonly log: ManagerLog;
   /** Called once if the state can no longer be trusted. The process must then exit. */
@@ -224,7 +227,7 @@ export class Manager {
     this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
     this.#remoteManagers = new RemoteManagers(store, nodeId);
     const managers = () => this.#remoteManagers.all();
-    const certificateOptions = { ...shared, wall: options.wall ?? clock };
+    const certificateOptions = { ...shared, wall: options.wall ?? clock, credentials: options.credentials };
     const admission = new Admission({ ...certificateOptions, managers });
     this.#cleanups.push(() => admission.stop());
     const fence = () => ({ epoch: store.cluster()?.Internal.Epoch ?? 1, term: machine.term, index: store.index });

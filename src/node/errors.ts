@@ -42,6 +42,12 @@ export const nodeError = defineErrors({
     message: ({ address, reason }: { address: string; reason: string }) =>
       `failed to reach a swarm manager at ${address}: ${reason}`,
   },
+  'join-ca-unavailable': { kind: 'unavailable', message: ({ reason }: { reason: string }) => reason },
+  'join-waiting': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "docker info" to see its status, or "docker swarm leave" to cancel`,
+  },
   'join-timeout': {
     kind: 'unavailable',
     retryable: true,

@@ -59,9 +59,12 @@ export const swarmDifferences: readonly Difference[] = [
   {
     group: 'swarm',
     calls: ['swarm update: signing cert without key', 'swarm update: external CA no URL'],
-    expectedMismatches: [...notImplemented, /^message: .*external CAs .* are not supported/],
-    reason:
-      'managers sign certificates themselves, so an external CA is rejected with an error that explains what to do',
+    expectedMismatches: [
+      /^status: expected 200 got 400/,
+      ...notImplemented.slice(1),
+      /^message: .*(invalid external CA|no certificate found)/,
+    ],
+    reason: 'improvement: a CA certificate or an external CA that cannot work is rejected instead of ignored',
   },
   {
     group: 'swarm',

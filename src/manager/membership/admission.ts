@@ -1,5 +1,13 @@
 import { type Clock, type Random, RucheError } from '../../base/index.ts';
-import { certify, JoinLimiter, type Rate, RateLimit, roleOfToken, trustedRoots } from '../../ca/index.ts';
+import {
+  certify,
+  JoinLimiter,
+  type KeyedCertificate,
+  type Rate,
+  RateLimit,
+  roleOfToken,
+  trustedRoots,
+} from '../../ca/index.ts';
 import {
   type Cluster,
   featureLevelError,
@@ -33,6 +41,8 @@ export interface AdmissionOptions {
   readonly clock: Clock;
   /** The wall clock, used for certificate validity. */
   readonly wall: Pick<Clock, 'now'>;
+  /** Returns this manager's certificate, which it presents to an external CA. */
+  readonly credentials?: (() => KeyedCertificate) | undefined;
   readonly random: Random;
   readonly log: ManagerLog;
   /** Returns the managers with which a node can open a session. */
@@ -97,7 +107,8 @@ export class Admission {
       this.rejections.record({ address: peerAddress, hostname }, rejection);
       return {
         kind: 'joinRejected',
-        reason: rejection.code === 'join-token-invalid' ? 'token' : 'other',
+        reason:
+          rejection.code === 'join-token-invalid' ? 'token' : rejection.code === 'external-ca-failed' ? 'ca' : 'other',
         text: rejection.message,
       };
     }
@@ -125,8 +136,14 @@ export class Admission {
    * checked, because the tokens may have been rotated.
    */
   async #admit(cluster: Cluster, uncertified: Node, request: string): Promise<ManagerMessage | undefined> {
-    const { proposer, wall, managers } = this.#options;
-    const { certificate, node } = await certify({ cluster, node: uncertified, request, now: wall.now() });
+    const { proposer, wall, managers, credentials } = this.#options;
+    const { certificate, node } = await certify({
+      cluster,
+      node: uncertified,
+      request,
+      client: credentials?.(),
+      now: wall.now(),
+    });
     const { applied } = await proposer.submit(createNodeTransaction(node, cluster), 'request');
     if (!applied) return undefined;
     const { ID: nodeId, Status } = node;

@@ -2,6 +2,7 @@ import { type Clock, messageOf, RucheError } from '../../base/index.ts';
 import {
   type CertificateInfo,
   certify,
+  type KeyedCertificate,
   type Rate,
   RateLimit,
   recordCertificateUse,
@@ -26,6 +27,8 @@ export interface CertificateIssuerOptions {
   readonly clock: Clock;
   /** The wall clock, used for certificate validity. */
   readonly wall: Pick<Clock, 'now'>;
+  /** Returns this manager's certificate, which it presents to an external CA. */
+  readonly credentials?: (() => KeyedCertificate) | undefined;
   readonly log: ManagerLog;
   /** Resolves once `view` reflects everything that was committed before the call. */
   readonly caughtUp: () => Promise<void>;
@@ -68,6 +71,7 @@ export class CertificateIssuer {
         node: before,
         request,
         presented: peerCertificate,
+        client: this.#options.credentials?.(),
         now: wall.now(),
       });
       if (!(await this.#write(before, node))) continue;

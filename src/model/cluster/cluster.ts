@@ -98,6 +98,7 @@ export const backupRequestSchema = struct('BackupRequest', { Passphrase: string(
 export interface ClusterInternal extends InternalMeta {
   /** The root CA's certificate and signing key in PEM format. The key is encrypted at rest and never exposed. */
   readonly RootCACert: string;
+  /** Empty if only an external CA has the key. */
   readonly RootCAKey: string;
   readonly WorkerJoinToken: string;
   readonly ManagerJoinToken: string;
@@ -136,6 +137,7 @@ export interface ClusterInternal extends InternalMeta {
 /** The new root CA in PEM format, which already signs certificates. The tokens apply once the rotation completes. */
 export interface RootRotation {
   readonly CACert: string;
+  /** Empty if only an external CA has the key. */
   readonly CAKey: string;
   /** `CACert` cross-signed by the previous root, for nodes that only trust that root. */
   readonly CrossSignedCACert: string;

@@ -109,8 +109,10 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
   const former = [...store.list('node')].find(({ ManagerStatus }) => ManagerStatus?.Addr === managerAddress);
   if (former !== undefined && !options.isForced) await requireOtherManagersDown(store, former.ID);
   const nodeId = former?.ID ?? (newId(random) as NodeId); // IDs are branded by the kind of object they are generated for.
+  const issuer = currentIssuer(cluster);
   const identity = await issueNodeCertificate(
-    currentIssuer(cluster),
+    // A restore depends on an external CA only if the backup has no CA key.
+    issuer.privateKey === '' ? issuer : { ...issuer, servers: [] },
     { nodeId, clusterId: cluster.ID, role: 'manager' },
     { now: wall.now(), expiryMs: certificateExpiryMs(cluster.Spec) },
   );

@@ -276,6 +276,11 @@ export class ActiveMember {
     return this.#identity.keys.lock?.unlockKey;
   }
 
+  /** This node's certificate and private key. */
+  get credentials(): ReturnType<NodeIdentity['identity']> {
+    return this.#identity.identity();
+  }
+
   /** The local manager, while this node runs one. */
   get manager(): Manager | undefined {
     return this.#component?.manager;

@@ -85,6 +85,7 @@ async function connect({ transport, address }: JoinOptions, signal: AbortSignal)
 
 function rejectionError({ reason, text }: Extract<ManagerMessage, { kind: 'joinRejected' }>): RucheError {
   if (reason === 'token') return managerError('join-token-invalid');
+  if (reason === 'ca') return nodeError('join-ca-unavailable', { reason: text });
   return rpcError('join-rejected', { reason: text });
 }
 

@@ -209,6 +209,7 @@ function openManager(
   const startup = { ...(bootstrap && { bootstrap }), ...(forceNewCluster && { forceNewClusterEpoch: epoch }) };
   const snapshots = {
     // A snapshot replaces the data that is encrypted with a key that was stored in plaintext.
+    credentials: () => identity.identity(),
     isSnapshotRequested: () => identity.keys.olderDataKeys !== undefined,
     onSnapshot: () => {
       identity

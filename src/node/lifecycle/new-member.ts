@@ -3,12 +3,11 @@ import { RucheError } from '../../base/index.ts';
 import {
   certificateEntry,
   createJoinToken,
-  createRoot,
   createUnlockKey,
+  initialIssuer,
   issueNodeCertificate,
   type NodeKeys,
   newSigningRequest,
-  parseCustomRoot,
   parseNodeCertificate,
   trustInfo,
 } from '../../ca/index.ts';
@@ -63,7 +62,7 @@ export async function newSwarm(
   const nodeId = newId(random) as NodeId;
   const clusterId = newId(random) as ClusterId;
   const spec = { ...defaultSwarmSpec, ...init.request.Spec };
-  const root = (await parseCustomRoot(init.caConfig, wall.now())) ?? (await createRoot(wall.now()));
+  const root = await initialIssuer(init.caConfig, wall.now());
   const identity = await issueNodeCertificate(
     root,
     { nodeId, clusterId, role: 'manager' },

@@ -9,7 +9,15 @@ import {
   type SwarmMembership,
   type TunnelsPort,
 } from '../../api/index.ts';
-import { type Cancel, RucheError, type WaitOutcome, waitUntil, withTimeout } from '../../base/index.ts';
+import {
+  type Cancel,
+  messageOf,
+  RucheError,
+  sleep,
+  type WaitOutcome,
+  waitUntil,
+  withTimeout,
+} from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
@@ -38,6 +46,9 @@ const READY_TIMEOUT_MS = 10_000;
 /** How long `swarm join` waits for a session with a manager. It then fails, while the agent keeps trying. */
 const JOIN_TIMEOUT_MS = 20_000;
 
+/** The interval at which a join is repeated while the external CA is down. */
+const JOIN_RETRY_MS = 3_000;
+
 /** How long after its start a manager's `swarm join` waits to become a Raft voter. It is below the API's request timeout. */
 const VOTER_TIMEOUT_MS = 15_000;
 
@@ -55,6 +66,8 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
   readonly #commitListeners = new Set<(commit: Commit) => void>();
   readonly #sessionListeners = new Set<() => void>();
   #acceptTunnel: AcceptTunnel | undefined;
+  /** A join that is repeated in the background, with the reason why its last attempt failed. */
+  #waitingJoin: { readonly canceled: AbortController; error: string } | undefined;
 
   private constructor(context: MemberContext) {
     this.#context = context;
@@ -83,6 +96,7 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { state } = this.#supervisor;
     switch (state.kind) {
       case 'inactive':
+        if (this.#waitingJoin !== undefined) return { kind: 'pending', error: this.#waitingJoin.error };
         return { kind: this.#operations.current === undefined ? 'inactive' : 'pending' };
       case 'locked':
       case 'error':
@@ -130,33 +144,68 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     return this.#supervisor.member?.hasLostManagers(token) === true;
   }
 
+  /** Rejects with `join-waiting` if the swarm's external CA is down. The join then continues in the background. */
   async join(join: ResolvedJoin, signal: AbortSignal): Promise<void> {
+    parseJoinToken(join.request.JoinToken ?? '');
+    try {
+      await this.#operations.run('join', () => this.#join(join, signal));
+    } catch (error) {
+      const isCaDown = error instanceof RucheError && error.code === 'join-ca-unavailable';
+      if (!isCaDown || this.#supervisor.state.kind !== 'inactive') throw error;
+      this.#operations
+        .run('join', () => this.#keepJoining(join, error.message))
+        .catch((cause: unknown) => this.#context.log.warn({ reason: messageOf(cause) }, 'background join failed'));
+      throw nodeError('join-waiting', { reason: error.message });
+    }
+  }
+
+  /** Repeats a join until the node is admitted, the token is no longer valid, or the join is canceled. */
+  async #keepJoining(join: ResolvedJoin, reason: string): Promise<void> {
+    const waiting = { canceled: new AbortController(), error: reason };
+    const { signal } = waiting.canceled;
+    this.#waitingJoin = waiting;
+    try {
+      for (;;) {
+        await sleep(this.#context.clock, JOIN_RETRY_MS, signal);
+        if (signal.aborted) return;
+        try {
+          return await this.#join(join, signal);
+        } catch (error) {
+          const isFinal =
+            error instanceof RucheError && ['join-token-invalid', 'join-ca-mismatch'].includes(error.code);
+          if (isFinal || this.#supervisor.state.kind !== 'inactive') throw error;
+          waiting.error = messageOf(error);
+        }
+      }
+    } finally {
+      this.#waitingJoin = undefined;
+    }
+  }
+
+  async #join(join: ResolvedJoin, signal: AbortSignal): Promise<void> {
     const context = this.#context;
     const { JoinToken: token = '', RemoteAddrs: addresses = [] } = join.request;
-    parseJoinToken(token);
-    await this.#operations.run('join', async () => {
-      const running = this.#supervisor.member;
-      const isCutOff = running?.hasLostManagers(token) === true;
-      if (isCutOff && (await this.#rejoin(running, join, signal))) return;
-      const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
-      const prepare = async () => {
-        const description = await describeNewNode(context, join, signal);
-        return await withFirstReachable(addresses, (address) => joinSwarm(context, join, address, description, signal));
-      };
-      // The old identity is given up only after the swarm has accepted the token.
-      const admitted = isCutOff ? await prepare() : undefined;
-      if (admitted !== undefined) await this.#supervisor.leave();
-      const { nodeId, role } = await this.#supervisor.enroll(async () => admitted ?? (await prepare()));
+    const running = this.#supervisor.member;
+    const isCutOff = running?.hasLostManagers(token) === true;
+    if (isCutOff && (await this.#rejoin(running, join, signal))) return;
+    const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
+    const prepare = async () => {
+      const description = await describeNewNode(context, join, signal);
+      return await withFirstReachable(addresses, (address) => joinSwarm(context, join, address, description, signal));
+    };
+    // The old identity is given up only after the swarm has accepted the token.
+    const admitted = isCutOff ? await prepare() : undefined;
+    if (admitted !== undefined) await this.#supervisor.leave();
+    const { nodeId, role } = await this.#supervisor.enroll(async () => admitted ?? (await prepare()));
 
-      const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
-      const outcome = await this.#waitFor(isActive, JOIN_TIMEOUT_MS, signal);
-      if (outcome === 'timeout') throw nodeError('join-timeout');
-      if (outcome === 'aborted') throw signal.reason;
+    const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
+    const outcome = await this.#waitFor(isActive, JOIN_TIMEOUT_MS, signal);
+    if (outcome === 'timeout') throw nodeError('join-timeout');
+    if (outcome === 'aborted') throw signal.reason;
 
-      if (role !== 'manager') return;
-      const isVoter = () => this.#storedNode(nodeId)?.ManagerStatus?.Reachability === 'reachable';
-      await this.#waitFor(isVoter, voterDeadline - context.clock.now(), signal);
-    });
+    if (role !== 'manager') return;
+    const isVoter = () => this.#storedNode(nodeId)?.ManagerStatus?.Reachability === 'reachable';
+    await this.#waitFor(isVoter, voterDeadline - context.clock.now(), signal);
   }
 
   /**
@@ -176,7 +225,12 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
   }
 
   /** Rejects with `leave-timeout` if the cleanup is slow, for example because the engine hangs. The cleanup then continues. */
-  leave(signal: AbortSignal): Promise<void> {
+  async leave(signal: AbortSignal): Promise<void> {
+    if (this.#waitingJoin !== undefined) {
+      this.#waitingJoin.canceled.abort();
+      await this.#operations.settled;
+      if (this.#supervisor.state.kind === 'inactive') return;
+    }
     const timeoutMs = LEAVE_TIMEOUT_MS + (this.#supervisor.member?.longestStopGraceMs ?? 0);
     const timeout = { timeoutMs, what: () => nodeError('leave-timeout') };
     return withTimeout(this.#context.clock, timeout, () =>
@@ -203,7 +257,7 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
 
   changeRoot(cluster: Cluster, config: SwarmSpec['CAConfig']): Promise<Cluster> {
     const { wall, random } = this.#context;
-    return changeRoot(cluster, config, { now: wall.now(), random });
+    return changeRoot(cluster, config, { now: wall.now(), random, client: this.#supervisor.member?.credentials });
   }
 
   newJoinToken(): string {
@@ -249,6 +303,7 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
 
   /** Stops the node for a daemon shutdown. Tasks keep running. */
   stop(): Promise<void> {
+    this.#waitingJoin?.canceled.abort();
     return this.#supervisor.stop();
   }
 

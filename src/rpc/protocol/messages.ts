@@ -231,7 +231,7 @@ export const managerMessageSchemas = {
     { epoch: count },
   ),
   /** The join failed, either because the token is invalid or for the reason in `text`. */
-  joinRejected: object({ reason: oneOf('token', 'other'), text }),
+  joinRejected: object({ reason: oneOf('token', 'ca', 'other'), text }),
   session: object(
     { version, sessionId, heartbeatPeriodMs: count },
     {

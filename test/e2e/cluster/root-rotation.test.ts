@@ -38,13 +38,3 @@ test('rotates to a generated root CA and then to a custom one, and all nodes fol
   expect(await currentRoot()).toBe(customRoot.certificate.trim());
   expect(await tlsStatuses()).toBe('Ready Ready\nReady Ready');
 });
-
-test('rejects an external CA and suggests an alternative', async () => {
-  const root = await currentRoot();
-  const certificate = join(manager.directory, 'ca.pem');
-  const external = ['--external-ca', 'protocol=cfssl,url=https://192.0.2.1/sign'];
-  const rejected = { status: 1, stderr: expect.stringContaining('with --ca-cert and --ca-key') };
-  expect(await rotate('--ca-cert', certificate, ...external)).toMatchObject(rejected);
-  expect(await manager.docker(['swarm', 'update', ...external])).toMatchObject(rejected);
-  expect(await currentRoot()).toBe(root);
-});

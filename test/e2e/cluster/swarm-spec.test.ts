@@ -133,7 +133,7 @@ const rejected: ReadonlyArray<readonly [string, SwarmSpec, RegExp]> = [
   ['Labels', { Labels: { 'ruche.eviction.pause': 'soon' } }, /ruche\.eviction\.pause/],
   ['Raft.ElectionTick', { Raft: { ElectionTick: 5 } }, /ElectionTick cannot be changed/],
   ['Raft.HeartbeatTick', { Raft: { HeartbeatTick: 2 } }, /HeartbeatTick cannot be changed/],
-  ['CAConfig.ExternalCAs', { CAConfig: { ExternalCAs: [{ Protocol: 'cfssl', URL: 'https://ca' }] } }, /external CAs/],
+  ['CAConfig.ExternalCAs', { CAConfig: { ExternalCAs: [{ Protocol: 'cfssl', URL: 'http://ca' }] } }, /external CA/],
 ];
 
 async function nodeCertificate(daemon: Daemon): Promise<X509Certificate> {

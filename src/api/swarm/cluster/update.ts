@@ -27,10 +27,16 @@ export async function applySwarmUpdate(swarm: SwarmControl, update: SwarmUpdate,
     // The leader may have advanced a CA rotation in the meantime, so the new root could be cross-signed by a retired
     // root.
     if (!isUnchanged && withNewRoot !== before) throw storeError('concurrent-update', { object: 'the swarm' });
-    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec };
+    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec: withExplicitRoots(Spec, before) };
     const withUnlockKey = swarm.changeUnlockKey(changed, rotation.unlockKey);
     return buildClusterUpdate(withUnlockKey, before.Version.Index, rotatedTokens(swarm, rotation));
   });
+}
+
+/** Ties each external CA that names no root to the current one, so that it is not used after a rotation. */
+function withExplicitRoots(spec: SwarmSpec, { Internal }: Cluster): SwarmSpec {
+  const ExternalCAs = spec.CAConfig?.ExternalCAs?.map((ca) => ({ ...ca, CACert: ca.CACert || Internal.RootCACert }));
+  return ExternalCAs === undefined ? spec : { ...spec, CAConfig: { ...spec.CAConfig, ExternalCAs } };
 }
 
 function buildClusterUpdate(
