@@ -40,3 +40,10 @@ test("a stack cannot claim another stack's volume, or one that leads to the host
   expect(check({ options: { type: 'none', o: 'bind', device: '/' } })).toThrow('host path');
   expect(check({ labels: labels('shop'), options: cifs })).not.toThrow();
 });
+
+test("does not let a stack mount a plugin's volume without naming the driver", () => {
+  const existing = { driver: 'rclone', options: { remote: '/' } };
+  expect(() => checkStackVolume({ Source: 'shop_data' }, existing)).toThrow('has the driver rclone');
+  const declared = { Source: 'shop_data', VolumeOptions: { DriverConfig: { Name: 'rclone' } } };
+  expect(() => checkStackVolume(declared, existing)).not.toThrow();
+});

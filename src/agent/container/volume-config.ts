@@ -44,7 +44,27 @@ export function checkStackVolume({ Source: name = '', VolumeOptions = {} }: Moun
   // The name `shop_eu_data` fits both of the stacks `shop` and `shop_eu`.
   if (owner !== undefined && name.startsWith(`${owner}_`) && owner !== VolumeOptions.Labels?.[STACK_LABEL])
     throw agentError('volume-not-of-stack', { name, reason: `belongs to stack ${owner}` });
+  // A plugin can expose any path or remote storage, and naming its driver requires a privilege.
+  if (existing.driver !== 'local' && !VolumeOptions.DriverConfig?.Name)
+    throw agentError('volume-not-of-stack', {
+      name,
+      reason: `has the driver ${existing.driver}, which the service does not declare`,
+    });
   const { device, type = '' } = existing.options;
   if (device !== undefined && !/^(nfs4?|cifs|tmpfs)$/.test(type) && VolumeOptions.DriverConfig?.Options === undefined)
     throw agentError('volume-not-of-stack', { name, reason: 'mounts a host path that the service does not declare' });
+}
+
+const PLUGIN_SLOT_TIMEOUT_MS = 100;
+/** A volume that the spec only names may also belong to a plugin, but it is usually local. */
+const VOLUME_SLOT_TIMEOUT_MS = 2_000;
+
+/**
+ * Returns how long an engine operation for a task with these mounts may occupy a slot of the work queue, or `undefined`
+ * if there is no limit. The limit keeps a volume plugin that hangs from blocking other tasks.
+ */
+export function volumeSlotTimeoutMs(mounts: readonly Mount[] = []): number | undefined {
+  if (mounts.some(({ VolumeOptions }) => (VolumeOptions?.DriverConfig?.Name || 'local') !== 'local'))
+    return PLUGIN_SLOT_TIMEOUT_MS;
+  return mounts.some(({ Type, Source }) => Type === 'volume' && Source) ? VOLUME_SLOT_TIMEOUT_MS : undefined;
 }

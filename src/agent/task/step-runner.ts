@@ -17,7 +17,13 @@ import { bindSources, networkMode, withHostGateway } from '../container/host-con
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
 import { planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
-import { checkExistingVolume, checkStackVolume, configuredVolumes, stackVolumes } from '../container/volume-config.ts';
+import {
+  checkExistingVolume,
+  checkStackVolume,
+  configuredVolumes,
+  stackVolumes,
+  volumeSlotTimeoutMs,
+} from '../container/volume-config.ts';
 import { withDeadline } from '../deadline.ts';
 import type { TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -143,11 +149,20 @@ export class StepRunner {
     return this.#options.queue.run('inspect', signal, () => this.#inspectNow(idOrName, signal));
   }
 
-  /** Removes a container that belongs to no task. */
-  removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
-    const { clock, engine, queue } = this.#options;
+  #enqueue<T>(
+    kind: 'create' | 'start' | 'remove',
+    template: TaskTemplate | undefined,
+    signal: AbortSignal,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    return this.#options.queue.run(kind, signal, work, volumeSlotTimeoutMs(template?.Spec.ContainerSpec?.Mounts));
+  }
+
+  /** Removes a container. There is no `template` if it belongs to no task. */
+  removeContainer(id: ContainerId, signal: AbortSignal, template?: TaskTemplate): Promise<void> {
+    const { clock, engine } = this.#options;
     const deadline = { what: `removing container ${id}`, timeoutMs: REMOVE_TIMEOUT_MS, signal };
-    return queue.run('remove', signal, () =>
+    return this.#enqueue('remove', template, signal, () =>
       withDeadline(clock, deadline, (inner) => engine.removeContainer(id, inner)),
     );
   }
@@ -158,11 +173,11 @@ export class StepRunner {
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
-    const { queue, describe } = this.#options;
+    const { describe } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
-    return queue.run('create', signal, async () => {
+    return this.#enqueue('create', template, signal, async () => {
       await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
       const mounted =
         plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
@@ -222,10 +237,10 @@ export class StepRunner {
   }
 
   #start({ task, template, container }: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
-    const { clock, engine, queue, describe } = this.#options;
+    const { clock, engine, describe } = this.#options;
     const { id } = requireContainer(task, container);
     const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
-    return queue.run('start', signal, async () => {
+    return this.#enqueue('start', template, signal, async () => {
       // Secret and config files do not survive a reboot, so write them again if needed.
       if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
         await prepareTaskFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
@@ -253,8 +268,8 @@ export class StepRunner {
     });
   }
 
-  async #remove({ task, container }: StepTarget, signal: AbortSignal): Promise<undefined> {
-    await this.removeContainer(requireContainer(task, container).id, signal);
+  async #remove({ task, template, container }: StepTarget, signal: AbortSignal): Promise<undefined> {
+    await this.removeContainer(requireContainer(task, container).id, signal, template);
     await this.releaseNetwork(task.ID, signal);
   }
 

@@ -76,3 +76,15 @@ test('releases the slot of a slow stop, with at most 500 stops in flight', async
   for (let index = 0; index < 600; index += 1) await finish(`${index}`);
   await Promise.all(all);
 });
+
+test('frees the slot of an operation that outlasts its slot timeout', async () => {
+  const clock = new ManualClock(0);
+  const queue = new WorkQueue(1, clock);
+  const { signal } = new AbortController();
+  const started = Promise.withResolvers<void>();
+  void queue.run('create', signal, () => new Promise(() => started.resolve()), 100);
+  await started.promise;
+  const next = queue.run('create', signal, async () => 'done');
+  clock.advance(100);
+  expect(await next).toBe('done');
+});

@@ -36,13 +36,19 @@ interface Pool {
   readonly limit: number;
   /** Number of operations that occupy one of the `limit` slots. */
   running: number;
-  /** Number of stops that have released their slot but have not finished. */
-  inGrace: number;
+  /** Number of operations that have released their slot but have not finished. */
+  withoutSlot: number;
   readonly urgent: Set<Waiter>;
   readonly normal: Set<Waiter>;
 }
 
-const createPool = (limit: number): Pool => ({ limit, running: 0, inGrace: 0, urgent: new Set(), normal: new Set() });
+const createPool = (limit: number): Pool => ({
+  limit,
+  running: 0,
+  withoutSlot: 0,
+  urgent: new Set(),
+  normal: new Set(),
+});
 
 /**
  * Limits concurrent engine operations. Creates, starts and removals share a pool sized to the engine's best start
@@ -66,12 +72,18 @@ export class WorkQueue {
   /**
    * Runs `work` when a slot is free.
    *
+   * @param slotTimeoutMs The time after which `work` continues without a slot, because it is probably only waiting.
    * @throws {RucheError} `step-canceled` if `signal` aborts while waiting. In that case `work` never runs.
    */
-  async run<T>(kind: WorkKind, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  async run<T>(
+    kind: WorkKind,
+    signal: AbortSignal,
+    work: () => Promise<T>,
+    slotTimeoutMs: number | undefined = kind === 'stop' ? STOP_SLOT_TIMEOUT_MS : undefined,
+  ): Promise<T> {
     const pool = this.#poolFor(kind);
     await this.#acquireSlot(pool, kind, signal);
-    if (kind === 'stop') return this.#stop(work);
+    if (slotTimeoutMs !== undefined) return this.#runWithSlotTimeout(pool, slotTimeoutMs, work);
     try {
       return await work();
     } finally {
@@ -79,21 +91,19 @@ export class WorkQueue {
     }
   }
 
-  /** Runs a stop, and releases its slot early if it is waiting for the process to exit. */
-  async #stop<T>(work: () => Promise<T>): Promise<T> {
-    const pool = this.#stops;
-    let isInGrace = false;
-    const cancel = this.#clock.after(STOP_SLOT_TIMEOUT_MS, () => {
-      isInGrace = true;
-      pool.inGrace += 1;
+  async #runWithSlotTimeout<T>(pool: Pool, slotTimeoutMs: number, work: () => Promise<T>): Promise<T> {
+    let isReleased = false;
+    const cancel = this.#clock.after(slotTimeoutMs, () => {
+      isReleased = true;
+      pool.withoutSlot += 1;
       releaseSlot(pool);
     });
     try {
       return await work();
     } finally {
       cancel();
-      if (isInGrace) {
-        pool.inGrace -= 1;
+      if (isReleased) {
+        pool.withoutSlot -= 1;
         startNext(pool);
       } else releaseSlot(pool);
     }
@@ -139,7 +149,7 @@ function releaseSlot(pool: Pool): void {
 function startNext(pool: Pool): void {
   for (const queue of [pool.urgent, pool.normal])
     for (const next of queue) {
-      if (pool.running >= pool.limit || pool.running + pool.inGrace >= MAX_IN_FLIGHT) return;
+      if (pool.running >= pool.limit || pool.running + pool.withoutSlot >= MAX_IN_FLIGHT) return;
       queue.delete(next);
       next.start();
     }

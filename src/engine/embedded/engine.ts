@@ -151,7 +151,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
     signal.throwIfAborted();
-    return describeNode(this.#context.host, this.#version, this.#labels);
+    return describeNode(this.#context.host, this.#version, this.#labels, await this.#context.volumes.drivers());
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
@@ -166,7 +166,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
     signal.throwIfAborted();
     const volume = this.#context.volumes.settingsOf(name);
-    return volume && { driver: 'local', options: volume.options, labels: volume.labels };
+    return volume && { driver: volume.driver ?? 'local', options: volume.options, labels: volume.labels };
   }
 
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
@@ -388,6 +388,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     this.#context.exits.close();
     this.#health.close();
     this.#context.restarter.close();
+    this.#context.volumes.close();
     const containers = this.#context.containers.all();
     for (const container of containers) container.logRotator?.stop();
     await this.#execs.close();

@@ -88,6 +88,8 @@ export interface HostConfig {
   readonly UTSMode?: string;
   /** Each entry is `container[:ro|:rw]`. */
   readonly VolumesFrom?: readonly string[];
+  /** The driver of the volumes in `Binds` and of anonymous volumes. */
+  readonly VolumeDriver?: string;
   /** In bytes. */
   readonly ShmSize?: Integer;
   readonly Isolation?: string;

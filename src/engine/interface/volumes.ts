@@ -2,9 +2,9 @@
 export interface LocalVolume {
   /** An RFC 3339 timestamp. */
   readonly CreatedAt: string;
-  readonly Driver: 'local';
+  readonly Driver: string;
   readonly Labels: Readonly<Record<string, string>> | null;
-  /** The host path of the volume's data. */
+  /** The host path of the volume's data. It is empty for a plugin's volume that is not mounted. */
   readonly Mountpoint: string;
   readonly Name: string;
   readonly Options: Readonly<Record<string, string>> | null;
@@ -41,7 +41,7 @@ export interface LocalVolumes {
   inspect(name: string): LocalVolume;
   /** Creates the volume, or returns the existing volume with that name. */
   create(options: VolumeCreate): Promise<LocalVolume>;
-  /** Throws if a container uses the volume, even with `force`, which only suppresses the not-found error. */
+  /** Throws if a container uses the volume, even with `force`, which ignores a missing volume and a plugin's errors. */
   remove(name: string, options: { readonly force: boolean }): Promise<void>;
   /** Removes unused anonymous volumes. With the `all` filter, it also removes unused named volumes. */
   prune(

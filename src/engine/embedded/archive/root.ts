@@ -78,6 +78,13 @@ async function openRunning({ record, bundle }: Container, view: View): Promise<C
 async function mountStopped(context: EngineContext, { record, bundle }: Container, view: View): Promise<ContainerRoot> {
   const layers = record.image.layers.map((_, index) => `l/${index}`).join(':');
   const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_WAIT_SCRIPT, 'sh', layers];
+  try {
+    // The helper's mount namespace may not receive mounts that are made after it starts.
+    if (view === 'full') await context.volumes.mount(record);
+  } catch (cause) {
+    await context.volumes.unmount(record);
+    throw cause;
+  }
   const helper = spawn('unshare', script, { cwd: bundle, stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
   const exited = waitForExit(helper);
   const cleanUp = async (): Promise<void> => {
@@ -89,7 +96,6 @@ async function mountStopped(context: EngineContext, { record, bundle }: Containe
     const failure = await Promise.race([exited, once(helper.stdout, 'data').then(() => undefined)]);
     if (failure !== undefined)
       throw embeddedError('engine-tool-failed', { tool: 'mount', reason: describeExit(failure) });
-    if (view === 'full') await context.volumes.mount(record);
     const directory = await openRootDirectory(join(`/proc/${helper.pid}/root`, bundle, 'merged'));
     try {
       if (view === 'full')

@@ -79,7 +79,7 @@ function mountPoint(mount: ResolvedMount): Readonly<Record<string, unknown>> {
     };
   return {
     Type: mount.kind,
-    ...(mount.kind === 'volume' ? { Name: mount.volumeName, Driver: 'local' } : {}),
+    ...(mount.kind === 'volume' ? { Name: mount.volumeName, Driver: mount.driver ?? 'local' } : {}),
     Source: mount.source,
     Destination: mount.target,
     Mode: '',

@@ -43,7 +43,7 @@ async function resolveVolume(
 ): Promise<ResolvedMount> {
   const { container, bundle, layers } = owner;
   const { volumes } = context;
-  const { name: volumeName, path: source } = await volumes.claim(request, container);
+  const { name: volumeName, path: source, driver } = await volumes.claim(request, container);
   const content = request.copy ? await resolveInLayers(layers, request.target) : undefined;
   if (content?.kind === 'directory')
     await volumes.populate(volumeName, container, { bundle, layerCount: layers.length, path: content.path });
@@ -56,6 +56,7 @@ async function resolveVolume(
     recursive: true,
     propagation: 'rprivate',
     volumeName,
+    ...(driver !== undefined && { driver }),
   };
 }
 

@@ -234,10 +234,13 @@ async function startWithSandbox(
     // After a reboot, the network may not be available yet. That must not use up a limited number of retries.
     if (restartCount !== undefined && container.record.create.HostConfig?.RestartPolicy?.MaximumRetryCount)
       await network;
-    await context.startLimiter.run(async () => {
+    const start = async () => {
       signal.throwIfAborted();
       await startLocked(context, container, network, restartCount);
-    });
+    };
+    // A volume plugin may hang, and other containers must still be able to start.
+    const needsPlugin = container.record.mounts.some((mount) => mount.kind === 'volume' && mount.driver !== undefined);
+    await (needsPlugin ? start() : context.startLimiter.run(start));
   } finally {
     if (!container.isRunning) await context.networking?.release(container.record.id);
   }

@@ -28,7 +28,12 @@ export function toHostFeatures(
 const NANO = 1_000_000_000;
 
 /** Returns the swarm node description of this host. Each label has the form `name=value`. */
-export function describeNode(host: HostInfo, version: string, labels: readonly string[]): NodeDescription {
+export function describeNode(
+  host: HostInfo,
+  version: string,
+  labels: readonly string[],
+  volumeDrivers: readonly string[],
+): NodeDescription {
   return {
     Hostname: host.hostname,
     Platform: { Architecture: host.architecture === 'amd64' ? 'x86_64' : 'aarch64', OS: 'linux' },
@@ -39,7 +44,7 @@ export function describeNode(host: HostInfo, version: string, labels: readonly s
       Plugins: [
         ...LOG_DRIVERS.map((Name) => ({ Type: 'Log', Name })),
         ...['bridge', 'ipvlan', 'macvlan', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
-        { Type: 'Volume', Name: 'local' },
+        ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
   };

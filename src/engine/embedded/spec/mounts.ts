@@ -26,7 +26,8 @@ export type MountRequest =
       readonly readOnly: boolean;
       readonly copy: boolean;
       readonly labels: Readonly<Record<string, string>>;
-      /** Options for the local driver, used if the volume has to be created. */
+      readonly driver?: string;
+      /** Options for the driver, used if the volume has to be created. */
       readonly options: Readonly<Record<string, string>>;
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly options: readonly string[] };
@@ -81,10 +82,9 @@ function fromMount(mount: Mount): MountRequest {
     case 'volume': {
       const options = mount.VolumeOptions ?? {};
       const driver = options.DriverConfig?.Name ?? '';
-      if (driver !== '' && driver !== 'local') rejectMount(type, `volume driver ${driver} is not supported: use local`);
       if (source !== '') checkVolumeName(source);
       const driverOptions = options.DriverConfig?.Options ?? {};
-      checkDriverOptions(source, driverOptions);
+      if (driver === '' || driver === 'local') checkDriverOptions(source, driverOptions);
       if ((options.Subpath ?? '') !== '')
         throw embeddedError('container-field-unsupported', { field: '--mount volume-subpath' });
       return {
@@ -94,6 +94,7 @@ function fromMount(mount: Mount): MountRequest {
         readOnly,
         copy: options.NoCopy !== true,
         labels: options.Labels ?? {},
+        ...(driver !== '' && { driver }),
         options: driverOptions,
       };
     }
@@ -157,8 +158,11 @@ export function mountRequests(
   inherited: readonly MountRequest[] = [],
 ): MountRequest[] {
   const host = create.HostConfig ?? {};
+  // As in Docker, `--volume-driver` does not apply to `--mount`.
+  const withDriver = (request: MountRequest): MountRequest =>
+    request.kind === 'volume' && host.VolumeDriver ? { ...request, driver: host.VolumeDriver } : request;
   const requests: MountRequest[] = [
-    ...(host.Binds ?? []).map(fromBind),
+    ...(host.Binds ?? []).map(fromBind).map(withDriver),
     ...(host.Mounts ?? []).map(fromMount),
     ...Object.entries(host.Tmpfs ?? {}).map(
       ([target, options]): MountRequest => ({
@@ -181,7 +185,7 @@ export function mountRequests(
   for (const declared of [...Object.keys(create.Volumes ?? {}), ...imageVolumes]) {
     const target = cleanTarget('volume', declared);
     if (!targets.has(target))
-      requests.push({ kind: 'volume', target, readOnly: false, copy: true, labels: {}, options: {} });
+      requests.push(withDriver({ kind: 'volume', target, readOnly: false, copy: true, labels: {}, options: {} }));
     targets.add(target);
   }
   return requests;

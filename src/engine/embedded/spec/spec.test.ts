@@ -206,8 +206,8 @@ describe('mount requests', () => {
     [{ Mounts: [{ Type: 'npipe', Source: 'x', Target: '/x' }] }, '--mount type=npipe is not implemented yet'],
     [{ Mounts: [{ Type: 'volume', Source: '../x', Target: '/x' }] }, 'invalid characters'],
     [
-      { Mounts: [{ Type: 'volume', Source: 'x', Target: '/x', VolumeOptions: { DriverConfig: { Name: 'nfs' } } }] },
-      'volume driver nfs',
+      { Mounts: [{ Type: 'volume', Source: '../x', Target: '/x', VolumeOptions: { DriverConfig: { Name: 'nfs' } } }] },
+      'invalid characters',
     ],
     [{ Tmpfs: { '/t': 'size=1m,context=x' } }, 'invalid option context=x'],
     [{ Binds: ['/a:/x', '/b:/x'] }, 'Duplicate mount point: /x'],

@@ -42,6 +42,7 @@ const supportedFields = new Set([
   'PidMode',
   'UTSMode',
   'VolumesFrom',
+  'VolumeDriver',
   'RestartPolicy',
   // These concern only the client: its initial terminal size and the file to which it writes the container ID.
   'ConsoleSize',
@@ -54,7 +55,6 @@ const noopValues: Readonly<Record<string, readonly unknown[]>> = {
   CgroupnsMode: ['host', 'private'],
   Runtime: ['runc'],
   Isolation: ['default', 'process'],
-  VolumeDriver: ['local'],
 };
 
 /** The CLI flag for each field, for error messages. Fields without an entry are reported by their API name. */
@@ -83,7 +83,6 @@ const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.Runtime': '--runtime',
   'HostConfig.StorageOpt': '--storage-opt',
   'HostConfig.UsernsMode': '--userns',
-  'HostConfig.VolumeDriver': '--volume-driver',
   'NetworkingConfig.DriverOpts': '--network driver-opt',
   'NetworkingConfig.LinkLocalIPs': '--link-local-ip',
   'NetworkingConfig.Links': '--link',

@@ -1,5 +1,7 @@
 import { type CodeOf, defineErrors } from '../../../base/index.ts';
 
+type PluginCall = { action: string; name: string; driver: string };
+
 /** Volume errors of the embedded engine. Messages that Docker also has keep its wording. */
 export const volumeError = defineErrors({
   'volume-name-short': {
@@ -18,8 +20,25 @@ export const volumeError = defineErrors({
   },
   'volume-driver-unknown': {
     kind: 'notFound',
+    message: ({ action, name, driver }: PluginCall) =>
+      `${action} ${name}: error looking up volume plugin ${driver}: plugin "${driver}" not found`,
+  },
+  // The agent would retry an `unavailable` error on this node. A failed task can be replaced on another one.
+  'volume-plugin-unavailable': {
+    kind: 'internal',
+    message: ({ action, name, driver, reason }: PluginCall & { reason: string }) =>
+      `${action} ${name}: volume plugin ${driver} is not available: ${reason}; check the plugin on this node`,
+  },
+  'volume-plugin-protocol': { kind: 'internal', message: ({ problem }: { problem: string }) => problem },
+  'volume-plugin-failed': {
+    kind: 'internal',
+    message: ({ action, name, driver, reason }: PluginCall & { reason: string }) =>
+      `${action} ${name}: volume plugin ${driver} failed: ${reason}`,
+  },
+  'volume-driver-conflict': {
+    kind: 'conflict',
     message: ({ name, driver }: { name: string; driver: string }) =>
-      `create ${name}: error looking up volume plugin ${driver}: plugin "${driver}" not found`,
+      `create ${name}: a volume with this name already exists with the driver ${driver}; remove it or use another name`,
   },
   'volume-option-unknown': {
     kind: 'invalid',

@@ -1,7 +1,7 @@
 import type { EngineFilters } from '../../interface/volumes.ts';
 import { hasLabel, parseFlagValues } from '../filters.ts';
 import { volumeError } from './errors.ts';
-import { ANONYMOUS_LABEL, needsMount, type VolumeRecord } from './volume-record.ts';
+import { ANONYMOUS_LABEL, isPlainDirectory, type VolumeRecord } from './volume-record.ts';
 
 const LIST_FILTERS = ['dangling', 'driver', 'label', 'name'];
 const PRUNE_FILTERS = ['all', 'label', 'label!'];
@@ -17,19 +17,19 @@ export function listFilter(filters: EngineFilters, isUsed: VolumePredicate): Vol
   return (record) =>
     (dangling === undefined || dangling === !isUsed(record)) &&
     (names.length === 0 || names.some((name) => matches(record.name, name))) &&
-    (drivers.length === 0 || drivers.some((driver) => matches('local', driver))) &&
+    (drivers.length === 0 || drivers.some((driver) => matches(record.driver ?? 'local', driver))) &&
     (filters.get('label') ?? []).every((label) => hasLabel(record.labels, label));
 }
 
 /**
  * Builds the predicate for pruning unused volumes. It matches anonymous volumes, and named ones too with `all`. Volumes
- * backed by a device are never pruned.
+ * backed by a device or a plugin are never pruned.
  */
 export function pruneFilter(filters: EngineFilters): VolumePredicate {
   validateFilterNames(filters, PRUNE_FILTERS);
   const includesNamed = parseBooleanFilter(filters, 'all') ?? false;
   return (record) =>
-    !needsMount(record) &&
+    isPlainDirectory(record) &&
     (includesNamed || ANONYMOUS_LABEL in record.labels) &&
     (filters.get('label') ?? []).every((label) => hasLabel(record.labels, label)) &&
     !(filters.get('label!') ?? []).some((label) => hasLabel(record.labels, label));

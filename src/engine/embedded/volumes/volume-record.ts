@@ -17,7 +17,9 @@ export interface VolumeRecord {
   /** An RFC 3339 timestamp. */
   readonly createdAt: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Options for the local driver (see `driver-options.ts`). A volume without options is a plain directory. */
+  /** The volume's plugin. Absent for the local driver. */
+  readonly driver?: string;
+  /** The driver's options. A local volume without options is a plain directory (see `driver-options.ts`). */
   readonly options: Readonly<Record<string, string>>;
   /** The container for which this anonymous volume was created. The volume is removed with it. */
   readonly owner?: ContainerId;
@@ -31,6 +33,7 @@ export function decodeVolumeRecord(text: string, name: string, path: string): Vo
   if (version !== VOLUME_VERSION || typeof createdAt !== 'string') throw corrupt('a field is missing or invalid');
   if (!isStringMap(labels) || !isStringMap(options)) throw corrupt('its labels or options are missing or invalid');
   if (owner !== undefined && typeof owner !== 'string') throw corrupt('its owner is invalid');
+  if (parsed.driver !== undefined && typeof parsed.driver !== 'string') throw corrupt('its driver is invalid');
   if (parsed.name !== name) throw corrupt(`it belongs to volume ${String(parsed.name)}`);
   return parsed as unknown as VolumeRecord; // All fields were validated above.
 }
@@ -45,9 +48,21 @@ export function checkVolumeName(name: string): void {
   if (!NAME.test(name)) throw volumeError('volume-name-invalid', { name });
 }
 
-/** Reports whether the volume is backed by a device that must be mounted before use. */
+/** Reports whether this is a local volume with a device that must be mounted before use. */
 export function needsMount(record: VolumeRecord): boolean {
-  return Object.keys(record.options).length > 0;
+  return !hasPlugin(record) && Object.keys(record.options).length > 0;
+}
+
+/** Reports whether a plugin provides the volume. */
+export function hasPlugin<T extends Pick<VolumeRecord, 'driver'>>(
+  record: T | undefined,
+): record is T & { readonly driver: string } {
+  return record?.driver !== undefined;
+}
+
+/** Reports whether the volume's data is in the engine's own directory. */
+export function isPlainDirectory(record: VolumeRecord): boolean {
+  return !hasPlugin(record) && !needsMount(record);
 }
 
 /** A mount whose host source has been resolved or created. It is stored with the container. */
@@ -63,5 +78,7 @@ export type ResolvedMount =
       readonly propagation: string;
       /** Set only for volumes. */
       readonly volumeName?: string;
+      /** Set only for the volumes of plugins. */
+      readonly driver?: string;
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly options: readonly string[] };

@@ -8,7 +8,7 @@ import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import { volumeError } from './errors.ts';
-import { decodeVolumeRecord, needsMount, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
+import { decodeVolumeRecord, hasPlugin, needsMount, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 
 /** Prefix for directories that are being deleted. No valid volume name starts with it. */
 const REMOVING_PREFIX = '.removing-';
@@ -24,15 +24,19 @@ export interface CopySource {
 }
 
 /** The name of a volume, and the settings for creating it if it does not exist. */
-export type VolumeDefinition = Pick<VolumeRecord, 'name' | 'labels' | 'options' | 'owner'>;
+export type VolumeDefinition = Pick<VolumeRecord, 'name' | 'driver' | 'labels' | 'options' | 'owner'>;
 
 type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) => void;
+
+/** Matches the error output of a `cp` that copied all data. */
+const ONLY_ATTRIBUTES_FAILED = /^(cp: (preserving|failed to preserve) .*\n)+$/;
 
 const MOUNT_AND_COPY =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && exec cp -a -- "merged$2/." "$3"';
 
 /**
  * Stores the local driver's volumes on disk, with metadata in `NAME/volume.json` and content in `NAME/_data`.
+ * For a plugin's volume, that directory contains only the links of `PluginVolumes`.
  *
  * A directory without a record is ignored, because data is deleted only by an explicit removal. A container references
  * its volumes from before their creation until its own removal, and referenced volumes are not removed. Operations on
@@ -162,13 +166,33 @@ export class VolumeStore {
     });
   }
 
+  /** Like `populateMounted`, for a plugin's mount. Only child processes access it, because it may hang. */
+  async populateAt(name: string, source: CopySource, target: string): Promise<void> {
+    const { code, stdout, stderr } = await runCommand('find', [
+      `${target}/`,
+      '-mindepth',
+      '1',
+      '-print',
+      '-quit',
+    ]).catch((cause: unknown) => ({ code: 1, stdout: '', stderr: messageOf(cause) }));
+    if (code !== 0) throw volumeError('volume-copy-failed', { name, reason: stderr.trim() });
+    if (stdout === '') await this.#copy(name, source, `${target}/`);
+  }
+
   async #copy(name: string, source: CopySource, target: string): Promise<void> {
     const lower = Array.from({ length: source.layerCount }, (_, index) => `l/${index}`).join(':');
     const unshareArgs = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_COPY];
     const script = [...unshareArgs, 'sh', lower, source.path, target];
     const { code, stderr } = await runCommand('unshare', script, { cwd: source.bundle, timeoutMs: COPY_TIMEOUT_MS });
-    if (code !== 0)
-      throw copyFailure(stderr.trim(), { name, directory: this.#directory, isDevice: target === this.path(name) });
+    // The storage behind many plugins has no owners or permissions.
+    if (hasPlugin(this.find(name)) && ONLY_ATTRIBUTES_FAILED.test(stderr))
+      this.#warn({ volume: name, reason: stderr.split('\n')[0] }, 'copied image content without its file attributes');
+    else if (code !== 0)
+      throw copyFailure(stderr.trim(), {
+        name,
+        directory: this.#directory,
+        isDevice: target.startsWith(this.path(name)),
+      });
   }
 
   /** Clears the owner of the container's anonymous volumes so that they outlive it. Resolves when this is durable. */
@@ -186,28 +210,28 @@ export class VolumeStore {
     this.#volumes.set(name, unowned);
   }
 
-  /** Drops the container's references, removes the unused volumes that it owns, and returns their names. */
+  /** Drops the container's references, removes the unused local volumes that it owns, and returns their names. */
   async release(container: ContainerId): Promise<string[]> {
     for (const [name, references] of this.#references) {
       if (references.delete(container) && references.size === 0) this.#references.delete(name);
     }
     const removed: string[] = [];
     for (const { name, owner } of this.list()) {
-      if (owner !== container) continue;
+      if (owner !== container || hasPlugin(this.find(name))) continue;
       if (await this.removeUnless(name, () => this.references(name).length > 0)) removed.push(name);
     }
     return removed;
   }
 
-  /** Removes volumes whose owner's creation or removal was interrupted. Call this after restoring all references. */
+  /** Removes local volumes whose owner's creation or removal was interrupted. Restore all references first. */
   async removeOrphans(): Promise<void> {
     for (const { name, owner } of this.list()) {
-      if (owner === undefined || this.references(name).length > 0) continue;
+      if (owner === undefined || hasPlugin(this.find(name)) || this.references(name).length > 0) continue;
       await this.tryCleanup(name, () => this.removeUnless(name, () => false));
     }
   }
 
-  /** Runs a startup cleanup step for one volume. A failure is only logged, and the next start retries. */
+  /** Runs a cleanup step for one volume. A failure is only logged, and the next start retries. */
   async tryCleanup(volume: string, work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
@@ -217,10 +241,10 @@ export class VolumeStore {
   }
 
   /** Removes a volume and its content and returns true, unless `shouldKeep` returns true under the lock. */
-  removeUnless(name: string, shouldKeep: (record: VolumeRecord) => boolean): Promise<boolean> {
+  removeUnless(name: string, shouldKeep: (record: VolumeRecord) => boolean | Promise<boolean>): Promise<boolean> {
     return this.withLock(name, async () => {
       const record = this.#volumes.get(name);
-      if (record === undefined || shouldKeep(record)) return false;
+      if (record === undefined || (await shouldKeep(record))) return false;
       if (needsMount(record)) await this.#removeMountPoint(name);
       const trashPath = join(this.#directory, REMOVING_PREFIX + createHash('sha256').update(name).digest('hex'));
       // Delete leftovers from an earlier failed removal of this name.

@@ -7,11 +7,20 @@ import type { Launcher } from '../host/launcher.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import { checkDriverOptions } from './driver-options.ts';
 import { volumeError } from './errors.ts';
+import { type PluginVolume, PluginVolumes } from './plugin-volumes.ts';
+import { VolumePlugins } from './plugins.ts';
 import { listFilter, pruneFilter } from './volume-filters.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import type { ResolvedMount } from './volume-record.ts';
-import { ANONYMOUS_LABEL, checkVolumeName, needsMount, type VolumeRecord } from './volume-record.ts';
-import { type CopySource, VolumeStore } from './volume-store.ts';
+import {
+  ANONYMOUS_LABEL,
+  checkVolumeName,
+  hasPlugin,
+  isPlainDirectory,
+  needsMount,
+  type VolumeRecord,
+} from './volume-record.ts';
+import { type CopySource, type VolumeDefinition, VolumeStore } from './volume-store.ts';
 
 export interface VolumesOptions {
   readonly directory: string;
@@ -19,11 +28,15 @@ export interface VolumesOptions {
   readonly random: Random;
   readonly launcher: Pick<Launcher, 'run'>;
   readonly log: Pick<EngineLogger, 'warn' | 'error'>;
+  /** Overrides Docker's plugin directories, for tests. */
+  readonly pluginDirectories?: readonly string[];
 }
 
 /** A container's request for a volume. Without a name, the volume is anonymous and is removed with the container. */
 export interface VolumeClaim {
   readonly name?: string;
+  /** Without a driver, an existing volume may have any driver, and a new one is local. */
+  readonly driver?: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
 }
@@ -41,6 +54,8 @@ export class Volumes implements LocalVolumes {
   readonly #options: VolumesOptions;
   readonly #store: VolumeStore;
   readonly #mounts: VolumeMounts;
+  readonly #plugins: VolumePlugins;
+  readonly #pluginVolumes: PluginVolumes;
   /** Containers whose volumes are currently mounted. */
   readonly #mountedContainers = new Set<ContainerId>();
   readonly #listeners: Listeners<[VolumeMessage]>;
@@ -50,11 +65,23 @@ export class Volumes implements LocalVolumes {
     const { directory, clock, log } = options;
     this.#store = new VolumeStore(directory, clock, (fields, event) => log.warn(fields, event));
     this.#mounts = new VolumeMounts(this.#store, options.launcher);
+    this.#plugins = new VolumePlugins(clock, options.pluginDirectories);
+    this.#pluginVolumes = new PluginVolumes(this.#store, this.#plugins, clock);
     this.#listeners = new Listeners(log);
   }
 
   load(): Promise<void> {
     return this.#store.load();
+  }
+
+  /** Cancels the requests to plugins, so that a plugin that hangs does not delay a shutdown. */
+  close(): void {
+    this.#pluginVolumes.close();
+  }
+
+  /** Returns the names of the volume drivers that are available on this host. */
+  async drivers(): Promise<readonly string[]> {
+    return ['local', ...(await this.#plugins.list())];
   }
 
   /** Restores the references of all containers after a daemon start, and removes orphaned anonymous volumes. */
@@ -69,23 +96,57 @@ export class Volumes implements LocalVolumes {
     }
     await this.#mounts.recover(running);
     await this.#store.removeOrphans();
+    for (const record of this.#store.list().filter(hasPlugin)) {
+      await this.#store.tryCleanup(record.name, () =>
+        this.#pluginVolumes.recover(record, running.get(record.name) ?? []),
+      );
+      if (record.owner !== undefined) this.#removeInBackground(record.name);
+    }
   }
 
   /** Returns the requested volume, creating it if necessary. The container references it until `release` is called. */
-  async claim(claim: VolumeClaim, container: ContainerId): Promise<{ readonly name: string; readonly path: string }> {
+  async claim(
+    claim: VolumeClaim,
+    container: ContainerId,
+  ): Promise<{ readonly name: string; readonly path: string; readonly driver?: string }> {
     const isNamed = claim.name !== undefined;
     const name = claim.name ?? this.#newName();
     const labels = isNamed ? claim.labels : { ...claim.labels, [ANONYMOUS_LABEL]: '' };
     const definition = { name, labels, options: claim.options, ...(!isNamed && { owner: container }) };
-    const { isNew } = await this.#store.ensure(definition, container);
-    if (isNew) this.#emit('create', name, { driver: 'local' });
-    return { name, path: this.#store.path(name) };
+    const { driver } = await this.#ensure(definition, claim.driver, container);
+    if (driver === undefined) return { name, path: this.#store.path(name) };
+    return { name, path: this.#pluginVolumes.source(name, container), driver };
+  }
+
+  async #ensure(requested: VolumeDefinition, driverName = '', container?: ContainerId): Promise<VolumeRecord> {
+    const { name } = requested;
+    const driver = driverName.replace(/:latest$/, '');
+    const requireDriver = ({ driver: actual = 'local' }: VolumeDefinition): void => {
+      if (driver !== '' && driver !== actual) throw volumeError('volume-driver-conflict', { name, driver: actual });
+    };
+    const definition: VolumeDefinition = driver === '' || driver === 'local' ? requested : { ...requested, driver };
+    const expected = this.#store.find(name) ?? definition;
+    requireDriver(expected);
+    // The plugin is also asked about a known volume, because another node may have removed it.
+    if (hasPlugin(expected)) await this.#pluginVolumes.ensure(expected);
+    const { record, isNew } = await this.#store.ensure(definition, container);
+    requireDriver(record);
+    if (isNew) this.#emit('create', name, { driver: this.#driverOf(name) });
+    return record;
   }
 
   /** Copies the image's content at the mount target into an empty volume, if no other container uses the volume. */
   async populate(name: string, container: ContainerId, source: CopySource): Promise<void> {
     const record = this.#store.find(name);
     if (record === undefined || this.#store.references(name).some((user) => user !== container)) return;
+    if (hasPlugin(record)) {
+      try {
+        await this.#pluginVolumes.mount(record, container);
+        return await this.#store.populateAt(name, source, this.#pluginVolumes.source(name, container));
+      } finally {
+        this.#pluginVolumes.unmount(record, container);
+      }
+    }
     if (!needsMount(record)) return await this.#store.populate(name, source);
     // The content of a tmpfs would be lost when it is unmounted after the copy.
     if (record.options.type === 'tmpfs') return;
@@ -97,14 +158,15 @@ export class Volumes implements LocalVolumes {
     }
   }
 
-  /** Mounts the container's device-backed volumes before it starts. */
+  /** Mounts the container's devices and plugin volumes before it starts. Call `unmount` even if this fails. */
   async mount({ id, mounts }: VolumeUser): Promise<void> {
     await this.#mounts.mount(volumeNames(mounts), id);
     this.#mountedContainers.add(id);
+    for (const volume of this.#pluginVolumesOf(mounts)) await this.#pluginVolumes.mount(volume, id);
     for (const mount of mounts) {
       if (mount.kind !== 'volume' || mount.volumeName === undefined) continue;
       const attributes = { destination: mount.target, propagation: '', 'read/write': String(!mount.readOnly) };
-      this.#emit('mount', mount.volumeName, { container: id, driver: 'local', ...attributes });
+      this.#emit('mount', mount.volumeName, { container: id, driver: this.#driverOf(mount.volumeName), ...attributes });
     }
   }
 
@@ -114,12 +176,14 @@ export class Volumes implements LocalVolumes {
    */
   async unmount({ id, mounts }: VolumeUser): Promise<void> {
     if (!this.#mountedContainers.delete(id)) return;
+    for (const volume of this.#pluginVolumesOf(mounts)) this.#pluginVolumes.unmount(volume, id);
     try {
       await this.#mounts.unmount(id);
     } catch (cause) {
       this.#options.log.warn({ container: id, cause }, 'failed to unmount volume');
     }
-    for (const name of volumeNames(mounts)) this.#emit('unmount', name, { container: id, driver: 'local' });
+    for (const name of volumeNames(mounts))
+      this.#emit('unmount', name, { container: id, driver: this.#driverOf(name) });
   }
 
   /** Makes the container's anonymous volumes outlive it. */
@@ -130,6 +194,13 @@ export class Volumes implements LocalVolumes {
   /** Drops the references of a removed container and deletes the anonymous volumes that it owns. */
   async release(container: ContainerId): Promise<void> {
     for (const name of await this.#store.release(container)) this.#emit('destroy', name, { driver: 'local' });
+    for (const record of this.#store.list())
+      if (record.owner === container && hasPlugin(record)) this.#removeInBackground(record.name);
+  }
+
+  /** Removes a plugin's anonymous volume if it is unused, without waiting for the plugin. */
+  #removeInBackground(name: string): void {
+    if (!this.#isUsed(name)) void this.#store.tryCleanup(name, () => this.remove(name, { force: false }));
   }
 
   list(filters: EngineFilters): readonly LocalVolume[] {
@@ -140,8 +211,8 @@ export class Volumes implements LocalVolumes {
       .map((record) => this.#toApiVolume(record));
   }
 
-  /** Returns the volume's driver options and labels, or `undefined` if the volume does not exist. */
-  settingsOf(name: string): Pick<VolumeRecord, 'options' | 'labels'> | undefined {
+  /** Returns the volume's plugin, options and labels, or `undefined` if the volume does not exist. */
+  settingsOf(name: string): Pick<VolumeRecord, 'driver' | 'options' | 'labels'> | undefined {
     return this.#store.find(name);
   }
 
@@ -151,24 +222,25 @@ export class Volumes implements LocalVolumes {
 
   async create({ name: requestedName, driver, options, labels }: VolumeCreate): Promise<LocalVolume> {
     const name = requestedName === '' ? this.#newName() : requestedName;
-    if (driver !== '' && driver !== 'local') throw volumeError('volume-driver-unknown', { name, driver });
     checkVolumeName(name);
-    checkDriverOptions(name, options);
+    if (driver === '' || driver === 'local') checkDriverOptions(name, options);
     const allLabels = requestedName === '' ? { ...labels, [ANONYMOUS_LABEL]: '' } : labels;
-    const { record, isNew } = await this.#store.ensure({ name, labels: allLabels, options });
-    if (isNew) this.#emit('create', name, { driver: 'local' });
-    return this.#toApiVolume(record);
+    return this.#toApiVolume(await this.#ensure({ name, labels: allLabels, options }, driver));
   }
 
   async remove(name: string, { force }: { readonly force: boolean }): Promise<void> {
     if (force && this.#store.find(name) === undefined) return;
-    this.#require(name);
-    const isRemoved = await this.#store.removeUnless(name, () => {
+    const { driver = 'local' } = this.#require(name);
+    const isRemoved = await this.#store.removeUnless(name, async (record) => {
       const containers = this.#store.references(name);
       if (containers.length > 0) throw volumeError('volume-in-use', { name, containers: containers.join(', ') });
+      if (hasPlugin(record)) {
+        const remove = () => this.#pluginVolumes.remove(record);
+        await (force ? this.#store.tryCleanup(name, remove) : remove());
+      }
       return false;
     });
-    if (isRemoved) this.#emit('destroy', name, { driver: 'local' });
+    if (isRemoved) this.#emit('destroy', name, { driver });
   }
 
   async prune(filters: EngineFilters): Promise<{ readonly VolumesDeleted: string[]; readonly SpaceReclaimed: number }> {
@@ -189,7 +261,7 @@ export class Volumes implements LocalVolumes {
   }
 
   async usage(signal: AbortSignal): Promise<readonly LocalVolume[]> {
-    const records = this.#store.list().filter((record) => !needsMount(record));
+    const records = this.#store.list().filter(isPlainDirectory);
     const sizes = await this.#sizes(records, signal);
     return records.map((record, at) => {
       const UsageData = { RefCount: this.#store.references(record.name).length, Size: sizes[at] ?? 0 };
@@ -207,6 +279,16 @@ export class Volumes implements LocalVolumes {
     return treeSizes(this.#options.launcher, paths, signal);
   }
 
+  #driverOf(name: string): string {
+    return this.#store.find(name)?.driver ?? 'local';
+  }
+
+  #pluginVolumesOf(mounts: readonly ResolvedMount[]): PluginVolume[] {
+    return volumeNames(mounts)
+      .flatMap((name) => this.#store.find(name) ?? [])
+      .filter(hasPlugin);
+  }
+
   #isUsed(name: string): boolean {
     return this.#store.references(name).length > 0;
   }
@@ -221,13 +303,13 @@ export class Volumes implements LocalVolumes {
     return Buffer.from(this.#options.random.bytes(NAME_BYTES)).toString('hex');
   }
 
-  #toApiVolume({ name, createdAt, labels, options }: VolumeRecord): LocalVolume {
+  #toApiVolume({ name, driver, createdAt, labels, options }: VolumeRecord): LocalVolume {
     const orNull = (values: Readonly<Record<string, string>>) => (Object.keys(values).length === 0 ? null : values);
     return {
       CreatedAt: createdAt,
-      Driver: 'local',
+      Driver: driver ?? 'local',
       Labels: orNull(labels),
-      Mountpoint: this.#store.path(name),
+      Mountpoint: driver === undefined ? this.#store.path(name) : this.#pluginVolumes.mountPoint(name),
       Name: name,
       Options: orNull(options),
       Scope: 'local',

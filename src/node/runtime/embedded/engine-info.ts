@@ -34,7 +34,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     Driver: 'overlay2',
     DriverStatus: [],
     Plugins: {
-      Volume: ['local'],
+      Volume: node.Engine?.Plugins?.filter(({ Type }) => Type === 'Volume').map(({ Name }) => Name),
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
       Log: ['json-file', 'local', 'none'],
