@@ -38,6 +38,8 @@ const packages = {
   full: [
     ...imageTools,
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
+    ['prometheus', 'runs in the monitoring example', ['/usr/bin/prometheus']],
+    ['prometheus-alertmanager', 'runs in the monitoring example', ['/usr/bin/prometheus-alertmanager']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['golang-cfssl', 'runs as an external CA in tests', ['/usr/bin/cfssl']],
@@ -64,6 +66,8 @@ const services = {
   'etcd-server': 'etcd',
   'docker-registry': 'docker-registry',
   'redis-server': 'redis-server',
+  prometheus: 'prometheus',
+  'prometheus-alertmanager': 'prometheus-alertmanager',
   'nginx-light': 'nginx',
   'postgresql-15': 'postgresql',
   'openssh-server': 'ssh',

@@ -8,7 +8,9 @@ import {
   type NodeId,
   type ServiceId,
   type TaskId,
+  type TaskSpec,
   type TaskStatus,
+  taskDisplayName,
   taskIdOf,
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
@@ -97,6 +99,11 @@ export interface TaskContainer {
   readonly containerId: ContainerId;
   /** The ID of the container's main process on the host. */
   readonly pid: number;
+  /** The name of the task and of its container. */
+  readonly name: string;
+  readonly serviceName: string;
+  readonly spec: TaskSpec;
+  readonly startedAt: string;
 }
 
 /** Creates an agent. Call `start` to run it. */
@@ -261,18 +268,21 @@ class NodeAgent implements Agent {
   }
 
   runningContainers(): readonly TaskContainer[] {
-    return [...this.#taskManager.tasks].flatMap(
-      ([
+    return [...this.#taskManager.tasks].flatMap(([taskId, { task, template, machine }]) => {
+      const { container } = machine;
+      if (container?.phase !== 'running' || template === undefined) return [];
+      const { ServiceName, Spec } = template;
+      return {
         taskId,
-        {
-          task,
-          machine: { container },
-        },
-      ]) =>
-        container?.phase === 'running'
-          ? { taskId, serviceId: task.ServiceID, containerId: container.id, pid: container.pid }
-          : [],
-    );
+        serviceId: task.ServiceID,
+        containerId: container.id,
+        pid: container.pid,
+        name: taskDisplayName({ ID: taskId, Slot: task.Slot, NodeID: task.NodeID, ServiceName }),
+        serviceName: ServiceName,
+        spec: Spec,
+        startedAt: container.startedAt ?? machine.status.Timestamp,
+      };
+    });
   }
 
   #openSessions(): Promise<void> {

@@ -59,3 +59,4 @@ export type {
   ServiceSummary,
   WorkloadUsage,
 } from './v1/schemas.ts';
+export { summarizeService } from './v1/summaries.ts';

@@ -80,3 +80,12 @@ describe('configuration', () => {
     });
   });
 });
+
+test.each([
+  [{ backupInterval: '1h' }, '"backupDirectory" must be set when "backupInterval" is set'],
+  [{ backupDirectory: '/backups' }, '"backupPassphraseFile" must be set'],
+  [{ backupInterval: 'daily' }, 'must be a duration'],
+  [{ backupRetention: 0 }, 'at least 1'],
+])('rejects the backup settings %j', (settings, message) => {
+  expect(() => parseConfiguration(JSON.stringify(settings), 'ruche.json')).toThrow(message);
+});

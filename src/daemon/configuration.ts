@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { secureListener } from '../api/index.ts';
 import { messageOf, RucheError } from '../base/index.ts';
-import { nearestName, parseAddress, parseGenericResources, parsePrefix } from '../model/index.ts';
+import { nearestName, parseAddress, parseDuration, parseGenericResources, parsePrefix } from '../model/index.ts';
 import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
@@ -20,6 +20,13 @@ export interface Configuration extends NodeConfig {
   readonly insecureLoopback: boolean;
   /** The `host:port` or loopback port for `/metrics`, `/health` and `/ready`. If empty, they are disabled. */
   readonly metricsAddress: string;
+  /** The directory for scheduled backups. If empty, they are disabled. */
+  readonly backupDirectory: string;
+  readonly backupPassphraseFile: string;
+  /** A Go duration, such as `6h`. */
+  readonly backupInterval: string;
+  /** The number of backups to keep. */
+  readonly backupRetention: number;
 }
 
 /** The maximum number of characters of an invalid value to include in an error message. */
@@ -99,6 +106,18 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     expected: 'an address such as "127.0.0.1:9323", or a loopback port such as "9323"',
     accepts: (value) => value === '' || isAddressOrPort(value),
   },
+  backupDirectory: optionalPath(),
+  backupPassphraseFile: optionalPath(),
+  backupInterval: {
+    default: '6h',
+    expected: 'a duration of at least one second, such as "30m" or "24h"',
+    accepts: (value) => typeof value === 'string' && (parseDuration(value) ?? 0) >= 1e9,
+  },
+  backupRetention: {
+    default: 28,
+    expected: 'the number of backups to keep, which is at least 1',
+    accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 1,
+  },
   insecureRegistries: stringList('registries such as "registry.example:5000"'),
   registryMirrors: stringList('URLs such as "https://mirror.example"'),
   preferLocalImages: flag(),
@@ -170,6 +189,7 @@ export function parseConfiguration(text: string, file: string, flags: FlagValues
     values.set(key, entry.value);
   }
   problems.push(...validateTlsPaths(file, values), ...validateListeners(values));
+  problems.push(...validateBackupPaths(file, values));
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
@@ -216,6 +236,17 @@ function validateTlsPaths(file: string, values: ReadonlyMap<string, unknown>): R
   return ['tlsCa', 'tlsCert', 'tlsKey']
     .filter((key) => (values.get(key) ?? '') === '')
     .map((key) => daemonError('configuration-value-invalid', { file, key, expected }));
+}
+
+/** Checks that both backup paths are set if any backup key is, so that no setting is silently without effect. */
+function validateBackupPaths(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
+  const paths = ['backupDirectory', 'backupPassphraseFile'];
+  const isSet = (key: string) => (values.get(key) ?? '') !== '';
+  const other = [...paths, 'backupInterval', 'backupRetention'].find(isSet);
+  if (other === undefined) return [];
+  return paths
+    .filter((key) => !isSet(key))
+    .map((key) => daemonError('configuration-value-invalid', { file, key, expected: `set when "${other}" is set` }));
 }
 
 /** Checks for TCP listeners without TLS, unless a related value has already been reported as invalid. */

@@ -11,7 +11,9 @@ import {
   type SwarmMembership,
   socketGroupId,
 } from '../api/index.ts';
+import { nanosToMs, parseDuration } from '../model/index.ts';
 import {
+  BackupSchedule,
   backupPort,
   ContainerApiSocket,
   ensureDirectory,
@@ -135,10 +137,36 @@ async function start(
   for (const caller of ['mounted', 'viewer'] as const) await api.listen(listenerFor(caller));
   for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
 
-  if (metricsServer !== undefined) shutdown.add('readiness', metricsServer.attach({ swarm, engine: node.info }));
+  const backups = scheduleBackups(swarm, context, shutdown);
+  if (metricsServer !== undefined)
+    shutdown.add('readiness', metricsServer.attach({ swarm, backups, engine: node.info }));
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });
+}
+
+/** Starts the scheduled backups, if they are configured. */
+function scheduleBackups(
+  swarm: SwarmNode,
+  context: ReturnType<typeof systemEnvironment> & { readonly configuration: Configuration; readonly log: Log },
+  shutdown: Shutdown,
+): BackupSchedule | undefined {
+  const { configuration, wall, random } = context;
+  if (configuration.backupDirectory === '') return undefined;
+  const schedule = new BackupSchedule({
+    ...context,
+    directory: configuration.backupDirectory,
+    passphraseFile: configuration.backupPassphraseFile,
+    intervalMs: nanosToMs(parseDuration(configuration.backupInterval) ?? 0),
+    retention: configuration.backupRetention,
+    manager: () => swarm.manager() && swarm.report(),
+    backup: backupPort(swarm, wall, random),
+  });
+  const stopping = new AbortController();
+  void schedule.run(stopping.signal);
+  // The shutdown does not wait for a backup, because its directory may be on a network file system that hangs.
+  shutdown.add('scheduled backups', async () => stopping.abort());
+  return schedule;
 }
 
 /**

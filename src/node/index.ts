@@ -5,6 +5,7 @@
 
 export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
 export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
+export { type BackupReport, BackupSchedule } from './backup/schedule.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';
 export { nodeError } from './errors.ts';
 export { CertificateRenewer } from './identity/certificate-renewer.ts';
@@ -26,3 +27,4 @@ export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ensureDirectory, lockState } from './state-lock.ts';
+export type { TaskReading, UsageReading } from './usage/sampler.ts';

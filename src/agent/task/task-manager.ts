@@ -151,7 +151,7 @@ export class TaskManager {
   }
 
   /** A live view of the tasks on this node. */
-  get tasks(): ReadonlyMap<TaskId, Readonly<Pick<TaskEntry, 'task' | 'machine'>>> {
+  get tasks(): ReadonlyMap<TaskId, Readonly<Pick<TaskEntry, 'task' | 'template' | 'machine'>>> {
     return this.#entries;
   }
 

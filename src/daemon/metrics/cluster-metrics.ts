@@ -2,6 +2,7 @@ import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
 import type { View } from '../../store/index.ts';
 import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
+import { serviceMetrics } from './service-metrics.ts';
 import type { Metric, Sample } from './text-format.ts';
 
 /** Returns the cluster metrics of a manager. Other nodes have none. */
@@ -22,6 +23,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
       'Feature level that all nodes in the cluster support',
       manager.view().cluster()?.Internal.FeatureLevel,
     ),
+    ...serviceMetrics(manager.view(), metrics.restarts),
     ...addressMetrics(manager.view()),
     gauge('ruche_agent_sessions', 'Number of agent sessions on this manager', sessions),
     durations(

@@ -1,6 +1,7 @@
 import { creationTime } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { Histogram, stopwatch } from './histogram.ts';
+import { RestartCounts } from './service-metrics.ts';
 import { SyncMonitor } from './sync-monitor.ts';
 import type { Sample } from './text-format.ts';
 
@@ -13,6 +14,7 @@ export class Metrics {
   readonly commits = new Histogram();
   readonly taskScheduling = new Histogram();
   readonly taskStartup = new Histogram();
+  readonly restarts = new RestartCounts();
   readonly loopDelay = new Histogram();
   /** Request latencies, keyed by request class and status class. */
   readonly #requests = new Map<string, Histogram>();

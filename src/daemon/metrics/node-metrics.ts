@@ -44,6 +44,7 @@ function memberMetrics({ sessionProblem, certificateExpiry, rootCertificates }: 
 
 function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Metric[] {
   const free = Array.from(usage, ([path, { freeBytes }]) => ({ labels: { path }, value: freeBytes }));
+  const size = Array.from(usage, ([path, { totalBytes }]) => ({ labels: { path }, value: totalBytes }));
   return [
     gauge(
       'ruche_disk_pressure',
@@ -51,6 +52,7 @@ function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Me
       pressure !== undefined,
     ),
     gauge('ruche_disk_free_bytes', 'Free space on the file system of each data directory', free),
+    gauge('ruche_disk_size_bytes', 'Size of the file system of each data directory', size),
   ];
 }
 

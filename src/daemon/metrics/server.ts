@@ -3,9 +3,10 @@ import type { AddressInfo } from 'node:net';
 import type { EngineInfo, SwarmMembership } from '../../api/index.ts';
 import type { Cancel } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { MemberReport } from '../../node/index.ts';
+import type { BackupSchedule, MemberReport } from '../../node/index.ts';
 import type { Commit } from '../../store/index.ts';
 import type { Log } from '../log.ts';
+import { backupMetrics } from './backup-metrics.ts';
 import { clusterMetrics } from './cluster-metrics.ts';
 import { dockerMetrics } from './docker-metrics.ts';
 import type { Histogram } from './histogram.ts';
@@ -14,12 +15,14 @@ import type { Metrics } from './metrics.ts';
 import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
 import { formatMetrics } from './text-format.ts';
+import { usageMetrics } from './usage-metrics.ts';
 
 /** A scrape omits the engine metrics after this long. The default scrape timeout of Prometheus is 10 s. */
 const ENGINE_TIMEOUT_MS = 3_000;
 
 /** The daemon components that the metrics server reads from. */
 export interface MonitoredComponents {
+  readonly backups?: Pick<BackupSchedule, 'report'> | undefined;
   readonly swarm: {
     membership(): SwarmMembership;
     report(): MemberReport | undefined;
@@ -78,7 +81,9 @@ export class MetricsServer {
     this.#components = components;
     const { swarm } = components;
     const onCommit = (commit: Commit): void => {
-      if (swarm.manager()?.leadership().role === 'leader') this.#options.metrics.recordTaskLatencies(commit);
+      const isLeader = swarm.manager()?.leadership().role === 'leader';
+      this.#options.metrics.restarts.record(commit, isLeader);
+      if (isLeader) this.#options.metrics.recordTaskLatencies(commit);
     };
     const cancel = swarm.watchCommits(onCommit);
     return async () => {
@@ -118,9 +123,23 @@ export class MetricsServer {
   async #scrape(): Promise<string> {
     const { version, metrics } = this.#options;
     const engine = await this.#engineInfo();
-    const member = typeof this.#components === 'string' ? undefined : this.#components.swarm.report();
-    const input = { version, metrics, isReady: this.#readiness() === undefined, member, engine };
-    return formatMetrics([...nodeMetrics(input), ...clusterMetrics(input), ...dockerMetrics(input)]);
+    const components = typeof this.#components === 'string' ? undefined : this.#components;
+    const usage = await components?.swarm
+      .report()
+      ?.readUsage?.()
+      .catch((error: unknown) => {
+        this.#options.log.warn({ error }, 'failed to collect resource usage metrics');
+        return undefined;
+      });
+    const member = components?.swarm.report();
+    const input = { version, metrics, isReady: this.#readiness() === undefined, member, engine, usage };
+    return formatMetrics([
+      ...nodeMetrics(input),
+      ...clusterMetrics(input),
+      ...dockerMetrics(input),
+      ...usageMetrics(input),
+      ...backupMetrics(components?.backups?.report()),
+    ]);
   }
 }
 

@@ -21,11 +21,15 @@ export const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 /** Formats metrics in the Prometheus text format, version 0.0.4. Metrics without samples are omitted. */
 export function formatMetrics(metrics: readonly Metric[]): string {
   let text = '';
+  // The metrics of a task share one long set of labels.
+  const formatted = new Map<Labels, string>();
   for (const { name, help, type, samples } of metrics) {
     if (samples.length === 0) continue;
     text += `# HELP ${name} ${help.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}\n# TYPE ${name} ${type}\n`;
-    for (const { suffix = '', labels = {}, value } of samples)
-      text += `${name}${suffix}${formatLabels(labels)} ${formatValue(value)}\n`;
+    for (const { suffix = '', labels = {}, value } of samples) {
+      if (!formatted.has(labels)) formatted.set(labels, formatLabels(labels));
+      text += `${name}${suffix}${formatted.get(labels)} ${formatValue(value)}\n`;
+    }
   }
   return text;
 }

@@ -79,8 +79,8 @@ export interface MemberReport {
   /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
   readonly disk?: DiskReport | undefined;
-  /** The latest resource counters of the node and its tasks. */
-  readonly usage?: UsageReading | undefined;
+  /** Reads the resource counters of the node and its tasks. */
+  readonly readUsage?: () => Promise<UsageReading>;
 }
 
 /** How long `rejoin` waits for a session with a manager. */
@@ -318,7 +318,7 @@ export class ActiveMember {
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
       disk: this.#disk?.monitor.report,
-      usage: this.#sampler.latest,
+      readUsage: () => this.#sampler.read(),
     };
   }
 

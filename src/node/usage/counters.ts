@@ -22,6 +22,8 @@ export interface ContainerCounters {
   readonly memoryBytes: number;
   /** Excludes inactive file caches, as `docker stats` and cAdvisor do. */
   readonly workingSetBytes: number;
+  readonly anonymousBytes: number;
+  readonly cacheBytes: number;
   readonly diskReadBytes: number;
   readonly diskWriteBytes: number;
   /** The interfaces of the container's network namespace, without loopback. */
@@ -98,6 +100,8 @@ const LAYOUTS = {
     cpuUnitNanos: 1,
     memoryFile: 'memory.usage_in_bytes',
     inactive: /^total_inactive_file (\d+)/gm,
+    anonymous: /^total_rss (\d+)/gm,
+    cache: /^total_cache (\d+)/gm,
     ioFile: 'blkio.throttle.io_service_bytes_recursive',
     read: / Read (\d+)/g,
     write: / Write (\d+)/g,
@@ -108,6 +112,8 @@ const LAYOUTS = {
     cpuUnitNanos: 1_000,
     memoryFile: 'memory.current',
     inactive: /^inactive_file (\d+)/gm,
+    anonymous: /^anon (\d+)/gm,
+    cache: /^file (\d+)/gm,
     ioFile: 'io.stat',
     read: / rbytes=(\d+)/g,
     write: / wbytes=(\d+)/g,
@@ -119,7 +125,7 @@ export function readContainer(read: ReadFile, cgroups: ContainerCgroups, pid: nu
   const layout = LAYOUTS[cgroups.version];
   const file = (directory: string | undefined, name: string) => directory && read(`${directory}/${name}`);
   const memoryBytes = Number(file(cgroups.memory, layout.memoryFile) ?? 0);
-  const inactiveBytes = sumOf(file(cgroups.memory, 'memory.stat'), layout.inactive);
+  const memory = file(cgroups.memory, 'memory.stat');
   const io = file(cgroups.io, layout.ioFile);
   const cpu = file(cgroups.cpu, layout.cpuFile);
   const network = read(`/proc/${pid}/net/dev`);
@@ -127,7 +133,9 @@ export function readContainer(read: ReadFile, cgroups: ContainerCgroups, pid: nu
   return {
     cpuNanos: sumOf(cpu, layout.cpu) * layout.cpuUnitNanos,
     memoryBytes,
-    workingSetBytes: Math.max(0, memoryBytes - inactiveBytes),
+    workingSetBytes: Math.max(0, memoryBytes - sumOf(memory, layout.inactive)),
+    anonymousBytes: sumOf(memory, layout.anonymous),
+    cacheBytes: sumOf(memory, layout.cache),
     diskReadBytes: sumOf(io, layout.read),
     diskWriteBytes: sumOf(io, layout.write),
     interfaces: Array.from(

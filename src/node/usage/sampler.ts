@@ -55,6 +55,7 @@ export class UsageSampler {
   readonly #stopping = new AbortController();
   #mounts: readonly CgroupMount[] | undefined;
   #latest: UsageReading | undefined;
+  #reading: Promise<UsageReading> | undefined;
   #lastError: string | undefined;
 
   constructor(options: UsageSamplerOptions) {
@@ -62,8 +63,12 @@ export class UsageSampler {
     this.#read = options.read ?? readKernelFile;
   }
 
-  get latest(): UsageReading | undefined {
-    return this.#latest;
+  /** Reads the current counters. Concurrent calls share one reading. */
+  read(): Promise<UsageReading> {
+    this.#reading ??= this.#readAll().finally(() => {
+      this.#reading = undefined;
+    });
+    return this.#reading;
   }
 
   /** Takes a sample at every multiple of the interval, until `stop` is called. Never rejects. */
@@ -86,23 +91,16 @@ export class UsageSampler {
 
   /** Reads all counters, and records their rates for the time `due`. A rate needs two readings. */
   async sample(due: Instant): Promise<void> {
-    const { clock, containers, disks } = this.#options;
+    const { disks } = this.#options;
     const before = this.#latest;
-    const at = clock.now();
-    const host = readHost(this.#read);
-    const tasks = new Map<string, TaskReading>();
-    const rates = new Map<TaskIdentity, readonly number[]>();
-    for (const [index, container] of containers().entries()) {
-      if (index % SLICE_CONTAINERS === SLICE_CONTAINERS - 1) await nextTurn();
-      const known = before?.tasks.get(container.taskId);
-      const previous = known?.container.pid === container.pid ? known : undefined;
-      const reading = this.#readTask(container, previous);
-      if (reading === undefined) continue;
-      tasks.set(container.taskId, reading);
-      if (previous !== undefined) rates.set(reading.identity, taskValues(previous, reading));
-    }
-    this.#latest = { at, host, tasks };
+    this.#latest = await this.read();
     if (before === undefined) return;
+    const { at, host, tasks } = this.#latest;
+    const rates = new Map<TaskIdentity, readonly number[]>();
+    for (const [taskId, reading] of tasks) {
+      const previous = before.tasks.get(taskId);
+      if (previous?.container.pid === reading.container.pid) rates.set(reading.identity, taskValues(previous, reading));
+    }
     const freeShare = (disk: DiskUsage) => disk.freeBytes / disk.totalBytes;
     const { totalBytes = 0, freeBytes = 0 } = [...disks()].sort((a, b) => freeShare(a) - freeShare(b))[0] ?? {};
     const cpu = perSecond(host.cpuNanos - before.host.cpuNanos, at - before.at);
@@ -111,6 +109,20 @@ export class UsageSampler {
       [cpu, host.cpus * 1e9, host.memoryBytes, host.totalMemoryBytes, totalBytes - freeBytes, totalBytes],
       rates,
     );
+  }
+
+  async #readAll(): Promise<UsageReading> {
+    const { clock, containers } = this.#options;
+    const at = clock.now();
+    const host = readHost(this.#read);
+    const tasks = new Map<string, TaskReading>();
+    for (const [index, container] of containers().entries()) {
+      if (index % SLICE_CONTAINERS === SLICE_CONTAINERS - 1) await nextTurn();
+      const known = this.#latest?.tasks.get(container.taskId);
+      const reading = this.#readTask(container, known?.container.pid === container.pid ? known : undefined);
+      if (reading !== undefined) tasks.set(container.taskId, reading);
+    }
+    return { at, host, tasks };
   }
 
   #readTask(container: TaskContainer, previous: TaskReading | undefined): TaskReading | undefined {

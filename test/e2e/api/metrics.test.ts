@@ -1,18 +1,18 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { readBackup } from '../../../src/node/index.ts';
 import { waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { createDaemonFixture, type DaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
 import { startService } from '../../support/services.ts';
 
 let fixture: DaemonFixture;
 let address: string;
 beforeAll(async () => {
   fixture = await createDaemonFixture('embedded', { configuration: { metricsAddress: '0' } });
-  // The daemon's output arrives independently of its API responses, so the port may not have been read yet.
-  address = await waitFor(
-    'the daemon prints its port',
-    async () => /http:\/\/127\.0\.0\.1:\d+/.exec(fixture.daemon.output)?.[0],
-  );
+  address = await addressOf(fixture.daemon);
 });
 afterAll(() => fixture?.dispose());
 
@@ -56,3 +56,61 @@ test('fails to start if the metrics port is in use', async () => {
   const second = Daemon.start({ engine: 'embedded', configuration: { metricsAddress } });
   await expect(second).rejects.toThrow(`failed to listen on ${metricsAddress}: address already in use`);
 });
+
+test.each(engineKinds)('reports the usage and the restarts of tasks on the %s engine', async (engine) => {
+  const { daemon, value } = await startSwarm(engine);
+  const flags = ['--limit-memory=64m', '--limit-cpu=0.5', '--restart-delay=0s', '--container-label=password=hunter2'];
+  await startService(daemon, 'web', { flags });
+  const id = (await daemon.dockerOk(['ps', '-q', '--no-trunc'])).trim();
+  const ofTask = (name: string) =>
+    value(name, `id="/docker/${id}"`, 'container_label_com_docker_swarm_service_name="web"');
+  const cpuBefore = await ofTask('container_cpu_usage_seconds_total');
+  await daemon.dockerOk(['exec', id, 'dd', 'if=/dev/zero', 'of=/dev/shm/data', 'bs=1M', 'count=20']);
+  expect(await ofTask('container_cpu_usage_seconds_total')).toBeGreaterThan(cpuBefore);
+  expect(await ofTask('container_memory_working_set_bytes')).toBeGreaterThan(20e6);
+  expect(await ofTask('container_spec_memory_limit_bytes')).toBe(64 * 2 ** 20);
+  expect(await ofTask('container_spec_cpu_quota')).toBe(50_000);
+  const startedAt = await daemon.dockerOk(['inspect', '--format={{.State.StartedAt}}', id]);
+  expect(await ofTask('container_start_time_seconds')).toBe(Math.floor(Date.parse(startedAt.trim()) / 1000));
+  expect(await value('container_last_seen', 'hunter2')).toBeNaN();
+  expect(await value('ruche_service_replicas_running', 'service="web"')).toBe(1);
+  expect(await value('ruche_service_restarts_total', 'service="web"')).toBe(0);
+
+  await daemon.dockerOk(['kill', id]);
+  await expect.poll(() => value('ruche_task_restarts_total', 'slot="1"'), { timeout: 60_000 }).toBe(1);
+  expect(await ofTask('container_last_seen')).toBeNaN();
+});
+
+test('reports failed scheduled backups, and the age of the last good one', async () => {
+  const backupDirectory = await mkdtemp(join(tmpdir(), 'ruche-backups-'));
+  onTestFinished(() => rm(backupDirectory, { recursive: true }));
+  const backupPassphraseFile = join(backupDirectory, 'passphrase');
+  const { value } = await startSwarm('embedded', { backupDirectory, backupPassphraseFile, backupInterval: '3s' });
+  await expect.poll(() => value('ruche_backup_failures_total'), { timeout: 60_000 }).toBeGreaterThan(0);
+  expect(await value('ruche_backup_age_seconds')).toBe(Number.POSITIVE_INFINITY);
+  await writeFile(backupPassphraseFile, 'sesame\n');
+  await expect.poll(() => value('ruche_backup_age_seconds'), { timeout: 60_000 }).toBeLessThan(60);
+  const [file = ''] = (await readdir(backupDirectory)).filter((name) => name.endsWith('.backup'));
+  expect(await readBackup(join(backupDirectory, file), 'sesame')).toMatchObject({ nodes: 1 });
+});
+
+/** Starts a swarm for one test. `value` scrapes the first sample that has the labels, and returns NaN if there is none. */
+async function startSwarm(engine: EngineKind, configuration = {}) {
+  const { daemon, dispose } = await createDaemonFixture(engine, {
+    configuration: { metricsAddress: '0', ...configuration },
+  });
+  onTestFinished(dispose);
+  await daemon.initSwarm();
+  const url = `${await addressOf(daemon)}/metrics`;
+  const value = async (name: string, ...labels: string[]) => {
+    const lines = (await (await fetch(url)).text()).split('\n');
+    const found = lines.find((line) => line.startsWith(name) && labels.every((label) => line.includes(label)));
+    return Number(found?.split(' ').at(-1)?.replace('Inf', 'Infinity'));
+  };
+  return { daemon, value };
+}
+
+/** The daemon's output arrives independently of its API responses, so the port may not have been read yet. */
+function addressOf(daemon: Daemon): Promise<string> {
+  return waitFor('the daemon prints its port', async () => /http:\/\/127\.0\.0\.1:\d+/.exec(daemon.output)?.[0]);
+}

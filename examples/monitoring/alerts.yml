@@ -1,0 +1,82 @@
+groups:
+  - name: ruche
+    rules:
+      - alert: NodeNotReady
+        expr: up{job="ruche"} == 0 or ruche_ready == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} is not participating. Its /ready endpoint gives the reason.'
+      - alert: NodeDown
+        expr: max(ruche_nodes{state="down"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'The managers have lost contact with a node. Run "ruche status".'
+      - alert: QuorumLost
+        expr: max(ruche_raft_has_leader) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'The cluster has no leader.'
+      - alert: ManagerDown
+        expr: ruche_raft_follower_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The manager {{ $labels.node_id }} is down.'
+      - alert: ReplicasMissing
+        expr: max by (service) (ruche_service_replicas_desired{mode!~".*-job"} - ruche_service_replicas_running) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Tasks are missing. Run "ruche explain {{ $labels.service }}".'
+      - alert: TasksRestarting
+        expr: sum by (service) (increase(ruche_service_restarts_total[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: 'The tasks of {{ $labels.service }} restart often.'
+      - alert: UpdatePaused
+        expr: max by (service) (ruche_service_update_state{state=~".*paused"}) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: 'An update or rollback of {{ $labels.service }} has failed.'
+      - alert: TasksPending
+        expr: max(ruche_tasks{state="pending"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Some tasks fit on no node. Run "ruche status".'
+      - alert: NetworkNearlyFull
+        expr: ruche_network_addresses_used / ruche_network_addresses_capacity > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The network {{ $labels.network }} is running out of IP addresses.'
+      - alert: DiskPressure
+        expr: ruche_disk_pressure == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is low on disk space and accepts no new tasks.'
+      - alert: FrequentElections
+        expr: changes(ruche_raft_term[10m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: 'Elections are frequent. Check the network and the disks of the managers.'
+      - alert: SlowManagerDisk
+        expr: histogram_quantile(0.99, rate(ruche_raft_sync_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is too slow.'
+      - alert: CertificateExpiring
+        expr: ruche_certificate_expiry_timestamp_seconds - time() < 86400 * 7
+        labels: { severity: warning }
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within a week.'
+      - alert: BackupOverdue
+        expr: ruche_backup_age_seconds > 1.5 * ruche_backup_interval_seconds
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The backups of {{ $labels.instance }} are failing. Its log has the reason.'

@@ -1,0 +1,77 @@
+import { summarizeService } from '../../api/index.ts';
+import type { UpdateState } from '../../model/index.ts';
+import type { Commit, View } from '../../store/index.ts';
+import { counter, gauge } from './metric.ts';
+import type { Metric } from './text-format.ts';
+
+const updateStates: readonly UpdateState[] = [
+  'updating',
+  'paused',
+  'completed',
+  'rollback_started',
+  'rollback_paused',
+  'rollback_completed',
+];
+
+/** Counts the tasks that replaced one that exited or failed. A restart creates a new task, so they are counted by slot. */
+export class RestartCounts {
+  readonly #services = new Map<string, Map<string, number>>();
+
+  /** Only the leader counts, because another manager may be replaying old commits. */
+  record({ changes }: Commit, isLeader: boolean): void {
+    for (const change of changes) {
+      if (change.table === 'service' && change.after === undefined) this.#services.delete(change.id);
+      if (!isLeader || change.table !== 'task' || change.before !== undefined) continue;
+      if (change.after?.Internal.IsRestart !== true) continue;
+      const { ServiceID, Slot, NodeID, JobIteration } = change.after;
+      // A job can have any number of slots, so they share one series.
+      const slot = JobIteration === undefined ? String(Slot || NodeID) : '';
+      const slots = this.#services.get(ServiceID) ?? new Map<string, number>();
+      this.#services.set(ServiceID, slots.set(slot, (slots.get(slot) ?? 0) + 1));
+    }
+  }
+
+  /** Returns the slots of a service that had restarts. The slot of a global service is a node ID. */
+  of(serviceId: string): ReadonlyArray<readonly [slot: string, count: number]> {
+    return [...(this.#services.get(serviceId) ?? [])];
+  }
+}
+
+/** Returns the replica counts, the update state and the restarts of each service. */
+export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
+  const services = Array.from(view.list('service'), (service) => {
+    const summary = summarizeService(view, service);
+    return { ...summary, labels: { service: summary.Name, stack: summary.Stack ?? '', mode: summary.Mode } };
+  });
+  return [
+    gauge(
+      'ruche_service_replicas_desired',
+      'Number of tasks that a service should run',
+      services.map(({ labels, DesiredTasks }) => ({ labels, value: DesiredTasks })),
+    ),
+    gauge(
+      'ruche_service_replicas_running',
+      'Number of running tasks of a service',
+      services.map(({ labels, RunningTasks }) => ({ labels, value: RunningTasks })),
+    ),
+    gauge(
+      'ruche_service_update_state',
+      'Whether the latest update of a service is in this state',
+      services.flatMap(({ labels, Rollout }) =>
+        updateStates.map((state) => ({ labels: { ...labels, state }, value: Number(Rollout?.State === state) })),
+      ),
+    ),
+    counter(
+      'ruche_service_restarts_total',
+      'Number of restarts in a service while this manager was the leader',
+      services.map(({ labels, ID }) => ({ labels, value: restarts.of(ID).reduce((sum, [, count]) => sum + count, 0) })),
+    ),
+    counter(
+      'ruche_task_restarts_total',
+      'Number of restarts in a slot while this manager was the leader',
+      services.flatMap(({ labels, ID }) =>
+        restarts.of(ID).map(([slot, value]) => ({ labels: { ...labels, slot }, value })),
+      ),
+    ),
+  ];
+}
