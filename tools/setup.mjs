@@ -40,6 +40,7 @@ const packages = {
     ['redis-server', 'provides Redis for the DockerCoins example', ['/usr/bin/redis-server']],
     ['prometheus', 'runs in the monitoring example', ['/usr/bin/prometheus']],
     ['prometheus-alertmanager', 'runs in the monitoring example', ['/usr/bin/prometheus-alertmanager']],
+    ['tmux', 'provides a terminal for the tests of ruche top', ['/usr/bin/tmux']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['golang-cfssl', 'runs as an external CA in tests', ['/usr/bin/cfssl']],

@@ -49,6 +49,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
   'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],
   'ruche status': ['ruche status', 'ruche status --json | jq .Quorum'],
+  'ruche top': ['ruche top', 'ruche top --context production'],
   'ruche explain': ['ruche explain web', 'ruche explain web.2', 'ruche explain --json web | jq .Problems'],
   'ruche doctor': ['ruche doctor --json'],
   'ruche network doctor': ['sudo ruche network doctor'],

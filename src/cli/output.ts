@@ -1,6 +1,6 @@
 import { stripVTControlCharacters, styleText } from 'node:util';
 
-export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow';
+export type Style = 'bold' | 'dim' | 'inverse' | 'red' | 'green' | 'yellow';
 
 /** Styles text if the standard output is a terminal. `NO_COLOR` and `FORCE_COLOR` override that. */
 export function paint(style: Style, text: string): string {

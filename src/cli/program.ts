@@ -17,6 +17,7 @@ import { registerMembership } from './membership.ts';
 import { registerPortForward } from './port-forward.ts';
 import { createRoot } from './root.ts';
 import { registerStatus } from './status.ts';
+import { registerTop } from './top/command.ts';
 import { version } from './version.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
@@ -42,6 +43,7 @@ export function createProgram(): Command {
   registerBackup(program);
   registerDoctor(program);
   registerStatus(program);
+  registerTop(program);
   registerExplain(program);
   registerImage(program);
   registerLab(program);

@@ -2,8 +2,9 @@ import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { Service, Task } from '../model/index.ts';
 
 /**
- * Returns the container name of a service's running task, preferring the lowest slot. Any other name is returned
- * unchanged, for the daemon to resolve as a task or container. Rejects if the service has no running task.
+ * Returns the container name of a service's running task, preferring the lowest slot. For a task ID, it returns the
+ * container ID. Any other name is returned unchanged, for the daemon to resolve as a task or container.
+ * Rejects if the service has no running task.
  */
 export async function pickContainer(daemon: DaemonAddress, name: string): Promise<string> {
   if (!/^[a-zA-Z0-9][\w.-]*$/.test(name)) throw new Error(`${JSON.stringify(name)} is not a service or task name`);
@@ -14,6 +15,13 @@ export async function pickContainer(daemon: DaemonAddress, name: string): Promis
   if (!response.ok) {
     const container = await callApi(daemon, `/containers/${name}/json`);
     if (container.ok || container.status !== 404) return name;
+    const task = await callApi(daemon, `/tasks/${name}`);
+    if (task.ok) {
+      const { ContainerStatus, State } = (task.body as Task).Status;
+      if (State !== 'running' || ContainerStatus === undefined)
+        throw new Error(`task ${name} is not running; its state is ${State}`);
+      return ContainerStatus.ContainerID;
+    }
     throw new Error(`no service or task is named "${name}"; to list the services, run: docker service ls`);
   }
   const { ID, Spec } = response.body as Service; // The cast follows the Engine API format.

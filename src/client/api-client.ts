@@ -58,6 +58,13 @@ export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?:
   return response.body as T;
 }
 
+/** Sends a `GET` request without a deadline, and returns the response as a stream. Rejects like `fetchApi`. */
+export async function openStream(daemon: DaemonAddress, path: string, signal: AbortSignal): Promise<IncomingMessage> {
+  const response = await send(daemon, { path, signal }, (req) => void req.end());
+  if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
+  return response;
+}
+
 /** Posts `body` as JSON and returns the raw stream that the connection switches to. Rejects like `fetchApi`. */
 export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {}): Promise<Duplex> {
   const headers = { ...postJson.headers, connection: 'Upgrade', upgrade: 'tcp' };

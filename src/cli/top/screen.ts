@@ -1,0 +1,88 @@
+import { alignColumns, plural, type Style } from '../output.ts';
+import type { ClusterState } from './cluster.ts';
+import type { LogView } from './logs.ts';
+import { headings, matches, nameOf, type Row, type TableView } from './table.ts';
+
+export type View = TableView | LogView;
+
+export interface Line {
+  readonly text: string;
+  readonly style?: Style | undefined;
+}
+
+const keys = {
+  service: 'Enter tasks  l logs  s shell  c scale  / filter  o order  q quit',
+  node: 'Enter tasks  / filter  o order  q quit',
+  task: 'l logs  s shell  h history  / filter  o order  Esc back  q quit',
+  log: 'Up/Down scroll  End follow  / filter  Esc back  q quit',
+};
+
+export const keyHelp = ({ kind }: View): Line => ({ text: ` ${keys[kind]}`, style: 'inverse' });
+
+/** Returns the two lines at the top, which have the tabs, the totals and the title of the view. */
+export function header(state: ClusterState, tab: TableView['kind'], view: View): Line[] {
+  let [nodes, ready, tasks] = [0, 0, 0];
+  for (const object of state.objects.values()) {
+    if (object.Kind === 'service') tasks += object.RunningTasks;
+    if (object.Kind === 'node') [nodes, ready] = [nodes + 1, ready + Number(object.State === 'ready')];
+  }
+  const tabs = Object.keys(headings).map((kind, at) =>
+    kind === tab ? `[${at + 1} ${kind}s]` : ` ${at + 1} ${kind}s `,
+  );
+  const title = [
+    view.parent === undefined
+      ? `All ${view.kind}s`
+      : `${view.kind === 'log' ? 'Log' : 'Tasks'} of ${nameOf(state, view.parent.ID)}`,
+    view.kind === 'log' ? view.paused && 'paused' : `by ${view.order}`,
+    view.kind === 'task' && view.showsHistory && 'with history',
+    view.filter && `matching "${view.filter}"`,
+  ];
+  return [
+    {
+      text: ` Ruche  ${tabs.join('')}  ${nodes > 0 ? `${ready}/${nodes} nodes ready, ` : ''}${plural(tasks, 'task')} running`,
+      style: 'inverse',
+    },
+    { text: `  ${title.filter(Boolean).join(', ')}`, style: 'dim' },
+  ];
+}
+
+/** Returns at most `height` lines of a table. It scrolls the view to its selection, or selects a neighbor if that is gone. */
+export function tableLines(view: TableView, rows: readonly Row[], height: number): Line[] {
+  const found = rows.findIndex(({ object }) => object.ID === view.selectedId);
+  const room = Math.max(1, height - 1);
+  view.cursor = clamp(found < 0 ? view.cursor : found, 0, rows.length - 1);
+  view.selectedId = rows[view.cursor]?.object.ID;
+  view.top = clamp(clamp(view.top, view.cursor - room + 1, view.cursor), 0, rows.length - room);
+  if (rows.length === 0) return [{ text: `  There are no ${view.filter && 'matching '}${view.kind}s.` }];
+  const visible = rows.slice(view.top, view.top + room);
+  const [heading, ...texts] = alignColumns([headings[view.kind], ...visible.map(({ cells }) => cells)]);
+  return [
+    { text: `  ${heading}`, style: 'bold' },
+    ...visible.map(
+      ({ object, style }, at): Line =>
+        object.ID === view.selectedId
+          ? { text: `> ${texts[at]}`, style: 'inverse' }
+          : { text: `  ${texts[at]}`, style },
+    ),
+  ];
+}
+
+/** Returns at most `height` lines of a log, wrapped at `width`. It limits the scroll offset of the view to the log. */
+export function logLines(state: ClusterState, view: LogView, width: number, height: number): Line[] {
+  const { paused, filter } = view;
+  const wrapping = new RegExp(`.{1,${width}}`, 'gsu');
+  const rows = (paused ?? view).lines
+    .map(({ time, taskId, text }) => `${new Date(time).toTimeString().slice(0, 8)} ${nameOf(state, taskId)} | ${text}`)
+    .flatMap((text) => (matches(text, filter) && text.match(wrapping)) || []);
+  if (rows.length === 0) return [{ text: `  There are no ${filter && 'matching '}lines yet.` }];
+  if (paused !== undefined) paused.offset = clamp(paused.offset, 0, rows.length - height);
+  return rows
+    .slice(0, rows.length - (paused?.offset ?? 0))
+    .slice(-height)
+    .map((text) => ({ text }));
+}
+
+/** The minimum takes precedence. */
+function clamp(value: number, min: number, max: number): number {
+  return Math.max(min, Math.min(max, value));
+}
