@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { assert, messageOf } from '../base/index.ts';
-import { createLog, daemonError, readConfiguration, systemEnvironment } from '../daemon/index.ts';
+import { createLog, daemonError, readConfiguration, readSettings, systemEnvironment } from '../daemon/index.ts';
 import {
   checkPrerequisites,
   type DaemonLaunchOptions,
@@ -49,6 +49,7 @@ interface UpFlags {
   readonly memory: string;
   readonly names?: string;
   readonly engine: string;
+  readonly daemonConfig?: string;
   readonly swarm: boolean;
   readonly keepImages?: true;
   readonly run?: string;
@@ -80,6 +81,7 @@ export function registerLab(program: Command): void {
     .option('--memory <size>', 'Memory that each host advertises, such as 4g, or 0 for all', '0')
     .option('--names <a,b,…>', 'Comma-separated host names, managers first (default: node1, node2, ...)')
     .option('--engine <name>', 'Container engine of the hosts: embedded or docker', 'embedded')
+    .option('--daemon-config <file>', 'Daemon configuration file that applies to every host')
     .option('--no-swarm', 'Start the daemons without creating a swarm')
     .option('--keep-images', `Cache the lab's images in ${RETAINED_IMAGES_DIRECTORY} for reuse by later labs`)
     .option(
@@ -175,6 +177,7 @@ async function up(flags: UpFlags): Promise<void> {
     engine,
     isSwarm: flags.swarm,
     keepsImages: flags.keepImages === true,
+    ...(flags.daemonConfig !== undefined && { daemonSettings: await readSettings(flags.daemonConfig) }),
   };
   const stop = new AbortController();
   // Repeated signals do not force an exit, because a half-built lab would need manual cleanup.

@@ -161,6 +161,13 @@ export async function readConfiguration(file: string | undefined, flags: FlagVal
   return parseConfiguration(await readText(file), file ?? DEFAULT_FILE, flags);
 }
 
+/** Validates a configuration file like `readConfiguration`, but returns only the keys that the file sets. */
+export async function readSettings(file: string): Promise<Partial<Configuration>> {
+  const text = await readText(file);
+  parseConfiguration(text, file);
+  return readObject(text, file);
+}
+
 async function readText(file: string | undefined): Promise<string> {
   try {
     return await readFile(file ?? DEFAULT_FILE, 'utf8');

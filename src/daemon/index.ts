@@ -3,7 +3,7 @@
  * signals. It makes no decisions about services, tasks or nodes.
  */
 
-export { type Configuration, type FlagValues, readConfiguration } from './configuration.ts';
+export { type Configuration, type FlagValues, readConfiguration, readSettings } from './configuration.ts';
 export { daemonError } from './errors.ts';
 export { createLog } from './log.ts';
 export { restoreOnHost } from './restore.ts';

@@ -32,6 +32,11 @@ export const labError = defineErrors({
     kind: 'invalid',
     message: () => 'Docker Engines cannot share an image cache; remove either --keep-images or --engine docker',
   },
+  'lab-setting-reserved': {
+    kind: 'invalid',
+    message: ({ key, flag }: { key: string; flag: string }) =>
+      `the lab sets "${key}" for each host; remove it from the --daemon-config file${flag && ` and use ${flag} instead`}`,
+  },
   'lab-size-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `invalid size ${JSON.stringify(text)}: use a value such as 4g or 512m`,

@@ -6,6 +6,7 @@ import { runBatch } from './command.ts';
 import { labError } from './errors.ts';
 import { type DaemonLaunchOptions, isUp, startDaemon } from './hosts.ts';
 import { createNetwork, hasNetwork, removeNetwork, resetHostNetwork } from './network.ts';
+import { checkDaemonSettings } from './plan/daemon.ts';
 import { type Host, type Lab, type LabSpec, matchesSpec } from './plan/lab.ts';
 import { hostPaths } from './plan/names.ts';
 import { linkStateBatch, partitionBatch, waitForLinkBatches } from './plan/network.ts';
@@ -43,6 +44,7 @@ export interface BuildOptions extends DaemonLaunchOptions {
  */
 export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
   checkSimulatedWorkers(spec);
+  checkDaemonSettings(spec);
   if (spec.engine === 'docker' && spec.keepsImages === true) throw labError('lab-images-need-embedded');
   const existing = (await listLabs()).find(({ name }) => name === spec.name);
   if (existing === undefined) return buildLab(spec, options);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { testLab } from '../../../test/support/lab/plan.ts';
-import { hostCommand, hostConfiguration } from './daemon.ts';
+import { checkDaemonSettings, hostCommand, hostConfiguration } from './daemon.ts';
+import { matchesSpec } from './lab.ts';
 
 const lab = testLab(1, { cpus: 2, memoryBytes: 1024 });
 const host = lab.hosts[1] ?? { name: '', role: 'worker' };
@@ -28,4 +29,18 @@ test('configures per-host directories and capacity, shared images and common set
 test('stores retained images outside the lab directory', () => {
   const { sharedImages } = JSON.parse(hostConfiguration({ ...lab, keepsImages: true }, host, {}));
   expect(sharedImages).toBe('/var/cache/ruche-lab');
+});
+
+test("prefers the lab's daemon settings to those of the machine, and keeps them for the life of the lab", () => {
+  const daemonSettings = { logLevel: 'debug', metricsAddress: '0.0.0.0:9323' };
+  const configured = { ...lab, daemonSettings };
+  expect(JSON.parse(hostConfiguration(configured, host, { logLevel: 'info' }))).toMatchObject(daemonSettings);
+  expect(matchesSpec(configured, lab)).toBe(true);
+  expect(matchesSpec(lab, configured)).toBe(false);
+});
+
+test('rejects every daemon setting that the lab would overwrite', () => {
+  for (const engine of ['embedded', 'docker'] as const)
+    for (const key of Object.keys(JSON.parse(hostConfiguration({ ...lab, engine }, host, {}))))
+      expect(() => checkDaemonSettings({ ...lab, daemonSettings: { [key]: '' } })).toThrow(`the lab sets "${key}"`);
 });

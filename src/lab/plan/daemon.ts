@@ -1,4 +1,5 @@
-import type { Host, Lab } from './lab.ts';
+import { labError } from '../errors.ts';
+import type { Host, Lab, LabSpec } from './lab.ts';
 import { hostNamespace, hostPaths, imagesDirectory } from './names.ts';
 
 /** A shell script that sets the hostname of its UTS namespace and then execs the remaining arguments. */
@@ -8,6 +9,26 @@ const SET_HOSTNAME_SCRIPT = 'echo "$0" > /proc/sys/kernel/hostname && exec "$@"'
 export function hostCommand(lab: Lab, host: Host, command: readonly string[]): readonly string[] {
   const network = `--net=/run/netns/${hostNamespace(lab, host)}`;
   return ['nsenter', network, 'unshare', '--uts', 'sh', '-c', SET_HOSTNAME_SCRIPT, host.name, ...command];
+}
+
+/** The configuration keys that the lab sets itself, each with the flag that controls it, if there is one. */
+const reservedSettings: Readonly<Record<string, string>> = {
+  socket: '',
+  stateDirectory: '',
+  runDirectory: '',
+  bootIdFile: '',
+  dockerSocket: '',
+  hostname: '--names',
+  engine: '--engine',
+  sharedImages: '--keep-images',
+  offerCpus: '--cpus',
+  offerMemoryBytes: '--memory',
+};
+
+/** @throws {RucheError} `lab-setting-reserved` if the daemon settings have a key that the lab sets itself. */
+export function checkDaemonSettings({ daemonSettings = {} }: LabSpec): void {
+  for (const [key, flag] of Object.entries(reservedSettings))
+    if (key in daemonSettings) throw labError('lab-setting-reserved', { key, flag });
 }
 
 /** Returns the configuration file for a host's daemon. `common` contains the settings shared by all lab daemons. */
@@ -22,7 +43,7 @@ export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,
   };
-  return `${JSON.stringify({ ...common, ...hostSettings }, undefined, 2)}\n`;
+  return `${JSON.stringify({ ...common, ...lab.daemonSettings, ...hostSettings }, undefined, 2)}\n`;
 }
 
 /**
@@ -44,6 +65,7 @@ export function dockerEngineConfiguration(
     '[grpc]',
     `address = "${run}/containerd.sock"`,
   ];
+  const settings = { ...common, ...lab.daemonSettings };
   const dockerd = {
     hosts: [`unix://${dockerSocket}`],
     containerd: `${run}/containerd.sock`,
@@ -52,8 +74,8 @@ export function dockerEngineConfiguration(
     'exec-root': `${run}/docker`,
     'exec-opts': ['native.cgroupdriver=cgroupfs'],
     'cgroup-parent': `/${owner}`,
-    'insecure-registries': common.insecureRegistries,
-    'registry-mirrors': common.registryMirrors,
+    'insecure-registries': settings.insecureRegistries,
+    'registry-mirrors': settings.registryMirrors,
   };
   return { containerd: `${containerd.join('\n')}\n`, dockerd: `${JSON.stringify(dockerd, undefined, 2)}\n` };
 }

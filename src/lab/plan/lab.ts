@@ -27,6 +27,8 @@ export interface LabSpec {
   readonly engine?: 'embedded' | 'docker';
   /** Whether images are retained after the lab is removed. An existing lab keeps its original setting. */
   readonly keepsImages?: boolean;
+  /** Keys of the daemon's configuration file that apply to every host. */
+  readonly daemonSettings?: Readonly<Record<string, unknown>>;
 }
 
 /** The persisted record of a lab. All resources are derived from it, so a lab can always be removed completely. */
@@ -73,11 +75,14 @@ export function requireName(name: string): string {
   return name;
 }
 
-/** Returns whether an existing lab has the nodes, capacity, engine and swarm setting of the spec. */
+/** Returns whether an existing lab has the nodes, capacity, engine, swarm setting and any daemon settings of the spec. */
 export function matchesSpec(lab: Lab, spec: LabSpec): boolean {
   const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm, simulatedWorkers = 0, engine = 'embedded' }: LabSpec) =>
     JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm, simulatedWorkers, engine]);
-  return fingerprint(lab) === fingerprint(spec);
+  const { daemonSettings = lab.daemonSettings } = spec;
+  return (
+    fingerprint(lab) === fingerprint(spec) && JSON.stringify(daemonSettings) === JSON.stringify(lab.daemonSettings)
+  );
 }
 
 /** Returns the host with this name. The error for an unknown name lists the lab's hosts. */
