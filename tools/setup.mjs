@@ -16,6 +16,7 @@ const imageTools = [
  */
 const packages = {
   build: [],
+  docs: [],
   start: [
     ['runc', 'runs containers', ['/usr/sbin/runc', '/usr/bin/runc']],
     ['conmon', 'captures the output and exit status of containers', ['/usr/bin/conmon']],
@@ -80,10 +81,14 @@ const installScriptAllowlist = [];
 const purpose = process.argv[2] === '--for' ? process.argv[3] : undefined;
 if (!Object.hasOwn(packages, purpose ?? '')) fail(`usage: setup.mjs --for ${Object.keys(packages).join('|')}`);
 installNpmPackages();
-await installSystemPackages([...prerequisites[purpose], purpose].flatMap((name) => packages[name]));
+if ((purpose === 'docs' || purpose === 'full') && !isInstalled('site')) {
+  log('installing the npm packages of the documentation site');
+  run('npm', ['ci', '--prefix', 'site', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+}
+await installSystemPackages([...(prerequisites[purpose] ?? []), purpose].flatMap((name) => packages[name]));
 
 function installNpmPackages() {
-  if (isInstalled()) return;
+  if (isInstalled('.') && existsSync('node_modules/.bin/node')) return;
   log('installing npm packages');
   run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
   // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
@@ -94,12 +99,12 @@ function installNpmPackages() {
 }
 
 /** Returns whether npm's record of the last completed installation matches the lock file. */
-function isInstalled() {
-  const installedLockFile = 'node_modules/.package-lock.json';
-  if (!existsSync(installedLockFile) || !existsSync('node_modules/.bin/node')) return false;
+function isInstalled(directory) {
+  const installedLockFile = `${directory}/node_modules/.package-lock.json`;
+  if (!existsSync(installedLockFile)) return false;
   const readPackages = (file) => JSON.parse(readFileSync(file, 'utf8')).packages;
   const installed = readPackages(installedLockFile);
-  return Object.entries(readPackages('package-lock.json')).every(
+  return Object.entries(readPackages(`${directory}/package-lock.json`)).every(
     ([path, { version, optional }]) =>
       path === '' || (installed[path] === undefined ? optional : installed[path].version === version),
   );

@@ -32,10 +32,14 @@ export class LabSwarm {
     this.workers = named('worker');
   }
 
-  static async up(name: string, hosts: { readonly managers: number; readonly workers: number }): Promise<LabSwarm> {
+  static async up(
+    name: string,
+    hosts: { readonly managers: number; readonly workers: number },
+    ...flags: readonly string[]
+  ): Promise<LabSwarm> {
     const counts = ['--managers', String(hosts.managers), '--workers', String(hosts.workers)];
     try {
-      await labOk(['up', '--lab', name, ...counts, '--memory', '1g'], { timeoutMs: 300_000 });
+      await labOk(['up', '--lab', name, ...counts, '--memory', '1g', ...flags], { timeoutMs: 300_000 });
       const swarm = new LabSwarm(await findLab(name));
       await importBusybox({ socket: swarm.socketOf('node1') });
       return swarm;

@@ -23,7 +23,11 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
     await writeFile(join(directory, 'ruche'), launcher, { mode: 0o755 });
     const prefixes = [await installFromConda('docker-cli=29'), await installFromConda('traefik=3')];
     searchPath = [directory, ...prefixes.map((prefix) => join(prefix, 'bin')), process.env.PATH].join(':');
-    swarm = await LabSwarm.up(`examples-${process.pid}`, { managers: 1, workers: 1 });
+    swarm = await LabSwarm.up(
+      `examples-${process.pid}`,
+      { managers: 1, workers: 1 },
+      '--daemon-config=examples/monitoring/daemon.json',
+    );
   }, 600_000);
 
   afterAll(async () => {
@@ -31,7 +35,7 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
     await rm(directory, { recursive: true });
   });
 
-  async function follow(example: string): Promise<void> {
+  async function follow(example: string, afterFirstStep?: (shell: Shell) => Promise<void>): Promise<void> {
     const env = {
       DOCKER_BUILDKIT: '0',
       DOCKER_CONFIG: directory,
@@ -45,12 +49,13 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
     const shell = (script: string) => succeed('env', [...command, script], { env, timeoutMs: 300_000 });
     const steps = [...(await readFile(`examples/${example}/README.md`, 'utf8')).matchAll(STEP)];
     expect(steps.filter(([, , output]) => output !== undefined)).not.toEqual([]);
-    for (const [, script = '', output] of steps) {
-      const lines = script.split('\n');
+    for (const [index, [, script = '', output]] of steps.entries()) {
+      const lines = script.replaceAll(/^ruche lab \w+/gm, `$& --lab ${swarm.lab.name}`).split('\n');
       const query = output === undefined ? undefined : lines.pop();
       await shell(lines.join('\n'));
       if (query !== undefined)
         await expect.poll(() => shell(query), { interval: 500, timeout: 60_000 }).toContain(output);
+      if (index === 0) await afterFirstStep?.(shell);
     }
   }
 
@@ -58,4 +63,30 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
   test('dockercoins scales, updates and rolls back', () => follow('dockercoins'));
   test('traefik routes by host name', () => follow('traefik'));
   test('postgres keeps its data and restores a backup', requiresPostgres, () => follow('postgres'));
+  test('monitoring has data for every panel, and alerts when a node dies', () => follow('monitoring', checkQueries));
 });
+
+type Shell = (script: string) => Promise<string>;
+
+/** Runs the queries of the Grafana dashboard, and checks that Prometheus evaluates the rules of the monitoring guide. */
+async function checkQueries(shell: Shell): Promise<void> {
+  const get = async (path: string) => JSON.parse(await shell(`curl -fsS '127.0.0.1:9090/api/v1/${path}'`)).data;
+  const series = (query: string) =>
+    expect.poll(async () => (await get(`query?${new URLSearchParams({ query })}`)).result, {
+      message: query,
+      interval: 500,
+      timeout: 60_000,
+    });
+  const dashboard: { panels: Array<{ targets: Array<{ expr: string }> }> } = JSON.parse(
+    await shell('cat grafana.json'),
+  );
+  await series('up == 1').toHaveLength(2);
+  for (const { expr } of dashboard.panels.flatMap(({ targets }) => targets))
+    await series(expr.replaceAll('$service', '.+').replaceAll('$__rate_interval', '1m')).not.toEqual([]);
+
+  const documented = (await readFile('docs/guides/monitoring.md', 'utf8')).match(/(?<=^\| `).+?(?=` \|)/gm);
+  expect((await shell('cat alerts.yml')).match(/(?<=expr: ).+/g)).toEqual(documented);
+  await expect
+    .poll(async () => (await get('rules')).groups[0].rules, { timeout: 60_000 })
+    .toMatchObject(documented?.map(() => ({ health: 'ok' })) ?? []);
+}

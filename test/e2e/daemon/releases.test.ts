@@ -1,0 +1,53 @@
+import { readdirSync } from 'node:fs';
+import { mkdtemp, readFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { version } from '../../../src/cli/version.ts';
+import { Daemon } from '../../support/daemon.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
+import { RELEASES, readSpecs, shellOn } from '../../support/releases.ts';
+import { waitForReplicas } from '../../support/services.ts';
+
+const releases = readdirSync(RELEASES);
+
+test('this version has a fixture, which `npm run release-fixture` records', () => {
+  expect(releases).toContain(version);
+});
+
+describe.each(releases)('an upgrade from version %s', (release) => {
+  const fixture = join(RELEASES, release);
+
+  /** Starts a daemon on the state that a script creates, and checks its objects and its user. */
+  async function startAfter(script: string) {
+    const network = await NetworkNamespace.create();
+    onTestFinished(() => network.dispose());
+    const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-'));
+    await shellOn({ directory, socket: '' }, network, script);
+    const daemon = await Daemon.start({ engine: 'embedded', network, directory, configuration: { hostname: 'node1' } });
+    onTestFinished(() => daemon.dispose());
+    const specs = JSON.parse(await readFile(join(fixture, 'specs.json'), 'utf8'));
+    await expect.poll(() => readSpecs(daemon), { timeout: 60_000 }).toMatchObject(specs);
+    const shell = (line: string) => shellOn(daemon, network, line);
+    const fingerprint = /sha256:\w+/.exec(await shell('ruche endpoint enable'))?.[0];
+    await shell(`echo "$PASSWORD" | ruche login 127.0.0.1 --fingerprint ${fingerprint} -u alice --password-file -`);
+    return { daemon, shell };
+  }
+
+  test('keeps the objects, users, task history, images and volumes of its state directory', async () => {
+    const { daemon, shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
+    await shell('docker service scale --detach web=1');
+    await waitForReplicas(daemon, 'web');
+    expect(await shell('ruche exec -n web /busybox cat /image /run/secrets/secret /config /data/file')).toBe(
+      'image\nsecret\nconfig\nvolume',
+    );
+    expect(await shell('docker service ps job --format {{.CurrentState}}')).toMatch(/^Complete .*$/);
+  });
+
+  test('restores its backup', async () => {
+    const { shell } = await startAfter(
+      `echo "$PASSWORD" | ruche restore ${fixture}/swarm.backup --passphrase-file - --state "$PWD/state" --advertise-addr 127.0.0.1`,
+    );
+    expect(await shell('docker network inspect backend --format {{.Attachable}}')).toBe('true');
+  });
+});

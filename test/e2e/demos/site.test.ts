@@ -1,0 +1,24 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { launchBrowser } from '../../support/browser.ts';
+import { succeed } from '../../support/command.ts';
+
+test('the documentation site builds without broken links, and its search finds a guide', {
+  timeout: 600_000,
+}, async () => {
+  await succeed('npm', ['run', 'docs'], { timeoutMs: 500_000, env: { NODE_ENV: 'production' } });
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  const errors: Error[] = [];
+  page.on('pageerror', (error) => errors.push(error));
+  await page.route('**', (route) =>
+    route.fulfill({ path: `dist/site${new URL(route.request().url()).pathname.replace(/\/$/, '/index.html')}` }),
+  );
+  await page.goto('http://127.0.0.1/');
+  await page.locator('.VPSwitchAppearance[title^="Switch"]').first().waitFor();
+  await page.getByRole('button', { name: 'Search' }).click();
+  await page.getByRole('searchbox').fill('schedule backups');
+  await page.getByRole('link', { name: 'Back up and restore > Schedule backups' }).click();
+  await page.getByRole('heading', { name: 'Schedule backups' }).waitFor();
+  expect(errors).toEqual([]);
+});

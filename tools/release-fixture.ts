@@ -1,0 +1,53 @@
+// Implements `npm run release-fixture`. It records the state of a small cluster, from which later versions must upgrade.
+import { existsSync } from 'node:fs';
+import { cp, mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { version } from '../src/cli/version.ts';
+import { succeed } from '../test/support/command.ts';
+import { Daemon } from '../test/support/daemon.ts';
+import { NetworkNamespace } from '../test/support/network-namespace.ts';
+import { RELEASES, readSpecs, shellOn } from '../test/support/releases.ts';
+
+/** The image has one file and the tasks use the host's busybox, so that the fixture is small. */
+const SCRIPT = `
+docker swarm init --advertise-addr 127.0.0.1 --cert-expiry 170000h
+docker node update --label-add zone=a node1
+echo image > image && tar -c image | docker import - fixture:v1
+echo secret | docker secret create secret -
+echo config | docker config create config -
+docker network create --driver overlay --attachable backend
+common="--quiet --no-resolve-image --mount type=bind,source=/bin/busybox,target=/busybox --mount source=data,target=/data"
+docker service create $common --name job --mode replicated-job fixture:v1 /busybox sh -c 'echo volume > /data/file'
+docker service create $common --detach --name web --replicas 0 --init --secret secret --config config --network backend \\
+  --publish 8080:80 --limit-memory 64m --constraint node.labels.zone==a fixture:v1 /busybox sleep 9999
+docker service update --detach --no-resolve-image --env-add STAGE=two web
+ruche endpoint enable
+echo "$PASSWORD" | ruche user create alice --role viewer --password-file -
+echo "$PASSWORD" | ruche backup create fixture/swarm.backup --passphrase-file -
+`;
+
+const target = join(RELEASES, version);
+if (existsSync(target)) throw new Error(`${target} already exists; set a new version first`);
+const network = await NetworkNamespace.create();
+let daemon: Daemon | undefined;
+try {
+  daemon = await Daemon.start({ engine: 'embedded', network, configuration: { hostname: 'node1' } });
+  const fixture = join(daemon.directory, 'fixture');
+  await mkdir(fixture);
+  await shellOn(daemon, network, SCRIPT);
+  await writeFile(join(fixture, 'specs.json'), `${JSON.stringify(await readSpecs(daemon), null, 2)}\n`);
+  await daemon.stop();
+  await succeed('tar', [
+    '-czSf',
+    join(fixture, 'state.tar.gz'),
+    '--one-file-system',
+    '-C',
+    daemon.directory,
+    'state',
+  ]).finally(() => daemon?.launch());
+  await cp(fixture, target, { recursive: true });
+  process.stdout.write(`${target}\n`);
+} finally {
+  await daemon?.dispose();
+  await network.dispose();
+}
