@@ -1,12 +1,10 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { emitKeypressEvents, type Key } from 'node:readline';
-import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FeedObject, ServiceSummary } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import type { Service } from '../../model/index.ts';
+import { spawn, waitForExit } from '../../os/index.ts';
 import { plural } from '../output.ts';
 import { type ClusterState, followCluster, readUsage } from './cluster.ts';
 import { followLog } from './logs.ts';
@@ -255,7 +253,7 @@ export class TopSession {
     const stop = () => void child.kill();
     process.on('exit', stop);
     try {
-      const [errors, [status]] = await Promise.all([readText(child.stderr), once(child, 'close')]);
+      const { stderr: errors, code: status } = await waitForExit(child);
       if (errors !== '') throw new Error(errors.replace(/^ruche: /, '').trim());
       return `The shell in ${name} exited with status ${status}.${status === 126 || status === 127 ? ' The image may have no "sh".' : ''}`;
     } finally {
