@@ -19,6 +19,9 @@ const MAX_FRAME_BYTES = 16 * 1024 * 1024;
 /** Each passphrase guess costs 32 MB of memory and about 0.1 s. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 1024 * 1024 };
 
+/** The export of a Docker Swarm has the same format, with other contents. */
+type FileKind = 'backup' | 'export';
+
 /** The unencrypted metadata in a backup's header. */
 export interface BackupMetadata {
   readonly clusterId: string;
@@ -32,10 +35,11 @@ export async function* encryptBackup(
   passphrase: string,
   chunks: AsyncIterable<Uint8Array>,
   random: Random,
+  kind: FileKind = 'backup',
 ): AsyncGenerator<Uint8Array> {
   const salt = Buffer.from(random.bytes(SALT_BYTES));
   const { clusterId, createdAt } = metadata;
-  const fields = { ruche: 'backup', version: VERSION, clusterId, createdAt, salt: salt.toString('base64') };
+  const fields = { ruche: kind, version: VERSION, clusterId, createdAt, salt: salt.toString('base64') };
   const header = Buffer.from(`${JSON.stringify(fields)}\n`);
   const key = await deriveKey(passphrase, salt);
   let associatedData: Uint8Array = header;
@@ -65,11 +69,12 @@ export async function* encryptBackup(
 export async function openBackup(
   bytes: AsyncIterable<Uint8Array>,
   passphrase: string,
+  kind: FileKind = 'backup',
 ): Promise<BackupMetadata & { readonly chunks: AsyncGenerator<Uint8Array> }> {
   const source = new ByteSource(bytes);
   const header = await source.readLine(MAX_HEADER_BYTES);
   const { ruche, version, clusterId, createdAt, salt } = parseHeader(header);
-  if (ruche !== 'backup' || typeof version !== 'number') throw caError('backup-unreadable');
+  if (ruche !== kind || typeof version !== 'number') throw caError('backup-unreadable');
   if (version !== VERSION) throw caError('backup-version', { version, supported: VERSION });
   if (typeof clusterId !== 'string' || typeof createdAt !== 'string' || typeof salt !== 'string')
     throw caError('backup-unreadable');

@@ -92,7 +92,8 @@ export function verifyInstructions(file: string, daemon: DaemonAddress, { passph
   return `It is encrypted with the swarm's current unlock key. To check it, run: ${unlockKey} | ${verify}`;
 }
 
-async function requireReadable(what: string, file: string): Promise<void> {
+/** Throws an error that calls the file `what`, unless it can be read. */
+export async function requireReadable(what: string, file: string): Promise<void> {
   try {
     await access(file, constants.R_OK);
   } catch (cause) {
@@ -103,7 +104,8 @@ async function requireReadable(what: string, file: string): Promise<void> {
   if ((await stat(file)).isDirectory()) throw new Error(`the ${what} ${file} is a directory; specify a file`);
 }
 
-async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
+/** Reads the passphrase of `--passphrase-file`. Throws if it is missing or empty. */
+export async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
   if (file === undefined)
     throw new Error('--passphrase-file is required: specify a file with the passphrase or unlock key, or - for stdin');
   if (file !== '-') await requireReadable('passphrase file', file);

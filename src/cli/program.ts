@@ -14,6 +14,7 @@ import { registerExplain } from './explain.ts';
 import { registerImage } from './image.ts';
 import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
+import { registerMigrate } from './migrate.ts';
 import { registerPortForward } from './port-forward.ts';
 import { createRoot } from './root.ts';
 import { registerStatus } from './status.ts';
@@ -41,6 +42,7 @@ export function createProgram(): Command {
   registerPortForward(program);
   registerAudit(program);
   registerBackup(program);
+  registerMigrate(program);
   registerDoctor(program);
   registerStatus(program);
   registerTop(program);

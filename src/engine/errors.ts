@@ -48,7 +48,7 @@ export const engineError = defineErrors({
   'engine-in-swarm-mode': {
     kind: 'conflict',
     message: ({ address }: { address: string }) =>
-      `the Docker Engine at ${address} is already in swarm mode; run "docker swarm leave" on it (with --force on the last manager), or use the embedded engine`,
+      `the Docker Engine at ${address} is already in swarm mode; run "docker swarm leave" on it (with --force on the last manager), or use the embedded engine; leaving deletes its services and secrets, so run "ruche migrate export" first`,
   },
   'engine-field-too-old': {
     kind: 'notImplemented',

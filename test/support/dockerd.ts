@@ -35,6 +35,8 @@ export interface Dockerd {
   readonly pid: number;
   /** Kills only the daemon with SIGKILL to simulate a crash. Its containers keep running. */
   crash(): Promise<void>;
+  /** Stops the daemon and its containers gracefully, as an init system would, and keeps their state. */
+  shutDown(): Promise<void>;
   /** Restarts the daemon with the same state. */
   restart(): Promise<void>;
   /** Suspends the daemon to simulate a hang. Resolves when it is suspended. */
@@ -52,14 +54,16 @@ export interface Dockerd {
  * @param network The namespace of the Ruche daemon that uses this engine, for tests with cluster networks. Defaults to
  *   a private one.
  * @param prepareDataRoot Runs before the engine starts, for example to mount a small file system. `stop` unmounts it.
+ * @param hostname The engine's own hostname, for a Swarm of several engines.
  */
 export async function startDockerd(
   name = 'e2e',
   network?: NetworkNamespace,
   prepareDataRoot?: (path: string) => Promise<void>,
+  hostname?: string,
 ): Promise<Dockerd> {
   const directory = await mkdtemp(join(tmpdir(), `ruche-docker-${name}-`));
-  const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network);
+  const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network, hostname);
   try {
     await prepareDataRoot?.(join(directory, 'data'));
     await dockerd.start();
@@ -77,11 +81,14 @@ class DockerdProcess implements Dockerd {
   /** Name of the parent cgroup, and of the network namespace if it is private. */
   readonly #namespace: string;
   readonly #network: NetworkNamespace | undefined;
+  readonly #wrapper: readonly string[];
   #process: ChildProcess | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(directory: string, namespace: string, network: NetworkNamespace | undefined) {
+  constructor(directory: string, namespace: string, network: NetworkNamespace | undefined, hostname?: string) {
     this.#network = network;
+    this.#wrapper =
+      hostname === undefined ? [] : ['unshare', '--uts', 'sh', '-c', 'hostname "$0" && exec "$@"', hostname];
     this.directory = directory;
     this.socket = join(directory, 'docker.sock');
     this.#namespace = namespace;
@@ -108,10 +115,19 @@ class DockerdProcess implements Dockerd {
   async restart(): Promise<void> {
     const log = await open(join(this.directory, 'dockerd.log'), 'a');
     // Use nsenter, because `ip netns exec` would hide the cgroup mounts from dockerd.
-    const inNamespace = [`--net=/run/netns/${this.#network?.name ?? this.#namespace}`, DOCKERD, ...this.#arguments()];
+    const inNamespace = [
+      `--net=/run/netns/${this.#network?.name ?? this.#namespace}`,
+      ...this.#wrapper,
+      DOCKERD,
+      ...this.#arguments(),
+    ];
     this.#process = spawn('nsenter', inNamespace, { stdio: ['ignore', log.fd, log.fd], detached: true });
     await log.close();
     await this.#waitUntilServing();
+  }
+
+  shutDown(): Promise<void> {
+    return terminate(this.#process, 'SIGTERM');
   }
 
   async crash(): Promise<void> {

@@ -43,7 +43,7 @@ const reviewedFields = {
 };
 
 const safeLabels = words(`ruche.dns.publish-unhealthy ruche.drain.order ruche.drain.timeout ruche.lb ruche.mesh
-  ruche.unreachable.timeout ruche.update.deadline ruche.volume.affinity`);
+  ruche.unreachable.timeout ruche.update.deadline ruche.volume.affinity ruche.volume.nodes`);
 const safeLogDrivers = words('default json-file local none');
 const safeLogOptions = words(`max-size max-file compress mode max-buffer-size ${LOG_ATTRIBUTE_OPTIONS.join(' ')}`);
 /** These limits let a process take scheduling priority over the node's own processes. */

@@ -6,7 +6,7 @@ import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } fr
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
 import { isAssigned, isLive, replaceTask, slotKeyOf, withObservedStatus } from '../tasks/index.ts';
-import { findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
+import { findDeclaredSite, findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
 import { Group } from './group.ts';
@@ -337,7 +337,10 @@ class Scheduler implements Loop {
  * slot, the node with the data, or another node with the same hostname.
  */
 function volumeWaitKeys(view: View, task: Task): readonly string[] {
-  const site = findVolumeSite(view, task.ServiceID, task.Slot) ?? findStartingSite(view, task.ServiceID, task.Slot);
+  const site =
+    findVolumeSite(view, task.ServiceID, task.Slot) ??
+    findDeclaredSite(view, task) ??
+    findStartingSite(view, task.ServiceID, task.Slot);
   const nodeKeys = site === undefined ? [] : [site.NodeID, hostnameOf(view, site)];
   return [task.ID, task.ServiceID, slotKeyOf(task), ...nodeKeys];
 }

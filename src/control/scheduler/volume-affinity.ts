@@ -15,7 +15,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { evictionPauseEnd } from '../eviction-pause/index.ts';
 import { isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
-import { findStartingSite, findVolumeSite } from '../volumes/index.ts';
+import { findDeclaredSite, findStartingSite, findVolumeSite } from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
 import { createEntry } from './node-set.ts';
@@ -51,13 +51,29 @@ export interface VolumeQuery {
 /** Decides how a pending task is placed. Returns `undefined` if it has no data to stay with. */
 export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan | undefined {
   const { service, task } = query;
-  if (volumeAffinityOf(service.Spec) === 'none') return undefined;
   const site = findVolumeSite(view, service.ID, task.Slot);
+  const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
+  if (declared !== undefined) return planForDeclaredSite(view, query, declared);
+  if (volumeAffinityOf(service.Spec) === 'none') return undefined;
   if (site !== undefined) return planForSite(view, query, site);
   // A slot that has not run yet has no data to wait for or to leave behind.
   const starting = findStartingSite(view, service.ID, task.Slot);
   const plan = starting && planForSite(view, query, starting);
   return plan?.kind === 'stay' || plan?.kind === 'stop-first' ? plan : undefined;
+}
+
+/** The first task of a slot never starts away from its declared data, whatever the affinity is. */
+function planForDeclaredSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {
+  const wait = (reason: string): VolumePlan => ({
+    kind: 'await-node',
+    site,
+    reason: `${reason}; see the label ruche.volume.nodes`,
+  });
+  const node = query.candidateOf(site.NodeID)?.node;
+  if (node === undefined) return wait('no node has this hostname');
+  if (node.Status.State === 'down') return wait('node is down');
+  const plan = planForSite(view, query, site);
+  return plan.kind === 'move' ? wait(plan.reason) : plan;
 }
 
 function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {

@@ -4,6 +4,7 @@ import {
   isTerminal,
   localVolumeMounts,
   type Node,
+  type NodeId,
   runningSince,
   type ServiceId,
   type Task,
@@ -37,6 +38,20 @@ export function findStartingSite(view: View, serviceId: ServiceId, slot: number)
   return newest && siteOf(view, newest);
 }
 
+/**
+ * Returns the site that the label `ruche.volume.nodes` declares for a task's slot. It applies until the slot has run. The node ID is
+ * empty if no node has the hostname.
+ */
+export function findDeclaredSite(view: View, task: Task): VolumeSite | undefined {
+  const hostnames = view.get('service', task.ServiceID)?.Spec.Labels?.['ruche.volume.nodes'];
+  const Hostname = hostnames?.split(',')[task.Internal.HasSlot ? task.Slot : task.Slot - 1]?.trim();
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  if (!Hostname || template === undefined) return undefined;
+  const nodes = view.byName('node', Hostname);
+  const node = nodes.find(({ Status }) => Status.State === 'ready') ?? nodes[0];
+  return { NodeID: node?.ID ?? ('' as NodeId), Hostname, Volumes: volumeNames(template, task, node), TaskVersion: 0 };
+}
+
 function siteOf(view: View, task: Task): VolumeSite | undefined {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (task.NodeID === undefined || template === undefined) return undefined;
@@ -67,12 +82,12 @@ export function hasRun(task: Task): boolean {
   return runningSince(task) !== undefined || task.Status.State === 'complete';
 }
 
-/** Reports whether a task's slot had an earlier task, which may have left data on a node. */
+/** Reports whether a task's slot may have data on a node, from an earlier task or according to its service. */
 export function hasSlotHistory(view: View, task: Task): boolean {
   const stored = view.get('volumeLocation', volumeLocationId(task.ServiceID, task.Slot));
   if (stored !== undefined && (task.Version.Index === 0 || task.Version.Index > stored.TaskVersion)) return true;
   for (const other of view.tasksOfSlot(task.ServiceID, task.Slot)) if (isNewer(task, other)) return true;
-  return false;
+  return findDeclaredSite(view, task) !== undefined;
 }
 
 /** Returns the names of a task's local volumes as its node expanded them. */

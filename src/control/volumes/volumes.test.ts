@@ -455,3 +455,22 @@ describe('exemptions', () => {
     expect(() => acceptServiceSpec(db(affinity('required')), 51)).toThrow('one of prefer, require, none');
   });
 });
+
+test('starts each slot on the node that ruche.volume.nodes names, and then follows the usual affinity', () => {
+  const world = new World();
+  world.addNode();
+  const second = world.addNode().ID;
+  const { ID } = world.createService(
+    web(3, { ...mounting(data), Labels: { 'ruche.volume.nodes': 'host2,host2,host3' } }),
+  );
+  const tasks = () => world.live(ID).toSorted((a, b) => a.Slot - b.Slot);
+  world.run(120);
+  expect(tasks().map(({ NodeID }) => NodeID)).toEqual([second, second, undefined]);
+  expect(tasks().map(errorOf)[2]).toMatch(/^waiting for host3.*no node has this hostname/);
+  const third = world.addNode().ID;
+  world.run(5);
+  expect(tasks().map(({ NodeID }) => NodeID)).toEqual([second, second, third]);
+  world.setState(third, 'down');
+  world.run(120);
+  expect(tasks().map(errorOf)[2]).toMatch(/^data left on host3/);
+});

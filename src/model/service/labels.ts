@@ -103,6 +103,12 @@ export const serviceLabels = {
     description:
       'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
   },
+  'ruche.volume.nodes': {
+    type: 'text',
+    default: 'none',
+    description:
+      'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
+  },
 } as const satisfies Readonly<Record<string, LabelRule>>;
 
 type Rules = Readonly<Record<string, LabelRule>>;

@@ -97,6 +97,11 @@ function attachmentWarnings(spec: ServiceSpec): readonly string[] {
 }
 
 function affinityWarnings(spec: ServiceSpec): readonly string[] {
+  const hasSlotData = localVolumeMounts(spec.TaskTemplate).length > 0 && serviceModeKind(spec).startsWith('replicated');
+  if (spec.Labels?.['ruche.volume.nodes'] !== undefined && !hasSlotData)
+    return [
+      'ruche.volume.nodes has no effect, because it needs a replicated service with a writable, named local volume',
+    ];
   if (volumeAffinityOf(spec) !== 'require' || localVolumeMounts(spec.TaskTemplate).length > 0) return [];
   // Global tasks never move.
   if (serviceModeKind(spec).startsWith('global')) return [];

@@ -1,0 +1,133 @@
+import type { Static, TSchema } from 'typebox';
+import { RucheError } from '../base/index.ts';
+import {
+  acceptNetworkSpec,
+  acceptServiceSpec,
+  checkEffective,
+  DOCKER_SOCKETS,
+  decodeJson,
+  describeVolumes,
+  findUnsupportedField,
+  isEncrypted,
+  isJob,
+  localVolumeMounts,
+  type NetworkSpec,
+  networkCreateSchema,
+  serviceSpecSchema,
+} from '../model/index.ts';
+import { hostnameOf, type Inventory, type SourceService } from './inventory.ts';
+import { isReadable } from './secrets.ts';
+
+const API_MINOR = 51;
+
+/** An `error` prevents the import of its object. A `note` is a difference that may need attention. */
+export interface Finding {
+  readonly level: 'error' | 'note';
+  readonly kind: 'swarm' | 'node' | 'network' | 'secret' | 'service';
+  readonly name: string;
+  readonly message: string;
+}
+
+type Remark = readonly [Finding['level'], string];
+
+/** Lists what would fail or differ in Ruche, errors first. It applies the same validation as a manager. */
+export function checkInventory(inventory: Inventory): Finding[] {
+  const findings: Finding[] = [];
+  const add = (kind: Finding['kind'], name: string | undefined, ...remarks: Remark[]) =>
+    findings.push(...remarks.map(([level, message]) => ({ level, kind, name: name ?? '', message })));
+  if (inventory.settings.length > 0)
+    add('swarm', 'settings', [
+      'note',
+      `Set these options on the new cluster yourself: ${inventory.settings.join(' ')}`,
+    ]);
+  for (const node of inventory.nodes) {
+    if (node.Description?.Platform?.OS === 'windows')
+      add('node', hostnameOf(node), ['note', 'It runs Windows, so it cannot join a Ruche cluster.']);
+    if (node.Status.State !== 'ready')
+      add('node', hostnameOf(node), ['note', 'It is not ready. Its tasks may have moved away from their data.']);
+  }
+  for (const network of inventory.networks) add('network', network.Name, ...checkNetwork(network));
+  for (const secret of inventory.secrets.filter((each) => !isReadable(each)))
+    add('secret', secret.Name, [
+      'note',
+      'It has a driver or a template, so it cannot be exported. Create it in the new cluster before the import.',
+    ]);
+  for (const service of inventory.services)
+    add('service', service.spec.Name, ...checkService(service), ...checkVolumes(service, inventory));
+  return findings.sort((a, b) => a.level.localeCompare(b.level));
+}
+
+function* checkNetwork(network: NetworkSpec): Generator<Remark> {
+  yield* validate(networkCreateSchema, network, (spec) =>
+    checkEffective(acceptNetworkSpec(spec, API_MINOR, () => true)),
+  );
+  if (isEncrypted(network))
+    yield ['note', 'Ruche encrypts it with WireGuard instead of IPsec, which needs other firewall ports.'];
+  if (network.ConfigFrom?.Network)
+    yield ['note', `Each node needs the config-only network ${network.ConfigFrom.Network}.`];
+  if (network.Attachable)
+    yield ['note', 'Standalone containers are not migrated. Create those that use this network again.'];
+}
+
+function* checkService({ spec, isUpdating }: SourceService): Generator<Remark> {
+  const unsupported = findUnsupportedField(JSON.parse(JSON.stringify(spec), (_, value) => value ?? undefined));
+  if (unsupported !== undefined) yield ['error', `Ruche does not support ${unsupported}.`];
+  else yield* validate(serviceSpecSchema, spec, (decoded) => acceptServiceSpec(decoded, API_MINOR));
+  if (isUpdating) yield ['note', 'Its update is unfinished. After the import, all tasks have the newest spec.'];
+  if (isJob(spec)) yield ['note', 'A job runs when it is created, so it is imported only with --run-jobs.'];
+  const { ContainerSpec, LogDriver, Placement } = spec.TaskTemplate ?? {};
+  if (LogDriver?.Name && !/^(json-file|local|none|syslog|gelf|fluentd|journald)$/.test(LogDriver.Name))
+    yield ['note', `The log driver ${LogDriver.Name} needs nodes that use the Docker Engine.`];
+  if (JSON.stringify(Placement ?? {}).includes('engine.labels.'))
+    yield ['note', 'Its placement uses engine labels. On a new machine, set them in the "labels" of the daemon.'];
+  for (const { Type, Source = '', ReadOnly, VolumeOptions } of ContainerSpec?.Mounts ?? []) {
+    const driver = VolumeOptions?.DriverConfig?.Name || 'local';
+    if (DOCKER_SOCKETS.some((socket) => socket === Source)) yield ['note', `${Source} will serve Ruche's API.`];
+    else if (driver !== 'local') yield ['note', `Its nodes need the volume plugin ${driver}.`];
+    else if (Type === 'bind' || (Source !== '' && ReadOnly))
+      yield [
+        'note',
+        `The mount of ${Source} does not affect its placement. Every node that its constraints allow needs that content.`,
+      ];
+  }
+}
+
+function* checkVolumes({ spec, slots }: SourceService, { nodes }: Inventory): Generator<Remark> {
+  const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);
+  if (names.length === 0) return;
+  const volumes = describeVolumes(names);
+  const isRenumbered = spec.Mode?.Replicated === undefined || slots.some(({ slot }, at) => slot !== at + 1);
+  if (/\.(Node|Service)\.ID\b/.test(volumes) || (isRenumbered && /\.Task\.Slot\b/.test(volumes)))
+    yield ['error', `IDs and slot numbers change, so its tasks would not find ${volumes}. Move this service by hand.`];
+  const hosts = nodes.filter(({ ID }) => slots.some(({ nodeId }) => nodeId === ID)).map(hostnameOf);
+  yield [
+    'note',
+    hosts.length > 0
+      ? `The data in ${volumes} is on ${hosts.join(', ')}. Its tasks will start there.`
+      : `No task shows which node has ${volumes}. Add a constraint before it runs again.`,
+  ];
+}
+
+function* validate<T extends TSchema>(
+  schema: T,
+  spec: object,
+  accept: (decoded: Static<T>) => unknown,
+): Generator<Remark> {
+  try {
+    const decoded = decodeJson(schema, JSON.stringify(spec));
+    accept(decoded);
+    for (const path of droppedFields(spec, decoded, ''))
+      yield ['note', `Ruche does not know the field ${path.slice(1)} and ignores it.`];
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    yield ['error', `Ruche rejects it: ${error.message}`];
+  }
+}
+
+/** A newer Docker Engine can have fields that decoding drops. */
+function droppedFields(source: unknown, decoded: unknown, path: string): string[] {
+  if (typeof source !== 'object' || source === null) return source && decoded === undefined ? [path] : [];
+  return Object.entries(source).flatMap(([key, value]) =>
+    droppedFields(value, (decoded as Record<string, unknown> | undefined)?.[key], `${path}.${key}`),
+  );
+}

@@ -1,0 +1,125 @@
+import { isJob, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
+import { checkInventory } from './check.ts';
+import { hostnameOf, type Inventory, type SourceNode, type SourceService } from './inventory.ts';
+
+export interface ImportOptions {
+  /** The hostnames of the new nodes, by the hostnames of the nodes that they replace. Other nodes keep their names. */
+  readonly renames: ReadonlyMap<string, string>;
+  /** The names of services and networks to leave out. */
+  readonly skip: readonly string[];
+  readonly runsJobs: boolean;
+  /** Whether the user has copied the volumes to the nodes that cannot have them otherwise. */
+  readonly hasCopiedVolumes: boolean;
+}
+
+/** The nodes of the new cluster, and the IDs of its other objects by name. */
+export type Target = { readonly nodes: readonly SourceNode[] } & Readonly<
+  Record<'networks' | 'secrets' | 'configs' | 'services', Map<string | undefined, string>>
+>;
+
+export interface ImportPlan {
+  /** The new node for the ID of each old node that has one. */
+  readonly nodes: ReadonlyMap<string | undefined, SourceNode>;
+  /** The services to create. Their secrets and configs still have the old IDs. */
+  readonly services: readonly ServiceSpec[];
+  /** The reasons why the import must not start. */
+  readonly problems: readonly string[];
+}
+
+/** Maps an export to the nodes of a cluster. This is a pure function. Services that already exist are left out. */
+export function planImport(source: Inventory, target: Target, options: ImportOptions): ImportPlan {
+  const { renames, skip } = options;
+  const problems = [...unknownNames(source, target, options)];
+  const ready = Map.groupBy(
+    target.nodes.filter(({ Status }) => Status.State === 'ready'),
+    hostnameOf,
+  );
+  const nodes = new Map<string | undefined, SourceNode>();
+  for (const old of source.nodes) {
+    const [node, other] = ready.get(renames.get(hostnameOf(old)) ?? hostnameOf(old)) ?? [];
+    if (other !== undefined) problems.push(`Several nodes are named ${hostnameOf(other)}. Give each its own hostname.`);
+    if (node !== undefined) nodes.set(old.ID, node);
+  }
+  const services = source.services.filter(
+    ({ spec }) =>
+      !target.services.has(spec.Name) && !skip.includes(spec.Name ?? '') && (options.runsJobs || !isJob(spec)),
+  );
+  const networks = source.networks.filter(({ Name = '' }) => !target.networks.has(Name) && !skip.includes(Name));
+  for (const { level, kind, name, message } of checkInventory({ ...source, services, networks }))
+    if (level === 'error')
+      problems.push(`The ${kind} ${name} cannot be imported. To leave it out, add --skip ${name}. ${message}`);
+  for (const service of services) {
+    problems.push(...dataProblems(service, source, nodes, options));
+    for (const { SecretName } of service.spec.TaskTemplate?.ContainerSpec?.Secrets ?? [])
+      if (!target.secrets.has(SecretName) && !source.secrets.some(({ Name, Data }) => Name === SecretName && Data))
+        problems.push(
+          `The export does not have the value of the secret ${SecretName}. Create it with "docker secret create".`,
+        );
+  }
+  return {
+    nodes,
+    services: services.map((service) => place(service, nodes, renames)),
+    problems: [...new Set(problems)],
+  };
+}
+
+function* unknownNames(source: Inventory, target: Target, { renames, skip }: ImportOptions): Generator<string> {
+  for (const [from, to] of renames) {
+    if (!source.nodes.some((node) => hostnameOf(node) === from))
+      yield `The export has no node named ${from}. Correct --node.`;
+    if (!target.nodes.some((node) => hostnameOf(node) === to))
+      yield `This cluster has no node named ${to}. Correct --node.`;
+  }
+  const names = [...source.networks, ...source.services.map(({ spec }) => spec)].map(({ Name }) => Name);
+  for (const name of skip)
+    if (!names.includes(name)) yield `The export has no service or network named ${name}. Correct --skip.`;
+}
+
+/** A database that starts on an empty volume initializes it, so the import waits until the data is known to be in place. */
+function* dataProblems(
+  { spec, slots }: SourceService,
+  source: Inventory,
+  nodes: ImportPlan['nodes'],
+  options: ImportOptions,
+): Generator<string> {
+  if (localVolumeMounts(spec.TaskTemplate).length === 0) return;
+  for (const old of source.nodes.filter(({ ID }) => slots.some(({ nodeId }) => nodeId === ID))) {
+    const [node, name] = [nodes.get(old.ID), hostnameOf(old)];
+    if (node === undefined)
+      yield `The data of ${spec.Name} is on ${name}, which is not a ready node of this cluster. Join it, or name its replacement with --node ${name}=NEW.`;
+    else if (!options.hasCopiedVolumes && !isSameEngine(old, node))
+      yield `The data of ${spec.Name} is on ${name}, but ${hostnameOf(node)} has another address or engine. Copy the volumes to it, and add --volumes-copied.`;
+  }
+}
+
+function isSameEngine(old: SourceNode, node: SourceNode): boolean {
+  // Swarm can report 0.0.0.0 as the address of its leader.
+  const addressOf = ({ ManagerStatus, Status }: SourceNode) =>
+    ManagerStatus?.Addr.replaceAll(/^\[|]?:\d+$/g, '') ?? Status.Addr;
+  const isEmbedded = ({ Description }: SourceNode) => Description?.Engine?.EngineVersion?.includes('+ruche') === true;
+  return addressOf(old) === addressOf(node) && isEmbedded(old) === isEmbedded(node);
+}
+
+/** Rewrites the constraints that name a node, and tells the scheduler where the data of each slot is. */
+function place(
+  { spec, slots }: SourceService,
+  nodes: ImportPlan['nodes'],
+  renames: ImportOptions['renames'],
+): ServiceSpec {
+  const { Placement } = spec.TaskTemplate ?? {};
+  const Constraints = Placement?.Constraints?.map((constraint) =>
+    constraint
+      .replace(/(?<=^\s*node\.id\s*[=!]=\s*)\S+/i, (id) => nodes.get(id)?.ID ?? id)
+      .replace(/(?<=^\s*node\.hostname\s*[=!]=\s*)\S+/i, (name) => renames.get(name) ?? name),
+  );
+  const hosts = slots.map(({ nodeId }) => nodes.get(nodeId)?.Description?.Hostname ?? '');
+  const hasData =
+    hosts.some(Boolean) &&
+    localVolumeMounts(spec.TaskTemplate).length > 0 &&
+    serviceModeKind(spec).startsWith('replicated');
+  return {
+    ...spec,
+    ...(hasData && { Labels: { ...spec.Labels, 'ruche.volume.nodes': hosts.join(',') } }),
+    ...(Constraints && { TaskTemplate: { ...spec.TaskTemplate, Placement: { ...Placement, Constraints } } }),
+  };
+}
