@@ -89,3 +89,12 @@ test.each([
 ])('rejects the backup settings %j', (settings, message) => {
   expect(() => parseConfiguration(JSON.stringify(settings), 'ruche.json')).toThrow(message);
 });
+
+test.for<[object, string]>([
+  [{ logDriver: 'gelf' }, 'requires the log option gelf-address'],
+  [{ logOptions: { 'max-file': 3 } }, 'an object of strings'],
+  [{ logOptions: { 'syslog-address': 'tcp://a' } }, 'the json-file driver supports'],
+  [{ engine: 'docker', logDriver: 'syslog' }, "the Docker Engine's daemon.json"],
+])('rejects the log defaults %j', ([settings, reason]) => {
+  expect(() => parseConfiguration(JSON.stringify(settings), 'f')).toThrow(reason);
+});

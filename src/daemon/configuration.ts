@@ -1,7 +1,15 @@
 import { readFile } from 'node:fs/promises';
 import { secureListener } from '../api/index.ts';
 import { messageOf, RucheError } from '../base/index.ts';
-import { nearestName, parseAddress, parseDuration, parseGenericResources, parsePrefix } from '../model/index.ts';
+import {
+  LOG_DRIVERS,
+  logOptionsProblem,
+  nearestName,
+  parseAddress,
+  parseDuration,
+  parseGenericResources,
+  parsePrefix,
+} from '../model/index.ts';
 import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
@@ -41,6 +49,11 @@ interface Field {
 
 const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== '';
 const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isNonEmptyString);
+const isStringMap = (value: unknown): value is Readonly<Record<string, string>> =>
+  typeof value === 'object' &&
+  value !== null &&
+  !Array.isArray(value) &&
+  Object.values(value).every((entry) => typeof entry === 'string');
 /** Accepts RFC 1123 hostnames, and also underscores, which some hosts use. */
 const isHostname = (value: unknown): boolean =>
   typeof value === 'string' &&
@@ -141,6 +154,8 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
       Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
   defaultNetwork: oneOf('bridge', 'bridge', 'none'),
+  logDriver: oneOf('json-file', ...LOG_DRIVERS, 'none'),
+  logOptions: { default: {}, expected: 'an object of strings, such as {"max-file": "3"}', accepts: isStringMap },
   logLevel: oneOf('info', 'error', 'warn', 'info', 'debug'),
 };
 
@@ -196,7 +211,7 @@ export function parseConfiguration(text: string, file: string, flags: FlagValues
     values.set(key, entry.value);
   }
   problems.push(...validateTlsPaths(file, values), ...validateListeners(values));
-  problems.push(...validateBackupPaths(file, values));
+  problems.push(...validateBackupPaths(file, values), ...validateLogDefaults(file, values));
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
@@ -254,6 +269,22 @@ function validateBackupPaths(file: string, values: ReadonlyMap<string, unknown>)
   return paths
     .filter((key) => !isSet(key))
     .map((key) => daemonError('configuration-value-invalid', { file, key, expected: `set when "${other}" is set` }));
+}
+
+/** Checks the log options against the log driver and the engine, unless a value has already been reported as invalid. */
+function validateLogDefaults(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
+  const invalid = (reason: string) => [daemonError('configuration-log-defaults-invalid', { file, reason })];
+  if (values.get('engine') === 'docker' && (values.has('logDriver') || values.has('logOptions')))
+    return invalid(
+      `they apply to the embedded engine; set "log-driver" and "log-opts" in the Docker Engine's daemon.json`,
+    );
+  const name = values.get('logDriver') ?? fields.logDriver.default;
+  const options = values.get('logOptions') ?? {};
+  if (!isStringMap(options)) return [];
+  if (name === 'none' && Object.keys(options).length > 0) return invalid('the driver none has no options');
+  const driver = LOG_DRIVERS.find((known) => known === name);
+  const problem = driver && logOptionsProblem(driver, options);
+  return problem === undefined ? [] : invalid(problem);
 }
 
 /** Checks for TCP listeners without TLS, unless a related value has already been reported as invalid. */

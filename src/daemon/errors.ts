@@ -41,6 +41,11 @@ export const daemonError = defineErrors({
     message: ({ path, directory }: { path: string; directory: string }) =>
       `the directory for socket ${path} does not exist; run "mkdir -p ${directory}", or choose another path with --socket ("socket" in the configuration)`,
   },
+  'configuration-log-defaults-invalid': {
+    kind: 'invalid',
+    message: ({ file, reason }: { file: string; reason: string }) =>
+      `${file}: cannot use "logDriver" and "logOptions": ${reason}`,
+  },
   'configuration-problems': {
     kind: 'invalid',
     message: ({ problems }: { problems: string }) =>

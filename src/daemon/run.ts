@@ -139,7 +139,10 @@ async function start(
 
   const backups = scheduleBackups(swarm, context, shutdown);
   if (metricsServer !== undefined)
-    shutdown.add('readiness', metricsServer.attach({ swarm, backups, engine: node.info }));
+    shutdown.add(
+      'readiness',
+      metricsServer.attach({ swarm, backups, engine: node.info, logCounters: node.logCounters }),
+    );
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });

@@ -223,7 +223,21 @@ export {
   serviceLabels,
 } from './service/labels.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
-export { fileLogOptionsProblem, LOG_ATTRIBUTE_OPTIONS, parseLogFlag, parseLogSize } from './service/log-options.ts';
+export {
+  isShippingLogDriver,
+  type LogAddress,
+  parseLogAddress,
+  parseSyslogFacility,
+  type ShippingLogDriver,
+} from './service/log-address.ts';
+export {
+  LOG_ATTRIBUTE_OPTIONS,
+  LOG_DRIVERS,
+  type LogDriver,
+  logOptionsProblem,
+  parseLogFlag,
+  parseLogSize,
+} from './service/log-options.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,

@@ -1,4 +1,5 @@
 import type { Clock, Random, Stopwatch } from '../base/index.ts';
+import type { LogDriver } from '../model/index.ts';
 import type { Schedule } from '../rpc/index.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
 
@@ -41,6 +42,10 @@ export interface NodeConfig {
   readonly publishAddresses: readonly string[];
   /** The network of a standalone container that names none, on the embedded engine. */
   readonly defaultNetwork: 'bridge' | 'none';
+  /** The log driver of containers that name none, on the embedded engine. */
+  readonly logDriver: LogDriver | 'none';
+  /** The default options of containers that use `logDriver`. */
+  readonly logOptions: Readonly<Record<string, string>>;
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 

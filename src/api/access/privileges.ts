@@ -45,7 +45,9 @@ const reviewedFields = {
 const safeLabels = words(`ruche.dns.publish-unhealthy ruche.drain.order ruche.drain.timeout ruche.lb ruche.mesh
   ruche.unreachable.timeout ruche.update.deadline ruche.volume.affinity ruche.volume.nodes`);
 const safeLogDrivers = words('default json-file local none');
-const safeLogOptions = words(`max-size max-file compress mode max-buffer-size ${LOG_ATTRIBUTE_OPTIONS.join(' ')}`);
+/** The options of collectors are not safe, because the daemon connects to their addresses and reads their files as root. */
+const safeLogOptions = words(`max-size max-file compress cache-max-size cache-max-file cache-compress mode
+  max-buffer-size ${LOG_ATTRIBUTE_OPTIONS.join(' ')}`);
 /** These limits let a process take scheduling priority over the node's own processes. */
 const priorityLimits = words('rtprio nice');
 /** The usual ports of the Docker API, the managers, the metrics and the DNS server. */

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import type { EngineInfo, SwarmMembership } from '../../api/index.ts';
 import type { Cancel } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { BackupSchedule, MemberReport } from '../../node/index.ts';
+import type { BackupSchedule, MemberReport, NodeEngine } from '../../node/index.ts';
 import type { Commit } from '../../store/index.ts';
 import type { Log } from '../log.ts';
 import { backupMetrics } from './backup-metrics.ts';
@@ -11,6 +11,7 @@ import { clusterMetrics } from './cluster-metrics.ts';
 import { dockerMetrics } from './docker-metrics.ts';
 import type { Histogram } from './histogram.ts';
 import { createMonitoringServer } from './http.ts';
+import { logMetrics } from './log-metrics.ts';
 import type { Metrics } from './metrics.ts';
 import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
@@ -30,6 +31,7 @@ export interface MonitoredComponents {
     watchCommits(listener: (commit: Commit) => void): Cancel;
   };
   readonly engine: { info(signal: AbortSignal): Promise<EngineInfo> };
+  readonly logCounters?: NodeEngine['logCounters'];
 }
 
 export interface MetricsServerOptions {
@@ -138,6 +140,7 @@ export class MetricsServer {
       ...clusterMetrics(input),
       ...dockerMetrics(input),
       ...usageMetrics(input),
+      ...logMetrics(components?.logCounters),
       ...backupMetrics(components?.backups?.report()),
     ]);
   }

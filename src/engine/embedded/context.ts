@@ -10,6 +10,8 @@ import type { FileWorker } from './host/file-worker.ts';
 import type { HostInfo } from './host/host-info.ts';
 import type { Launcher } from './host/launcher.ts';
 import type { ImageSource } from './image-source.ts';
+import type { LogDefaults } from './logs/settings.ts';
+import type { LogShipping } from './logs/shipping/log-shipping.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
 import type { Runc } from './runtime/runc.ts';
@@ -43,6 +45,8 @@ export interface EngineContext {
   readonly cgroups: Cgroups;
   readonly exits: ExitDirectory;
   readonly events: EventHub;
+  readonly logDefaults: LogDefaults | undefined;
+  readonly logShipping: LogShipping;
   readonly startLimiter: Semaphore;
   readonly autoRemover: AutoRemover;
   readonly restarter: Restarter;

@@ -12,6 +12,8 @@ import { FileWorker } from './host/file-worker.ts';
 import { type HostInfo, readHostInfo } from './host/host-info.ts';
 import { Launcher } from './host/launcher.ts';
 import type { ImageSource } from './image-source.ts';
+import { checkLogDefaults, type LogDefaults } from './logs/settings.ts';
+import { LogShipping } from './logs/shipping/log-shipping.ts';
 import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';
 import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
@@ -36,6 +38,8 @@ export interface EmbeddedEngineOptions {
   readonly version: string;
   /** Engine labels for the node description, each as `key=value`. */
   readonly labels?: readonly string[];
+  /** Defaults to `json-file` without options. */
+  readonly logDefaults?: LogDefaults;
   readonly resolveBindSource?: ResolveBindSource;
   /** The parent cgroup of all containers. Each engine on a host needs its own. */
   readonly cgroupParent?: string;
@@ -50,10 +54,12 @@ export function maxConcurrentStarts(host: Pick<HostInfo, 'cpus'>): number {
 
 /** Inspects the host, creates the engine's directories, and kills launchers left over from a previous daemon. */
 export async function createContext(options: EmbeddedEngineOptions): Promise<EngineContext> {
-  const { stateDirectory, runDirectory, clock } = options;
+  const { stateDirectory, runDirectory, clock, logDefaults } = options;
+  checkLogDefaults(logDefaults);
   const directories = {
     containers: join(stateDirectory, 'containers'),
     exits: join(stateDirectory, 'exit'),
+    shipping: join(stateDirectory, 'log-shipping'),
     runc: join(runDirectory, 'runc'),
   };
   await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
@@ -95,6 +101,8 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     cgroups,
     exits: new ExitDirectory(directories.exits, directories.runc),
     events: new EventHub(clock, options.log),
+    logDefaults,
+    logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log: options.log }),
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
     autoRemover: new AutoRemover(),
     restarter: new Restarter(),

@@ -57,6 +57,7 @@ import { describeNode, type HostFeatures, toHostFeatures } from './host/api-info
 import type { ResolvedImage } from './image-source.ts';
 import type { Images } from './images/images.ts';
 import { readLog } from './logs/reader.ts';
+import type { LogShippingCounters } from './logs/shipping/log-shipping.ts';
 
 /** The interval between checks for killed monitors and missed exits. One sweep takes 20 µs per container. */
 const SWEEP_INTERVAL_MS = 5_000;
@@ -82,6 +83,8 @@ export interface EmbeddedEngine extends LocalEngine {
   ): Promise<ProgramResult>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
   openBuilder(images: Images, directory: string): Promise<Builder>;
+  /** The live counters of the log drivers that have a collector. */
+  readonly logCounters: LogShippingCounters;
   /** The host's cgroup and security features. */
   readonly host: HostFeatures;
   /** The runtime components and their versions. */
@@ -110,6 +113,7 @@ const RESOLVED = Promise.resolve();
 class EmbeddedEngineImpl implements EmbeddedEngine {
   readonly kind = 'embedded';
   readonly startParallelism: number;
+  readonly logCounters: LogShippingCounters;
   readonly #context: EngineContext;
   readonly #execs: ExecTable;
   readonly #health: HealthMonitor;
@@ -120,6 +124,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   constructor(context: EngineContext, { version, labels = [] }: Pick<EmbeddedEngineOptions, 'version' | 'labels'>) {
     this.#context = context;
+    this.logCounters = context.logShipping.counters;
     this.#version = version;
     this.#labels = labels;
     this.#execs = new ExecTable(context);
@@ -132,6 +137,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await volumes.load();
     await this.#execs.recover();
     await recover(this.#context);
+    await this.#context.logShipping.recover(this.#context.containers.all());
     this.#context.networking = await openNetworking?.(this);
     await restoreSandboxes(this.#context);
     exits.watch(
@@ -395,6 +401,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await this.#context.autoRemover.close();
     // Wait for in-flight operations, so that nothing writes to the journal afterward.
     await Promise.all(containers.map((container) => container.lock.run(async () => undefined)));
+    await this.#context.logShipping.close();
     await this.#context.files.close();
     // The launcher must exit first, because it is a member of the cgroups that are removed next.
     await this.#context.launcher.close();

@@ -112,6 +112,10 @@ export const embeddedError = defineErrors({
     kind: 'invalid',
     message: () => "can't create 'AutoRemove' container with restart policy",
   },
+  'log-shipping-failed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `cannot send to the log collector: ${reason}`,
+  },
   'container-logs-unreadable': {
     kind: 'notImplemented',
     message: () => 'configured logging driver does not support reading',

@@ -14,3 +14,4 @@ export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';
 export type { ImageRunConfig, ImageSource, ResolvedImage } from './image-source.ts';
+export type { LogShippingCounters } from './logs/shipping/log-shipping.ts';

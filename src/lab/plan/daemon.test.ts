@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { testLab } from '../../../test/support/lab/plan.ts';
-import { checkDaemonSettings, hostCommand, hostConfiguration } from './daemon.ts';
+import { checkDaemonSettings, dockerEngineConfiguration, hostCommand, hostConfiguration } from './daemon.ts';
 import { matchesSpec } from './lab.ts';
 
 const lab = testLab(1, { cpus: 2, memoryBytes: 1024 });
@@ -43,4 +43,15 @@ test('rejects every daemon setting that the lab would overwrite', () => {
   for (const engine of ['embedded', 'docker'] as const)
     for (const key of Object.keys(JSON.parse(hostConfiguration({ ...lab, engine }, host, {}))))
       expect(() => checkDaemonSettings({ ...lab, daemonSettings: { [key]: '' } })).toThrow(`the lab sets "${key}"`);
+});
+
+test("gives the default log driver to a host's Docker Engine instead of its daemon", () => {
+  const configured = {
+    ...lab,
+    engine: 'docker',
+    daemonSettings: { logDriver: 'syslog', logOptions: { tag: 'a' } },
+  } as const;
+  expect(hostConfiguration(configured, host, {})).not.toMatch(/logDriver|logOptions/);
+  const { dockerd } = dockerEngineConfiguration(configured, host, 'owner', {});
+  expect(JSON.parse(dockerd)).toMatchObject({ 'log-driver': 'syslog', 'log-opts': { tag: 'a' } });
 });

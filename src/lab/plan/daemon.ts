@@ -34,12 +34,14 @@ export function checkDaemonSettings({ daemonSettings = {} }: LabSpec): void {
 /** Returns the configuration file for a host's daemon. `common` contains the settings shared by all lab daemons. */
 export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<string, unknown>>): string {
   const { socket, state, run, bootIdFile, dockerSocket } = hostPaths(lab, host);
+  // A Docker Engine gets the log settings in its own configuration.
+  const docker = { engine: 'docker', dockerSocket, logDriver: undefined, logOptions: undefined };
   const hostSettings = {
     socket,
     stateDirectory: state,
     runDirectory: run,
     bootIdFile,
-    ...(lab.engine === 'docker' ? { engine: 'docker', dockerSocket } : { sharedImages: imagesDirectory(lab) }),
+    ...(lab.engine === 'docker' ? docker : { sharedImages: imagesDirectory(lab) }),
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,
   };
@@ -76,6 +78,8 @@ export function dockerEngineConfiguration(
     'cgroup-parent': `/${owner}`,
     'insecure-registries': settings.insecureRegistries,
     'registry-mirrors': settings.registryMirrors,
+    'log-driver': settings.logDriver,
+    'log-opts': settings.logOptions,
   };
   return { containerd: `${containerd.join('\n')}\n`, dockerd: `${JSON.stringify(dockerd, undefined, 2)}\n` };
 }

@@ -1,7 +1,7 @@
 import { modelError } from '../errors.ts';
 import { parseAddress } from '../network/address.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
-import { fileLogOptionsProblem } from './log-options.ts';
+import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
@@ -45,7 +45,7 @@ export function checkFeasible(spec: ServiceSpec): void {
 
 /** The options of other drivers, and of the node's default driver, are left for the node to check. */
 function checkLogDriver({ Name, Options = {} }: NonNullable<TaskSpec['LogDriver']>): void {
-  const problem = Name === 'json-file' || Name === 'local' ? fileLogOptionsProblem(Options) : undefined;
+  const problem = Name === 'json-file' || Name === 'local' ? logOptionsProblem(Name, Options) : undefined;
   if (problem !== undefined) rejectSpec(`TaskSpec: ${problem}`);
 }
 

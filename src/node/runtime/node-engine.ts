@@ -1,5 +1,6 @@
 import type { AgentNetwork } from '../../agent/index.ts';
 import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
+import type { LogShippingCounters } from '../../engine/embedded/index.ts';
 import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
@@ -16,6 +17,8 @@ export interface NodeEngine {
   /** The engine's data for `docker info` and `docker version`. */
   readonly info: Pick<EngineInfoPort, 'info' | 'watchEvents'>;
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
+  /** Undefined for a Docker Engine, which ships logs itself. */
+  readonly logCounters?: LogShippingCounters;
   readonly network: AgentNetwork;
   /** Sets the client that attaches standalone containers to swarm networks, or `undefined` outside a swarm. */
   readonly useAttachments?: (port: AttachmentPort | undefined) => void;

@@ -61,6 +61,21 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
 
   test('registry builds, pushes and deploys an image', () => follow('registry'));
   test('dockercoins scales, updates and rolls back', () => follow('dockercoins'));
+  test('logging collects the logs of all nodes, also after an outage', async ({ onTestFinished }) => {
+    // This example needs its own lab, because it changes the log driver of every container.
+    const shared = swarm;
+    const own = await LabSwarm.up(
+      `logging-${process.pid}`,
+      { managers: 1, workers: 1 },
+      '--daemon-config=examples/logging/daemon.json',
+    );
+    swarm = own;
+    onTestFinished(() => {
+      swarm = shared;
+      return own.down();
+    });
+    await follow('logging');
+  });
   test('traefik routes by host name', () => follow('traefik'));
   test('postgres keeps its data and restores a backup', requiresPostgres, () => follow('postgres'));
   test('monitoring has data for every panel, and alerts when a node dies', () => follow('monitoring', checkQueries));

@@ -161,8 +161,8 @@ test('rejects reading logs with the none driver, and names unsupported drivers a
   expect(() => engine.logs(id, { stdout: true, stderr: true, follow: false }, stepTimeout())).toThrow(
     'configured logging driver does not support reading',
   );
-  await expect(runToCompletion('true', {}, 'syslog')).rejects.toThrow(
-    /--log-driver syslog \(HostConfig.LogConfig.Type\)/,
+  await expect(runToCompletion('true', {}, 'splunk')).rejects.toThrow(
+    /--log-driver splunk \(HostConfig.LogConfig.Type\)/,
   );
   await expect(runToCompletion('true', { color: 'x' })).rejects.toThrow('unknown log option color');
 });

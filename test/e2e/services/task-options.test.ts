@@ -301,12 +301,11 @@ describe.each(engineKinds)('task options on the %s engine', (engine) => {
     await expect.poll(() => received).toContain('up');
     const LogDriver = { Name: 'syslog', Options: { 'syslog-address': `unix://${socket}`, tag: 'shipped' } };
     const response = await create('syslog', { ContainerSpec: { Args: ['echo', 'hello'] }, LogDriver });
-    if (engine === 'docker') {
-      expect(response).toMatchObject({ Warnings: null });
-      await expect.poll(() => received, { timeout: START_TIMEOUT_MS }).toMatch(/shipped\[\d+\]: hello/);
-    } else {
-      expect(response).toMatchObject({ Warnings: [expect.stringContaining('no node has the log driver syslog')] });
-      expect((await waitForTask('syslog', ({ Err }) => Err !== undefined)).Err).toContain('missing plugin');
-    }
+    expect(response).toMatchObject({ Warnings: null });
+    await expect.poll(() => received, { timeout: START_TIMEOUT_MS }).toMatch(/shipped\[\d+\]: hello/);
+    expect(await create('loki', { LogDriver: { Name: 'loki' } })).toMatchObject({
+      Warnings: [expect.stringContaining('no node has the log driver loki')],
+    });
+    expect((await waitForTask('loki', ({ Err }) => Err !== undefined)).Err).toContain('missing plugin');
   });
 });

@@ -7,7 +7,7 @@ export function driverWarnings(view: View, spec: ServiceSpec, previous?: Service
   const driver = spec.TaskTemplate?.LogDriver?.Name;
   if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
     warnings.push(
-      `no node has the log driver ${driver}, so the tasks will stay pending: use json-file or local, or add a node whose Docker Engine has this driver`,
+      `no node has the log driver ${driver}, so the tasks will stay pending: use a driver that docker info lists, or add a node whose Docker Engine has this driver`,
     );
   return warnings;
 }

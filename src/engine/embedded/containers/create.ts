@@ -87,14 +87,18 @@ async function newRecord(
     user,
     stopSignal: create.StopSignal || config.StopSignal || 'SIGTERM',
     mounts: [],
-    log: logSettings(create.HostConfig?.LogConfig, {
-      id,
-      name,
-      imageId: image.id,
-      imageName: create.Image,
-      labels: { ...config.Labels, ...create.Labels },
-      env: inspectEnvironment(config.Env ?? [], create.Env ?? []),
-    }),
+    log: logSettings(
+      create.HostConfig?.LogConfig,
+      {
+        id,
+        name,
+        imageId: image.id,
+        imageName: create.Image,
+        labels: { ...config.Labels, ...create.Labels },
+        env: inspectEnvironment(config.Env ?? [], create.Env ?? []),
+      },
+      context.logDefaults,
+    ),
     state: { kind: 'creating' },
   };
 }

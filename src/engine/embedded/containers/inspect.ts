@@ -193,7 +193,7 @@ function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     ...requested,
     NetworkMode: effectiveNetworkMode(record),
     RestartPolicy: { Name: restartPolicyName(config), MaximumRetryCount: config.RestartPolicy?.MaximumRetryCount ?? 0 },
-    LogConfig: { Type: record.log.driver, Config: config.LogConfig?.Config ?? {} },
+    LogConfig: { Type: record.log.driver, Config: { ...record.log.inherited, ...config.LogConfig?.Config } },
   };
 }
 

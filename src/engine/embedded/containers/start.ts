@@ -6,6 +6,7 @@ import { identify, killNow, processArguments, readIfExists } from '../../../os/i
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { ignoreMissing, pathExists } from '../host/path-exists.ts';
+import type { LogFile } from '../logs/files.ts';
 import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
 import { isHelperProcess } from '../runtime/runc.ts';
@@ -48,12 +49,16 @@ export async function removeRunFiles(context: EngineContext, container: Containe
   await context.volumes.unmount(container.record);
 }
 
+/** Starts to rotate a running container's log, and to ship it if its driver has a collector. */
 export async function startLogRotation(context: EngineContext, container: Container): Promise<void> {
   const { log, id } = container.record;
   container.logRotator?.stop();
   container.logRotator = undefined;
   if (log.driver === 'none') return;
-  container.logRotator = new LogRotator(container.logDirectory, log, (cause) =>
+  // The shipper must know its position before a file expires.
+  if (log.shipping !== undefined) await context.logShipping.start(container);
+  const onExpire = (file: LogFile) => context.logShipping.expire(id, file);
+  container.logRotator = new LogRotator(container.logDirectory, { ...log, onExpire }, (cause) =>
     context.log.warn({ container: id, cause }, 'failed to rotate container log'),
   );
   await container.logRotator.start();

@@ -142,6 +142,7 @@ export async function discard(context: EngineContext, container: Container): Pro
   const hadRun = state.kind !== 'created' && state.kind !== 'exited';
   if (hadRun || container.needsCleanup) await cleanUpRun(context, container, state.kind === 'starting');
   container.markRemoving();
+  if (container.record.log.shipping !== undefined) await context.logShipping.release(container);
   await context.journal.remove(id);
   await context.volumes.release(id);
   context.images.release(id);

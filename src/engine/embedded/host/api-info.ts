@@ -1,5 +1,5 @@
 import type { NodeDescription } from '../../../model/index.ts';
-import { LOG_DRIVERS } from '../logs/settings.ts';
+import { LOG_DRIVERS } from '../../../model/index.ts';
 import type { HostInfo } from './host-info.ts';
 
 /** The host's cgroup and security features, as reported to API clients. */

@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { type FileHandle, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
+import { ifExists } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
 import { ignoreMissing } from '../host/path-exists.ts';
 
@@ -27,6 +29,22 @@ export interface LogFile extends LogFileId {
 /** Returns the path of a file's compressed copy. It includes the original's inode, so that the file keeps its ID. */
 export function compressedPath({ path, sequence, inode }: LogFile): string {
   return join(dirname(path), `log.${sequence}.${inode}.gz`);
+}
+
+/** Returns a file's uncompressed size in bytes, or 0 if it no longer exists. */
+export function contentSize(file: LogFile): number {
+  const size = statSync(file.path, { throwIfNoEntry: false })?.size;
+  if (size !== undefined) return size;
+  const descriptor = ifExists(() => openSync(compressedPath(file), 'r'));
+  if (descriptor === undefined) return 0;
+  try {
+    // A gzip file ends with the size of its content.
+    const trailer = Buffer.alloc(4);
+    readSync(descriptor, trailer, 0, 4, Math.max(0, fstatSync(descriptor).size - 4));
+    return trailer.readUInt32LE();
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>

@@ -151,7 +151,7 @@ function watchIfExists(directory: string, onChange: (event: WatchEventType) => v
 type Change = 'written' | 'other';
 
 /** Wakes a follower when the log directory changes or the container exits. */
-class ChangeNotifier {
+export class ChangeNotifier {
   readonly #cleanups: Array<() => void> = [];
   #change: Change | undefined;
   #wake: (() => void) | undefined;

@@ -15,7 +15,10 @@ import { systemErrorCode } from '../../errors.ts';
 import { compressedPath, type LogFile, listNumberedFiles } from './files.ts';
 import type { LogSettings } from './settings.ts';
 
-type Retention = Pick<LogSettings, 'maxFiles' | 'compress'>;
+interface Retention extends Pick<LogSettings, 'maxFiles' | 'compress'> {
+  /** Called before a file is deleted. */
+  readonly onExpire?: (file: LogFile) => void;
+}
 
 /**
  * Retains the older files of a running container's log.
@@ -69,8 +72,10 @@ export class LogRotator {
       this.#sequence++;
       // Stat the link, because the file may have been replaced since. A stale inode would cause a second link.
       this.#retained.push({ path, sequence: this.#sequence, inode: statSync(path, { bigint: true }).ino });
-      for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles)))
+      for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles))) {
+        this.#retention.onExpire?.(old);
         for (const oldPath of [old.path, compressedPath(old)]) rmSync(oldPath, { force: true });
+      }
       this.#queueCompression(this.#retained.at(-2));
     } catch (cause) {
       this.#onError(cause);

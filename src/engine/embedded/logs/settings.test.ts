@@ -32,3 +32,28 @@ test.each([
 ])('rejects the option %s=%s by name', (name, value) => {
   expect(() => settings({ [name]: value })).toThrow(name);
 });
+
+test("applies the node's default options only to containers with its default driver", () => {
+  const node = { driver: 'syslog', options: { 'syslog-address': 'tcp://[::1]', tag: 'node' } } as const;
+  for (const Type of ['', 'syslog'])
+    expect(logSettings({ Type, Config: { tag: 'own' } }, container, node).shipping).toMatchObject({
+      address: { protocol: 'tcp', host: '::1', port: 514 },
+      tag: 'own',
+    });
+  expect(logSettings({ Type: 'local' }, container, node)).toEqual(settings({}, 'local'));
+});
+
+test.for<[string, Record<string, string>, string]>([
+  ['gelf', {}, 'requires the log option gelf-address'],
+  ['gelf', { 'gelf-address': 'udp://host' }, 'udp://HOST:PORT'],
+  ['gelf', { 'gelf-address': 'tcp://host:1', 'gelf-compression-type': 'gzip' }, 'require a udp:// address'],
+  ['syslog', { 'syslog-address': 'unixgram:///a!!EXEC:id' }, 'invalid value'],
+  ['syslog', { 'syslog-address': 'tcp://host', 'syslog-tls-ca-cert': '/ca' }, 'require a tcp+tls:// address'],
+  ['syslog', { 'syslog-facility': '24' }, 'a number from 0 to 23'],
+  ['syslog', { tag: 'a\n<0>forged' }, 'no control characters'],
+  ['fluentd', { 'fluentd-address': 'host:65536' }, 'invalid value'],
+  ['journald', { 'journald-address': 'unixgram:///run/other' }, 'unknown log option'],
+  ['journald', { 'cache-disabled': 'true' }, 'shipped from the cache'],
+])('rejects the driver %s with %j', ([driver, options, reason]) => {
+  expect(() => settings(options, driver)).toThrow(reason);
+});

@@ -226,7 +226,7 @@ test('creates anonymous volumes for paths declared by the container or the image
 describe('unsupported fields are rejected with their CLI flag name', () => {
   test.each([
     [{ HostConfig: { Runtime: 'kata' } }, '--runtime kata (HostConfig.Runtime) is not'],
-    [{ HostConfig: { LogConfig: { Type: 'syslog' } } }, '--log-driver syslog (HostConfig.LogConfig.Type) is not'],
+    [{ HostConfig: { LogConfig: { Type: 'splunk' } } }, '--log-driver splunk (HostConfig.LogConfig.Type) is not'],
     [{ HostConfig: { UnknownField: [1] } }, 'HostConfig.UnknownField is not'],
   ])('%j', (create, text) => {
     // Clients send fields that the engine's request type does not declare.

@@ -1,6 +1,6 @@
+import { LOG_DRIVERS } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
-import { LOG_DRIVERS } from '../logs/settings.ts';
 
 /** The `HostConfig` fields that the engine supports. */
 const supportedFields = new Set([

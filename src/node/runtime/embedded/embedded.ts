@@ -56,6 +56,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     log,
     version,
     labels: configuration.labels,
+    logDefaults: { driver: configuration.logDriver, options: configuration.logOptions },
     resolveBindSource,
     cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
@@ -88,6 +89,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
         };
       },
     },
+    logCounters: engine.logCounters,
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
     network,

@@ -4,6 +4,7 @@ import { release } from 'node:os';
 import type { EngineInfo } from '../../../api/index.ts';
 import type { Images } from '../../../engine/embedded/images/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import { LOG_DRIVERS } from '../../../model/index.ts';
 import type { NodeConfig } from '../../context.ts';
 
 /** The engine answers from memory, so a longer delay means that it is hung. */
@@ -37,7 +38,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
       Volume: node.Engine?.Plugins?.filter(({ Type }) => Type === 'Volume').map(({ Name }) => Name),
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
-      Log: ['json-file', 'local', 'none'],
+      Log: [...LOG_DRIVERS, 'none'].sort(),
     },
     MemoryLimit: true,
     SwapLimit: engine.host.canLimitSwap,
@@ -50,7 +51,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     OomKillDisable: false,
     Debug: configuration.logLevel === 'debug',
     SystemTime: new Date(now).toISOString(),
-    LoggingDriver: 'json-file',
+    LoggingDriver: configuration.logDriver,
     CgroupDriver: 'cgroupfs',
     CgroupVersion: String(engine.host.cgroupVersion),
     KernelVersion: release(),

@@ -1,0 +1,117 @@
+import { createSocket } from 'node:dgram';
+import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
+import { readFile, stat } from 'node:fs/promises';
+import { connect as connectPlain, isIP, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import { unreachable } from '../../../../base/index.ts';
+import { parseLogFlag } from '../../../../model/index.ts';
+import { embeddedError } from '../../errors.ts';
+import type { DatagramRelays } from './datagram-relays.ts';
+import type { EncodedBatch } from './formats.ts';
+import type { ShippingSettings } from './target.ts';
+
+/** A bundle of all public root certificates has about 200 KiB. */
+const MAX_PEM_BYTES = 1_048_576;
+/** Only this much of a collector's response is kept. An acknowledgment has 30 bytes. */
+const MAX_RESPONSE_BYTES = 256;
+
+/** A connection to a collector. Its calls must not overlap, and the caller limits their duration. */
+export interface Connection {
+  send(batch: EncodedBatch): Promise<void>;
+  /** Resolves when the collector has read everything, as far as the protocol can tell. Nothing can be sent afterward. */
+  confirm(): Promise<void>;
+}
+
+/** Connects to a collector. The connection is released when `signal` aborts. */
+export async function connect(
+  { address, options }: ShippingSettings,
+  relays: DatagramRelays,
+  signal: AbortSignal,
+): Promise<Connection> {
+  switch (address.protocol) {
+    case 'unixgram':
+      return { send: ({ frames }) => relays.send(address.path, frames), confirm: async () => undefined };
+    case 'udp':
+      return openUdp(address.host, address.port, signal);
+    case 'unix':
+    case 'tcp':
+      return openStream(connectPlain({ ...address, noDelay: true }), 'connect', signal);
+    case 'tls': {
+      const { host, port } = address;
+      const tls = { host, port, ...(isIP(host) === 0 && { servername: host }), ...(await tlsOptions(options)) };
+      signal.throwIfAborted();
+      return openStream(connectTls(tls), 'secureConnect', signal);
+    }
+    default:
+      return unreachable(address);
+  }
+}
+
+async function tlsOptions(options: ShippingSettings['options']): Promise<ConnectionOptions> {
+  return {
+    ca: await readPem(options['syslog-tls-ca-cert']),
+    cert: await readPem(options['syslog-tls-cert']),
+    key: await readPem(options['syslog-tls-key']),
+    rejectUnauthorized: parseLogFlag(options['syslog-tls-skip-verify'] ?? '') !== true,
+  };
+}
+
+/** A service chooses the path. Devices, pipes and files in /proc report a size of 0, and reading them may never end. */
+async function readPem(path: string | undefined): Promise<Buffer | undefined> {
+  if (path === undefined) return undefined;
+  const { size } = await stat(path);
+  if (size === 0 || size > MAX_PEM_BYTES)
+    throw embeddedError('log-shipping-failed', { reason: `${path} is not a PEM file` });
+  return readFile(path);
+}
+
+/**
+ * A successful write only means that the kernel has the data. A collector closes its side after it has read the end of
+ * the stream, so an orderly close confirms the data. If the collector exits with unread data, the connection is reset.
+ */
+async function openStream(socket: Socket, readyEvent: string, signal: AbortSignal): Promise<Connection> {
+  const closed = new AbortController();
+  let response = '';
+  signal.addEventListener('abort', () => socket.destroy());
+  const onClose = () => closed.abort(embeddedError('log-shipping-failed', { reason: 'the connection was closed' }));
+  socket.on('error', (cause) => closed.abort(cause));
+  socket.on('close', onClose);
+  socket.on('data', (bytes: Buffer) => {
+    response = (response + bytes.toString('latin1')).slice(-MAX_RESPONSE_BYTES);
+  });
+  const next = (event: string) =>
+    once(socket, event, { signal: closed.signal }).catch(() => Promise.reject(closed.signal.reason));
+  await next(readyEvent);
+  return {
+    async send({ frames, ack }) {
+      closed.signal.throwIfAborted();
+      if (!socket.write(Buffer.concat(frames))) await next('drain');
+      while (ack !== undefined && !response.includes(ack)) await next('data');
+    },
+    async confirm() {
+      socket.end();
+      await next('end');
+    },
+  };
+}
+
+/** The socket is connected, so it reports an error if the collector's host says that the port is closed. */
+async function openUdp(host: string, port: number, signal: AbortSignal): Promise<Connection> {
+  const { address, family } = await lookup(host, { order: 'ipv4first' });
+  signal.throwIfAborted();
+  const socket = createSocket({ type: family === 6 ? 'udp6' : 'udp4', signal });
+  const failed = new AbortController();
+  socket.on('error', (cause) => failed.abort(cause));
+  socket.connect(port, address);
+  await once(socket, 'connect', { signal });
+  const sendFrame = (frame: Buffer) =>
+    new Promise<void>((resolve, reject) => socket.send(frame, (error) => (error ? reject(error) : resolve())));
+  return {
+    async send({ frames }) {
+      failed.signal.throwIfAborted();
+      await Promise.all(frames.map(sendFrame));
+    },
+    confirm: async () => failed.signal.throwIfAborted(),
+  };
+}
