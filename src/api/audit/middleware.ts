@@ -33,6 +33,7 @@ const recordedParameters = [
   'tag',
   'path',
   'port',
+  'node',
   'signal',
   'rollback',
   'rotateWorkerToken',

@@ -6,12 +6,15 @@ import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith, type Handler, type Route, unboundedRoute } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
+import { findObject } from '../swarm/lookup.ts';
+import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
 import { forward } from './forward.ts';
 import { type ContainerLocator, subjectOf } from './locator.ts';
 
-/** Makes a route for one container or exec instance work for the tasks of all nodes. Other routes are unchanged. */
+/** Makes a route for containers, exec instances or volumes work for all nodes. Other routes are unchanged. */
 export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, route: Route): Route {
+  if (route.resource === 'volume') return withNodeParameter(ports, route);
   const subject = subjectOf(route);
   if (subject === undefined) return route;
   const isStream = isStreamingEndpoint(route);
@@ -44,6 +47,19 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
     handle: (exchange) => serve(exchange, handle),
     ...(upgrade && { upgrade: (exchange, body) => serve(exchange, () => upgrade(exchange, body), body) }),
   };
+}
+
+/** Sends a request to the node that its `node` parameter names. */
+function withNodeParameter(ports: ApiPorts, route: Route): Route {
+  const handle: Handler = (exchange) => {
+    const reference = exchange.query.get('node');
+    if (reference === null || exchange.caller.kind === 'node') return route.handle(exchange);
+    const { ID } = findObject(requireManager(ports.swarm).view(), 'node', reference);
+    const membership = ports.swarm.membership();
+    if ('nodeId' in membership && membership.nodeId === ID) return route.handle(exchange);
+    return forward(ports, ID, exchange, { isStream: false, upgradeBody: undefined, onStreamEnd: () => undefined });
+  };
+  return { ...route, handle };
 }
 
 function createdId(response: ApiResponse): string {

@@ -101,6 +101,7 @@ const namedSummary = named('NamedSummary', {
   Stack: stack,
   Version: version,
 });
+export type NamedSummary = Type.Static<typeof namedSummary>;
 
 export const feedKinds = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;
 export type FeedKind = (typeof feedKinds)[number];
