@@ -1,33 +1,39 @@
 import './styles/main.css';
-import { QueryClientProvider, useMutation, useQuery } from '@tanstack/react-query';
+import { QueryClientProvider, useQuery } from '@tanstack/react-query';
 import { useEffect } from 'react';
 import { createRoot } from 'react-dom/client';
-import { Link, Route, Router, Switch, useLocation } from 'wouter';
-import { Badge, Boundary, Empty, Failure, Loading, NotFound, Notice } from './components/basics.tsx';
-import { Icon, type IconName } from './components/icon.tsx';
+import { Route, Router, Switch, useLocation } from 'wouter';
+import { Boundary, Empty, Loading, NotFound, Notice, Page } from './components/basics.tsx';
 import { LabNotices } from './components/lab.tsx';
-import { isLab, queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
+import { queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
 import { followFeed, useCluster } from './data/cluster.ts';
-import { clock, number } from './data/format.ts';
-import { fetchSession, loginFromAddress, logOut } from './data/session.ts';
+import { clock } from './data/format.ts';
+import { denial, fetchSession, loginFromAddress } from './data/session.ts';
+import { restoreTheme } from './data/theme.ts';
 import type { UserInfo } from './data/types.ts';
+import { sectionOf } from './navigation/sections.ts';
+import { Sidebar } from './navigation/sidebar.tsx';
+import { Audit } from './pages/audit.tsx';
 import { Login } from './pages/login.tsx';
 import { ClusterMap } from './pages/map.tsx';
+import { NetworkPage, Networks } from './pages/networks.tsx';
 import { NodePage, Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
+import { PayloadPage, Payloads } from './pages/payloads.tsx';
 import { ServicePage, TaskPage } from './pages/service.tsx';
 import { Services, StackPage } from './pages/services.tsx';
+import { Tokens } from './pages/tokens.tsx';
+import { Account, UserPage, Users } from './pages/users.tsx';
+import { Volumes } from './pages/volumes.tsx';
 
-const { style } = document.documentElement;
-style.colorScheme = localStorage.getItem('theme') ?? '';
-
-function switchTheme(): void {
-  const isDark = style.colorScheme ? style.colorScheme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
-  style.colorScheme = isDark ? 'light' : 'dark';
-  localStorage.setItem('theme', style.colorScheme);
-}
-
-function Pages() {
+function Pages({ user }: { user: UserInfo }) {
+  const section = sectionOf(useLocation()[0]);
+  if (section?.group === 'Access' && denial.admin())
+    return (
+      <Page title={section.label}>
+        <Empty title="You may not see this page">{denial.admin()}</Empty>
+      </Page>
+    );
   return (
     <Switch>
       <Route path="/" component={Overview} />
@@ -38,6 +44,18 @@ function Pages() {
       <Route path="/tasks/:id/:tab?">{({ id, tab }) => <TaskPage id={id} tab={tab} />}</Route>
       <Route path="/nodes" component={Nodes} />
       <Route path="/nodes/:id">{({ id }) => <NodePage id={id} />}</Route>
+      <Route path="/networks" component={Networks} />
+      <Route path="/networks/:name">{({ name }) => <NetworkPage name={name} />}</Route>
+      <Route path="/secrets">{() => <Payloads kind="secret" />}</Route>
+      <Route path="/secrets/:name">{({ name }) => <PayloadPage kind="secret" name={name} />}</Route>
+      <Route path="/configs">{() => <Payloads kind="config" />}</Route>
+      <Route path="/configs/:name">{({ name }) => <PayloadPage kind="config" name={name} />}</Route>
+      <Route path="/volumes" component={Volumes} />
+      <Route path="/users" component={Users} />
+      <Route path="/users/:name">{({ name }) => <UserPage name={name} />}</Route>
+      <Route path="/tokens" component={Tokens} />
+      <Route path="/audit" component={Audit} />
+      <Route path="/account">{() => <Account user={user} />}</Route>
       <Route>
         <NotFound what="page" />
       </Route>
@@ -45,51 +63,31 @@ function Pages() {
   );
 }
 
+/** Starts each page at its top, for the eye and for the keyboard. */
+function enterPage(main: HTMLElement | null): void {
+  main?.focus({ preventScroll: true });
+  scrollTo(0, 0);
+}
+
 function Shell({ user }: { user: UserInfo }) {
-  const { isLoaded, outage, leader, nodes, services } = useCluster();
+  const { isLoaded, outage, leader } = useCluster();
   const [path] = useLocation();
   const hasRole = user.Grants.length > 0;
-  const logout = useMutation({ mutationFn: logOut });
   useEffect(() => {
     const stop = new AbortController();
     if (hasRole) void followFeed(stop.signal);
     return () => stop.abort();
   }, [hasRole]);
   const isStale = isLoaded && (outage !== undefined || leader === undefined);
-  const item = (href: string, section: RegExp, icon: IconName, label: string, amount?: number) => (
-    <Link href={href} aria-current={section.test(path) && 'page'}>
-      <Icon name={icon} />
-      {label}
-      {isLoaded && amount !== undefined && <small>{number(amount)}</small>}
-    </Link>
-  );
   return (
     <div className="shell">
-      <aside>
-        <div className="brand">Ruche{isLab && <span className="tag">lab</span>}</div>
-        <nav aria-label="Main">
-          {item('/', /^\/$/, 'overview', 'Overview')}
-          {item('/map', /^\/map/, 'map', 'Cluster map')}
-          {item('/services', /^\/(services|stacks|tasks)/, 'services', 'Services', services.length)}
-          {item('/nodes', /^\/nodes/, 'nodes', 'Nodes', nodes.length)}
-        </nav>
-        <div>{isLoaded && <Badge tone={isStale ? 'warn' : 'good'} label={isStale ? 'Stale' : 'Live'} />}</div>
-        <div className="account">
-          <div>
-            <strong>{user.Name}</strong>
-            <br />
-            <small>{[...new Set(user.Grants.map(({ Role }) => Role))].join(', ')}</small>
-          </div>
-          <button type="button" className="quiet" title="Switch theme" aria-label="Switch theme" onClick={switchTheme}>
-            <Icon name="theme" />
-          </button>
-          <button type="button" className="quiet" title="Log out" aria-label="Log out" onClick={() => logout.mutate()}>
-            <Icon name="logout" />
-          </button>
-        </div>
-      </aside>
-      <main className={isStale ? 'stack stale' : 'stack'} key={path.split('/', 3).join('/')}>
-        <Failure error={logout.error} />
+      <Sidebar user={user} isStale={isStale} />
+      <main
+        ref={enterPage}
+        tabIndex={-1}
+        className={isStale ? 'stack stale' : 'stack'}
+        key={path.split('/', 3).join('/')}
+      >
         {outage && (
           <Notice tone="warn">
             The connection to the manager was lost at {clock(outage.since)} ({outage.reason}).{' '}
@@ -101,11 +99,7 @@ function Shell({ user }: { user: UserInfo }) {
           <Notice tone="warn">The manager has no leader. This data may be stale, and changes are not possible.</Notice>
         )}
         <LabNotices />
-        {hasRole ? (
-          <Boundary>{isLoaded ? <Pages /> : <Loading />}</Boundary>
-        ) : (
-          <Empty title="You have no role yet">Ask an administrator for one.</Empty>
-        )}
+        {hasRole ? <Boundary>{isLoaded ? <Pages user={user} /> : <Loading />}</Boundary> : <Account user={user} />}
       </main>
     </div>
   );
@@ -136,6 +130,7 @@ function render(loginError?: Error): void {
   );
 }
 
+restoreTheme();
 // A login link that is pasted into an open dashboard changes only the fragment.
 addEventListener('hashchange', () => location.hash.startsWith('#code=') && location.reload());
 // Another tab has logged in or out.

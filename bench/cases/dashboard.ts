@@ -130,7 +130,7 @@ async function measureViewers(
     for await (const chunk of response.iterator({ destroyOnReturn: false })) if (chunk.includes('"Type":"sync"')) break;
     response.resume();
   };
-  for (let viewer = 0; viewer < viewers; viewer++) await read('feed?kinds=node,service,task');
+  for (let viewer = 0; viewer < viewers; viewer++) await read('feed');
   const poll = async (_: unknown, viewer: number) => {
     await delay((viewer * WINDOW_MS) / 2 / viewers);
     await Promise.all([read('status'), read('usage'), delay(WINDOW_MS / 2)]);

@@ -1,11 +1,50 @@
 import { useMutation } from '@tanstack/react-query';
-import { createContext, type ReactNode, use, useId, useRef, useState } from 'react';
+import { createContext, type ReactNode, use, useEffect, useId, useRef, useState } from 'react';
 import { createPortal } from 'react-dom';
 import { sentence } from '../data/format.ts';
 import { Command, Failure, Notice } from './basics.tsx';
 import { Icon, type IconName } from './icon.tsx';
 
-const CloseContext = createContext<(() => void) | undefined>(undefined);
+export const CloseContext = createContext<(() => void) | undefined>(undefined);
+
+/** A modal dialog that is open while it is rendered. */
+export function Dialog({
+  title,
+  kind,
+  onClose,
+  children,
+}: {
+  title: string;
+  kind?: 'palette';
+  onClose: () => void;
+  children: ReactNode;
+}) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [show] = useState(() => (element: HTMLDialogElement | null) => {
+    dialog.current = element;
+    element?.showModal();
+  });
+  const close = () => dialog.current?.close();
+  return createPortal(
+    <dialog ref={show} className={kind} closedby={kind && 'any'} aria-label={title} onClose={onClose}>
+      {kind === undefined && <h2>{title}</h2>}
+      <CloseContext value={close}>{children}</CloseContext>
+      <button type="button" className="quiet close" aria-label="Close" onClick={close}>
+        <Icon name="bad" />
+      </button>
+    </dialog>,
+    document.body,
+  );
+}
+
+let requested: { title: string; path: string } | undefined;
+
+/** Presses the button of the `Action` with this title, as soon as the current page shows it. */
+export function requestAction(title: string): void {
+  requested = { title, path: location.pathname };
+  // The previous page may have an action with the same title, so it must be gone first.
+  setTimeout(() => dispatchEvent(new Event('action-requested')));
+}
 
 interface ActionProps {
   label: string;
@@ -21,17 +60,25 @@ interface ActionProps {
 /** A button that opens a dialog. A disabled button can still be focused, so that its reason can be read. */
 export function Action({ label, subject, denied, icon, kind, children }: ActionProps) {
   const [isOpen, setOpen] = useState(false);
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [show] = useState(() => (element: HTMLDialogElement | null) => {
-    dialog.current = element;
-    element?.showModal();
-  });
+  const button = useRef<HTMLButtonElement>(null);
   const id = useId();
   const title = `${label} ${subject}`.trim();
+  useEffect(() => {
+    const press = () => {
+      if (requested?.title !== title || requested.path !== location.pathname) return;
+      requested = undefined;
+      button.current?.focus();
+      button.current?.click();
+    };
+    press();
+    addEventListener('action-requested', press);
+    return () => removeEventListener('action-requested', press);
+  }, [title]);
   return (
     <span className="action">
       <button
         type="button"
+        ref={button}
         className={kind}
         aria-label={title}
         aria-disabled={denied !== undefined}
@@ -46,44 +93,48 @@ export function Action({ label, subject, denied, icon, kind, children }: ActionP
           {denied}
         </span>
       )}
-      {isOpen &&
-        createPortal(
-          <dialog ref={show} aria-label={title} onClose={() => setOpen(false)}>
-            <h2>{title}</h2>
-            <CloseContext value={() => dialog.current?.close()}>{children}</CloseContext>
-            <button type="button" className="quiet close" aria-label="Close" onClick={() => dialog.current?.close()}>
-              <Icon name="bad" />
-            </button>
-          </dialog>,
-          document.body,
-        )}
+      {isOpen && (
+        <Dialog title={title} onClose={() => setOpen(false)}>
+          {children}
+        </Dialog>
+      )}
     </span>
   );
 }
 
-interface ConfirmProps {
+interface ConfirmProps<Result> {
   verb: string;
   /** The equivalent CLI command. */
   command: string;
-  run: () => Promise<unknown>;
+  run: () => Promise<Result>;
+  /** Replaces the form after a success. */
+  result?: (result: Result) => ReactNode;
   isDestructive?: boolean;
   isDisabled?: boolean;
   children: ReactNode;
 }
 
 /** The form inside an `Action`. It closes the dialog after `run`, unless there is an error or a warning to read. */
-export function Confirm({ verb, command, run, isDestructive, isDisabled, children }: ConfirmProps) {
+export function Confirm<Result>({
+  verb,
+  command,
+  run,
+  result,
+  isDestructive,
+  isDisabled,
+  children,
+}: ConfirmProps<Result>) {
   const close = use(CloseContext);
-  const {
-    mutate,
-    data: warnings,
-    error,
-    isPending,
-  } = useMutation({
-    mutationFn: async () => ((await run()) as { Warnings?: string[] | null } | undefined)?.Warnings ?? [],
-    onSuccess: ({ length }) => length === 0 && close?.(),
+  const warningsOf = (response: unknown) => (response as { Warnings?: string[] | null } | undefined)?.Warnings ?? [];
+  const { mutate, data, error, isPending } = useMutation({
+    mutationFn: run,
+    onSuccess: (response) => !result && warningsOf(response).length === 0 && close?.(),
+    // Some forms contain passwords, which must not stay in the cache.
+    gcTime: 0,
   });
-  if (warnings?.length)
+  if (result && data !== undefined) return <div className="stack">{result(data)}</div>;
+  const warnings = warningsOf(data);
+  if (warnings.length > 0)
     return (
       <div className="stack">
         The change was applied.
@@ -107,8 +158,8 @@ export function Confirm({ verb, command, run, isDestructive, isDisabled, childre
         <small>Equivalent command</small>
         <Command text={command} />
       </div>
-      <Failure error={error} />
       <footer className="row">
+        <Failure error={error} />
         <button type="button" onClick={close}>
           {isPending ? 'Hide' : 'Cancel'}
         </button>

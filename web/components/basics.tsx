@@ -3,7 +3,7 @@ import { Component, type ReactNode, Suspense, useEffect, useState } from 'react'
 import { Link, useSearchParams } from 'wouter';
 import { ago, number, sentence } from '../data/format.ts';
 import type { State, Tone } from '../data/states.ts';
-import { Icon } from './icon.tsx';
+import { Icon, type IconName } from './icon.tsx';
 
 type Parent<Props = unknown> = Props & { children?: ReactNode };
 
@@ -49,7 +49,7 @@ export function Page({
           </div>
           <p className="muted">{about}</p>
         </div>
-        <div className="row">{actions}</div>
+        {actions && <div className="row actions">{actions}</div>}
       </header>
       {children}
     </>
@@ -108,6 +108,27 @@ export function Empty({ title, children }: Parent<{ title: string }>) {
     </div>
   );
 }
+
+/** Fills a page that has no objects yet, and suggests a command. */
+export function Blank({ icon, title, command, children }: Parent<{ icon: IconName; title: string; command: string }>) {
+  return (
+    <div className="card empty blank">
+      <span className="hexagon">
+        <Icon name={icon} />
+      </span>
+      <h2>{title}</h2>
+      {children}
+      <Command text={command} />
+    </div>
+  );
+}
+
+export const NameLink = ({ kind, name }: { kind: 'network' | 'secret' | 'config' | 'user'; name: string }) => (
+  <Link className="name" href={`/${kind}s/${name}`}>
+    <Icon name={kind} />
+    {name}
+  </Link>
+);
 
 export function NotFound({ what }: { what: string }) {
   return (
@@ -185,13 +206,23 @@ export function Ago({ time }: { time: string }) {
   );
 }
 
-export function Command({ text }: { text: string }) {
+export function Command({ text, noun = 'command' }: { text: string; noun?: string }) {
   const copy = useMutation({ mutationFn: (value: string) => navigator.clipboard.writeText(value) });
   return (
     <>
       <div className="command">
-        <code>{text}</code>
-        <button type="button" className="quiet" aria-label="Copy the command" onClick={() => copy.mutate(text)}>
+        <code>
+          {Array.from(text.matchAll(/(\S+)|\s+/g), ({ 0: part, 1: word, index }) =>
+            word ? (
+              <span key={index} className="word">
+                {word}
+              </span>
+            ) : (
+              part
+            ),
+          )}
+        </code>
+        <button type="button" className="quiet" aria-label={`Copy the ${noun}`} onClick={() => copy.mutate(text)}>
           <Icon name={copy.isSuccess && copy.variables === text ? 'good' : 'copy'} />
         </button>
       </div>
@@ -252,12 +283,14 @@ export function Table<Row extends { ID: string }>({
   rows,
   columns,
   empty,
+  step = PAGE_ROWS,
 }: {
   rows: readonly Row[];
   columns: Record<string, (row: Row) => ReactNode>;
   empty: string;
+  step?: number;
 }) {
-  const [limit, setLimit] = useState(PAGE_ROWS);
+  const [limit, setLimit] = useState(step);
   if (rows.length === 0) return <p className="empty">{empty}</p>;
   return (
     <>
@@ -266,16 +299,23 @@ export function Table<Row extends { ID: string }>({
           <thead>
             <tr>
               {Object.keys(columns).map((heading) => (
-                <th key={heading}>{heading}</th>
+                <th key={heading} data-heading={heading}>
+                  {heading}
+                </th>
               ))}
             </tr>
           </thead>
           <tbody>
             {rows.slice(0, limit).map((row) => (
               <tr key={row.ID}>
-                {Object.entries(columns).map(([heading, cell]) => (
-                  <td key={heading}>{cell(row)}</td>
-                ))}
+                {Object.entries(columns).map(([heading, cell]) => {
+                  const content = cell(row);
+                  return (
+                    <td key={heading} data-heading={heading} className={content === '–' ? 'none' : undefined}>
+                      {content}
+                    </td>
+                  );
+                })}
               </tr>
             ))}
           </tbody>

@@ -13,6 +13,16 @@ const paths = {
   isolate: 'M9 7H7a5 5 0 0 0 0 10h1M16 7h1a5 5 0 0 1 0 10h-2M14 3l-4 18',
   theme: 'M20 14A8.5 8.5 0 1 1 10 4a7 7 0 0 0 10 10z',
   logout: 'M10 4H4v16h6M10 12h11M17 8l4 4-4 4',
+  network: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4',
+  secret: 'M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4',
+  config: 'M5 3h9l5 5v13H5zM9 12h6M9 16h6',
+  volume: 'M4 6c0-4 16-4 16 0S4 10 4 6v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0',
+  user: 'M8 7a4 4 0 1 0 8 0 4 4 0 1 0-8 0M4 21c0-8 16-8 16 0',
+  token: 'M3 16a5 5 0 1 0 10 0 5 5 0 1 0-10 0M12 12l9-9M17 7l3 3',
+  audit: 'M4 6h.1M4 12h.1M4 18h.1M9 6h11M9 12h11M9 18h7',
+  search: 'M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l5 5',
+  menu: 'M4 6h16M4 12h16M4 18h16',
+  action: 'M13 2 4 14h7l-1 8 10-12h-7z',
   copy: 'M9 9h11v11H9zM5 15H4V4h11v1',
 };
 export type IconName = keyof typeof paths;

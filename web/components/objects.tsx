@@ -29,6 +29,29 @@ export const ServiceLink = ({ service }: { service: ServiceSummary }) => (
   </Link>
 );
 
+const MAX_USERS = 4;
+
+/** Links to the first few of the services that use an object. */
+export function UsedBy({
+  services,
+  otherwise = 'Unused',
+}: {
+  services: readonly { ID: string }[];
+  otherwise?: string;
+}) {
+  const { serviceById } = useCluster();
+  const known = services.flatMap(({ ID }) => serviceById.get(ID) ?? []);
+  return (
+    <span className="names">
+      {known.slice(0, MAX_USERS).map((service) => (
+        <ServiceLink key={service.ID} service={service} />
+      ))}
+      {known.length > MAX_USERS && <span className="muted">and {known.length - MAX_USERS} more</span>}
+      {known.length === 0 && <span className="muted">{otherwise}</span>}
+    </span>
+  );
+}
+
 export const TaskLink = ({ task }: { task: TaskSummary }) => (
   <Link className="name" href={`/tasks/${task.ID}`}>
     <Swatch serviceId={task.ServiceID} />

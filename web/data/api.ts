@@ -1,6 +1,8 @@
 import { QueryClient, useQuery } from '@tanstack/react-query';
 
 export const V1 = '/ruche/v1';
+export const USERS = `${V1}/users`;
+export const CREDENTIALS = `${V1}/credentials`;
 export const RETRY_MS = 1_000;
 /** Nodes sample their usage at this interval. */
 export const USAGE_MS = 10_000;
@@ -49,6 +51,11 @@ export async function post<T = unknown>(path: string, body: object = {}): Promis
   const response = await request(path, { method: 'POST', headers, body: JSON.stringify(body) });
   return JSON.parse((await response.text()) || '{}');
 }
+
+export const remove = (path: string) => request(path, { method: 'DELETE' });
+
+/** Returns a function that reads a document again. Objects that the feed does not have need this after a change. */
+export const refresh = (path: string) => () => void queries.invalidateQueries({ queryKey: [path] });
 
 /** Reads a document. It is read again every `everyMs`, after a failure, and whenever `version` changes. */
 export function useApi<T>(path: string, { everyMs, version }: { everyMs?: number; version?: unknown } = {}) {

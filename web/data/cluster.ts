@@ -2,7 +2,15 @@
 import { useSyncExternalStore } from 'react';
 import { linesOf, messageOf, queries, RETRY_MS, request, sleep, useApi, V1, whileVisible } from './api.ts';
 import { byName } from './format.ts';
-import type { ClusterStatus, FeedMessage, FeedObject, NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
+import type {
+  ClusterStatus,
+  FeedMessage,
+  FeedObject,
+  NamedSummary,
+  NodeSummary,
+  ServiceSummary,
+  TaskSummary,
+} from './types.ts';
 
 /** An idle feed sends a message every 5 seconds. */
 const SILENCE_MS = 12_000;
@@ -12,14 +20,18 @@ const objects = new Map<string, FeedObject>();
 const listeners = new Set<() => void>();
 
 function index() {
-  const all = [...objects.values()];
-  const nodes = all.filter((object): object is NodeSummary => object.Kind === 'node').sort(byName);
-  const services = all.filter((object): object is ServiceSummary => object.Kind === 'service').sort(byName);
-  const tasks = all.filter((object): object is TaskSummary => object.Kind === 'task');
+  const byKind = Map.groupBy(objects.values(), ({ Kind }) => Kind);
+  const all = <T extends FeedObject>(kind: T['Kind']) => (byKind.get(kind) ?? []) as T[];
+  const named = (kind: NamedSummary['Kind']) => all<NamedSummary>(kind).sort(byName);
+  const nodes = all<NodeSummary>('node').sort(byName);
+  const services = all<ServiceSummary>('service').sort(byName);
+  const tasks = all<TaskSummary>('task');
   return {
     nodes,
     services,
     tasks,
+    named: { network: named('network'), secret: named('secret'), config: named('config') },
+    stacks: [...new Set(services.flatMap(({ Stack }) => Stack || []))].sort(),
     nodeById: new Map<string | undefined, NodeSummary>(nodes.map((node) => [node.ID, node])),
     serviceById: new Map(services.map((service) => [service.ID, service])),
     tasksByNode: Map.groupBy(tasks, (task) => task.NodeID),
@@ -82,7 +94,7 @@ export async function followFeed(signal: AbortSignal): Promise<void> {
     const watch = () => setTimeout(() => silent.abort(new Error('the manager stopped responding')), SILENCE_MS);
     let watchdog = watch();
     try {
-      const path = `${V1}/feed?kinds=node,service,task${cursor && `&cursor=${encodeURIComponent(cursor)}`}`;
+      const path = `${V1}/feed${cursor && `?cursor=${encodeURIComponent(cursor)}`}`;
       for await (const lines of linesOf(await request(path, { signal: AbortSignal.any([visible, silent.signal]) }))) {
         clearTimeout(watchdog);
         watchdog = watch();

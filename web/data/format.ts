@@ -7,8 +7,11 @@ export const { format: number } = new Intl.NumberFormat('en', { maximumFractionD
 export const count = (amount: number, noun: string) => `${number(amount)} ${noun}${amount === 1 ? '' : 's'}`;
 export const cores = (nano: number) => `${nano < 1e9 ? Number((nano / 1e9).toFixed(3)) : number(nano / 1e9)} CPU`;
 export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
-export const withoutDigest = (image: string) => image.replace(/@sha256:.*/, '');
+/** Returns the name and tag of an image, without its registry, path and digest. */
+export const shortImage = (image: string) => image.replace(/^.*\/|@sha256:.*/g, '');
 export const clock = (time: string | number | Date) => new Date(time).toLocaleTimeString('en-GB');
+/** Formats a local time as `2030-01-31 08:00:00`. */
+export const dateTime = (time: string) => new Date(time).toLocaleString('sv-SE');
 
 export function bytes(amount: number): string {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, amount)) / 10));

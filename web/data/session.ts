@@ -5,7 +5,9 @@ import type { LoginRequest, SessionInfo } from './types.ts';
 const SSO_PATH = '/ui/callback';
 
 /** Returns the current session, or `null` if the user has to log in. */
-export function fetchSession(): Promise<SessionInfo | null> {
+export async function fetchSession(): Promise<SessionInfo | null> {
+  // A request without a key would only add a denial to the audit log.
+  if (!localStorage.getItem(SESSION_KEY) && !currentSession()) return null;
   return get<SessionInfo>(`${V1}/session`).catch((error: unknown) => {
     if (error instanceof ApiError && error.status === 401) return null;
     throw error;
@@ -59,12 +61,15 @@ export async function startSso(): Promise<void> {
   location.assign((await get<{ URL: string }>(`${V1}/login/sso?${query}`)).URL);
 }
 
-const permissions = () => new Permissions(queries.getQueryData<SessionInfo>(['session'])?.User.Grants ?? []);
+export const currentSession = () => queries.getQueryData<SessionInfo>(['session']);
+export const permissions = () => new Permissions(currentSession()?.User.Grants ?? []);
 
 /** Each function returns the reason why the user may not take an action, or `undefined`. The server checks it again. */
 export const denial = {
   admin: () => (permissions().isAdmin ? undefined : 'This requires the admin role.'),
-  nodes: () => (permissions().allows('nodes') ? undefined : 'This requires the admin role or the privilege “nodes”.'),
+  privilege: (name: 'nodes' | 'containers') =>
+    permissions().allows(name) ? undefined : `This requires the admin role or the privilege “${name}”.`,
+  create: () => (permissions().operatesAnyStack ? undefined : 'This requires the operator role.'),
   operate: (stack: string | undefined) =>
     permissions().operates(stack) ? undefined : `This requires the operator role for ${stack ?? 'all stacks'}.`,
 };

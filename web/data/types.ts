@@ -1,5 +1,6 @@
 // The dashboard shares these types with the server.
 export type * from '../../src/api/access/schemas.ts';
+export type * from '../../src/api/audit/schemas.ts';
 export type * from '../../src/api/v1/schemas.ts';
 export type * from '../../src/lab/dashboard/lab-info.ts';
-export type { Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';
+export type { Config, Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';

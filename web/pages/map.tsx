@@ -106,11 +106,10 @@ export function ClusterMap() {
         </>
       }
     >
-      {services.length === 0 ? (
-        <NoServices />
-      ) : (
-        <div className="row">
-          {services.slice(0, MAX_LEGEND).map(({ ID, Name, RunningTasks, DesiredTasks }) => (
+      {services.length === 0 && <NoServices />}
+      {services.length > 0 && services.length <= MAX_LEGEND && (
+        <div className="row chips">
+          {services.map(({ ID, Name, RunningTasks, DesiredTasks }) => (
             <button
               type="button"
               key={ID}

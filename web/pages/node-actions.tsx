@@ -21,7 +21,7 @@ async function update({ ID, Version }: NodeSummary, change: Partial<Node['Spec']
 
 export function NodeActions({ node }: NodeProps) {
   const managers = useCluster().nodes.filter(({ Role }) => Role === 'manager').length;
-  const shared = { subject: node.Name, denied: denial.nodes() };
+  const shared = { subject: node.Name, denied: denial.privilege('nodes') };
   const name = quote(node.Name);
   const [verb, Role, remaining] =
     node.Role === 'manager'

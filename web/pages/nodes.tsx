@@ -67,7 +67,7 @@ export function Nodes() {
             CPU: gauge('NanoCPUs'),
             Memory: gauge('MemoryBytes'),
             Disk: gauge('DiskBytes'),
-            Labels: (node) => <Labels node={node} />,
+            Labels: (node) => (labelsOf(node).length > 0 ? <Labels node={node} /> : '–'),
           }}
         />
       </Card>

@@ -36,7 +36,7 @@ export function Overview() {
       ID: node.ID,
       link: <NodeLink id={node.ID} />,
       state: nodeState(node),
-      reason: node.Message,
+      reason: node.Message || (node.Availability === 'active' ? '' : 'It accepts no tasks until it is activated.'),
     })),
     ...Services.Unconverged.map(({ Service, Problem }) => ({
       ID: Service.ID,

@@ -4,7 +4,7 @@ import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
 import { linesOf, messageOf, RETRY_MS, request, sleep, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
-import { clock, count, sentence, withoutDigest } from '../data/format.ts';
+import { clock, count, sentence, shortImage } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isActive, serviceState, taskName, taskState } from '../data/states.ts';
 import type { Service, ServiceSummary } from '../data/types.ts';
@@ -51,7 +51,9 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
                   label="Placed on"
                   value={count(new Set(tasks.filter(isActive).flatMap(({ NodeID }) => NodeID ?? [])).size, 'node')}
                 />
-                <Stat label="Image" value={withoutDigest(service.Image)} />
+                <Stat label="Image" value={shortImage(service.Image)}>
+                  {service.Image.split('/').slice(0, -1).join('/')}
+                </Stat>
                 <Stat label="Published ports" value={portsOf(service) || 'None'} />
               </div>
               {Rollout && (

@@ -1,21 +1,9 @@
 import { Link } from 'wouter';
-import {
-  Badge,
-  Bar,
-  Card,
-  Command,
-  Empty,
-  NotFound,
-  Page,
-  Search,
-  Table,
-  Tabs,
-  useMatcher,
-} from '../components/basics.tsx';
+import { Badge, Bar, Blank, Card, NotFound, Page, Search, Table, Tabs, useMatcher } from '../components/basics.tsx';
 import { Logs, ServiceLink, Tasks } from '../components/objects.tsx';
 import { USAGE_MS, useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { bytes, cores, count, quote, withoutDigest } from '../data/format.ts';
+import { bytes, cores, count, quote, shortImage } from '../data/format.ts';
 import { serviceState } from '../data/states.ts';
 import type { ClusterUsage, ServiceSummary } from '../data/types.ts';
 
@@ -32,12 +20,9 @@ export function StackLink({ name }: { name: string }) {
 
 export function NoServices() {
   return (
-    <div className="card">
-      <Empty title="No services yet">
-        Create one, and it appears here at once.
-        <Command text="docker service create --name web --replicas 3 nginx" />
-      </Empty>
-    </div>
+    <Blank icon="services" title="No services yet" command="docker service create --name web --replicas 3 nginx">
+      Create one, and it appears here at once.
+    </Blank>
   );
 }
 
@@ -104,12 +89,16 @@ function ServiceTable({ services }: { services: readonly ServiceSummary[] }) {
               {service.RunningTasks}/{service.DesiredTasks}
             </span>
           ),
-          Image: ({ Image }) => <code>{withoutDigest(Image)}</code>,
-          Ports: (service) => <code>{portsOf(service) || '–'}</code>,
+          Image: ({ Image }) => <code title={Image}>{shortImage(Image)}</code>,
+          Ports: (service) => (service.Ports.length > 0 ? <code>{portsOf(service)}</code> : '–'),
           Usage: ({ ID }) => {
             const sample = samples.get(ID);
-            return (
-              <span className="muted">{sample ? `${cores(sample.NanoCPUs)} · ${bytes(sample.MemoryBytes)}` : '–'}</span>
+            return sample ? (
+              <span className="muted">
+                {cores(sample.NanoCPUs)} · {bytes(sample.MemoryBytes)}
+              </span>
+            ) : (
+              '–'
             );
           },
         }}

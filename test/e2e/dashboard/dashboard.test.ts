@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import type { EndpointInfo } from '../../../src/api/index.ts';
 import { fetchApi } from '../../../src/client/index.ts';
+import { expectAccessible } from '../../support/accessibility.ts';
 import { launchBrowser, sessionHeaders, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -44,23 +44,6 @@ async function newPage(): Promise<Page> {
 async function submit(): Promise<void> {
   await page.locator('dialog [type=submit]').click();
   await page.locator('dialog').waitFor({ state: 'detached' });
-}
-
-async function expectAccessible(on = page): Promise<void> {
-  if (await on.evaluate('window.axe === undefined')) await on.evaluate(axe.source);
-  for (const colorScheme of ['dark', 'light'] as const) {
-    await on.emulateMedia({ colorScheme });
-    const violations = await on.evaluate<axe.Result[]>(
-      `axe.run({ preload: false, resultTypes: ['violations'] }).then((result) => result.violations)`,
-    );
-    const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
-    expect
-      .soft(
-        serious.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`),
-        `${on.url()} (${colorScheme})`,
-      )
-      .toEqual([]);
-  }
 }
 
 beforeAll(async () => {
@@ -101,7 +84,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       UpdateConfig: { Parallelism: 1, FailureAction: 'rollback', Monitor: 60e9 },
     });
     await page.getByTitle('web.1: Running').waitFor();
-    await expectAccessible();
+    await expectAccessible(page);
     await visit('/services/web');
     await button('Scale web').click();
     await page.getByLabel('Replicas').fill('4');
@@ -137,7 +120,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     expect(await page.locator('img').count()).toBe(0);
     const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);
     expect(await readFile(await download.path(), 'utf8')).toMatch(/^(\S+ web\.\d <img.*\n)+$/);
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   test('shows the diff of a bad update, and then its rollback', async () => {
@@ -146,10 +129,10 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Add a variable').click();
     await page.getByPlaceholder('KEY=VALUE').fill('BROKEN=1');
     await see('+ TaskTemplate.ContainerSpec.Env: "BROKEN=1"');
-    await expectAccessible();
+    await expectAccessible(page);
     await submit();
     await see('Rolled back');
-    await expectAccessible();
+    await expectAccessible(page);
     await link('Events').click();
     await see('rollout rollback completed');
   });
@@ -170,7 +153,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     for (const path of ['/', '/nodes']) {
       await visit(path);
       await see('Entries behind');
-      await expectAccessible();
+      await expectAccessible(page);
     }
   });
 

@@ -1,0 +1,145 @@
+import { useState } from 'react';
+import { Action, Confirm } from '../components/action.tsx';
+import {
+  Ago,
+  Card,
+  Command,
+  Failure,
+  Loading,
+  NameLink,
+  Notice,
+  Page,
+  Search,
+  Table,
+  useMatcher,
+} from '../components/basics.tsx';
+import { Field, Select } from '../components/fields.tsx';
+import { CREDENTIALS, post, refresh, remove, USERS, useApi } from '../data/api.ts';
+import { byName, count, dateTime, quote, sentence } from '../data/format.ts';
+import { currentSession } from '../data/session.ts';
+import type { CredentialInfo, UserInfo } from '../data/types.ts';
+
+export function Tokens() {
+  return (
+    <Page
+      title="Tokens"
+      about="The tokens and logins of all users. Revoking one ends its connections."
+      actions={<Search label="Filter tokens" />}
+    >
+      <Credentials />
+    </Page>
+  );
+}
+
+/** Shows the tokens and logins of one user, or of all users. */
+export function Credentials({ owner }: { owner?: UserInfo }) {
+  const { data, error } = useApi<CredentialInfo[]>(CREDENTIALS, { everyMs: 10_000 });
+  const matches = useMatcher();
+  if (data === undefined) return <Loading error={error} />;
+  const shown = data
+    .filter(({ Name, User }) => (owner ? User === owner.Name : [Name, User].some(matches)))
+    .sort((a, b) => b.CreatedAt.localeCompare(a.CreatedAt));
+  const { tokens = [], logins = [] } = Object.groupBy(shown, ({ Type }) => (Type === 'token' ? 'tokens' : 'logins'));
+  const current = currentSession()?.Credential.ID;
+  const table = (rows: CredentialInfo[], empty: string) => (
+    <Table
+      rows={rows}
+      empty={empty}
+      columns={{
+        Name: ({ ID, Name, Type }) => (
+          <span className="row">
+            <strong>{Type === 'token' ? Name : sentence(Name)}</strong>
+            {Type !== 'token' && (
+              <span className="tag">
+                {ID === current ? 'this browser' : Type === 'session' ? 'browser' : 'certificate'}
+              </span>
+            )}
+          </span>
+        ),
+        ...(!owner && { User: ({ User }: CredentialInfo) => <NameLink kind="user" name={User} /> }),
+        Created: ({ CreatedAt }) => <Ago time={CreatedAt} />,
+        Expires: ({ ExpiresAt }) => <time className="muted">{dateTime(ExpiresAt).slice(0, -3)}</time>,
+        Actions: ({ ID, Name, User, Type }) => (
+          <Action
+            label="Revoke"
+            subject={Name}
+            kind="quiet"
+            denied={ID === current ? 'Log out to end this session.' : undefined}
+          >
+            <Confirm
+              verb="Revoke"
+              isDestructive
+              command={`ruche token rm ${ID}`}
+              run={() => remove(`${CREDENTIALS}/${ID}`).then(refresh(CREDENTIALS))}
+            >
+              This {Type} of {User} stops working at once.{' '}
+              {Type === 'token' && 'So do the logins that were made with it.'}
+            </Confirm>
+          </Action>
+        ),
+      }}
+    />
+  );
+  return (
+    <>
+      <Card
+        title={count(tokens.length, 'API token')}
+        aside={
+          <Action
+            label="Create a token"
+            subject=""
+            denied={owner?.Login === 'sso' ? 'A single sign-on user cannot have tokens.' : undefined}
+          >
+            <CreateToken owner={owner} />
+          </Action>
+        }
+      >
+        {table(tokens, "A token lets a script or a CI job use the API with its owner's roles.")}
+      </Card>
+      <Card title={count(logins.length, 'login')}>{table(logins, 'There are no logins.')}</Card>
+    </>
+  );
+}
+
+function OwnerField(props: { value: string; onChange: (name: string) => void }) {
+  const { data = [], error } = useApi<UserInfo[]>(USERS);
+  const owners = data
+    .filter(({ Login }) => Login !== 'sso')
+    .sort(byName)
+    .map(({ Name }) => [Name, Name]);
+  return error ? (
+    <Failure error={error} />
+  ) : (
+    <Select label="Owner" options={{ '': 'Select a user', ...Object.fromEntries(owners) }} {...props} />
+  );
+}
+
+function CreateToken({ owner }: { owner: UserInfo | undefined }) {
+  const [Name, setName] = useState('');
+  const [User, setUser] = useState(owner?.Name ?? '');
+  const [days, setDays] = useState('30');
+  return (
+    <Confirm
+      verb="Create"
+      isDisabled={User === ''}
+      command={`ruche token create ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d`}
+      run={() =>
+        post<CredentialInfo>(CREDENTIALS, { Name, User, TTLSeconds: Number(days) * 86_400 }).finally(
+          refresh(CREDENTIALS),
+        )
+      }
+      result={({ Token = '' }) => (
+        <>
+          <Notice tone="good">Copy the token now. It cannot be shown again.</Notice>
+          <Command text={Token} noun="token" />
+        </>
+      )}
+    >
+      <div className="fields">
+        <Field label="Name" required value={Name} onChange={setName} />
+        {!owner && <OwnerField value={User} onChange={setUser} />}
+        <Field label="Lifetime in days" type="number" min={1} max={366} required value={days} onChange={setDays} />
+      </div>
+    </Confirm>
+  );
+}

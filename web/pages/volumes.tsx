@@ -1,0 +1,179 @@
+import { useQuery } from '@tanstack/react-query';
+import { Action, Confirm } from '../components/action.tsx';
+import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';
+import { Icon } from '../components/icon.tsx';
+import { NodeLink, UsedBy } from '../components/objects.tsx';
+import { get, messageOf, refresh, remove } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
+import { byName, count, quote } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import { useSpecs } from '../data/specs.ts';
+import { isActive } from '../data/states.ts';
+import type { NodeSummary, Service, TaskSummary } from '../data/types.ts';
+
+/** Each node lists its own volumes, so a larger cluster is shown one node at a time. */
+const MAX_NODES = 48;
+/** This leaves some of the browser's six connections for other requests. */
+const PARALLELISM = 3;
+const NODE_TIMEOUT_MS = 10_000;
+const ANONYMOUS = /^([0-9a-f]{12})[0-9a-f]{52}$/;
+
+interface Volume {
+  readonly Name: string;
+  readonly Driver: string;
+  readonly CreatedAt?: string;
+}
+interface Row extends Volume {
+  readonly ID: string;
+  readonly node: NodeSummary;
+  /** Whether a container has the volume. That container may have stopped. */
+  readonly isAttached: boolean;
+}
+
+async function readNode(node: NodeSummary, signal: AbortSignal): Promise<Row[]> {
+  if (node.State === 'down') throw new Error('the node is down');
+  const list = async (filters: object) => {
+    const query = new URLSearchParams({ node: node.ID, filters: JSON.stringify(filters) });
+    return (await get<{ Volumes: Volume[] | null }>(`/volumes?${query}`, signal)).Volumes ?? [];
+  };
+  const volumes = await list({});
+  const unused = new Set((volumes.length > 0 ? await list({ dangling: ['true'] }) : []).map(({ Name }) => Name));
+  return volumes.map((volume) => ({
+    ...volume,
+    ID: `${node.ID}/${volume.Name}`,
+    node,
+    isAttached: !unused.has(volume.Name),
+  }));
+}
+
+async function readNodes(nodes: readonly NodeSummary[], signal: AbortSignal) {
+  const volumes: Row[] = [];
+  const missing: string[] = [];
+  const queue = nodes.values();
+  const work = async () => {
+    for (const node of queue)
+      await readNode(node, AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)])).then(
+        (rows) => volumes.push(...rows),
+        (error: unknown) => missing.push(`${node.Name} (${messageOf(error)})`),
+      );
+  };
+  await Promise.all(Array.from({ length: PARALLELISM }, work));
+  const rank = ({ Name }: Row) => Number(ANONYMOUS.test(Name));
+  return { volumes: volumes.sort((a, b) => rank(a) - rank(b) || byName(a, b) || byName(a.node, b.node)), missing };
+}
+
+/** Reports whether a task mounts a volume. It expands the placeholders that are common in volume names. */
+function mounts({ ID, Spec }: Service, task: TaskSummary, { Name, node }: Row): boolean {
+  const values: Record<string, unknown> = {
+    'Service.ID': ID,
+    'Service.Name': Spec.Name,
+    'Node.ID': node.ID,
+    'Node.Hostname': node.Name,
+    'Task.ID': task.ID,
+    'Task.Slot': task.Slot || node.ID,
+    'Task.Name': `${Spec.Name}.${task.Slot || node.ID}.${task.ID}`,
+  };
+  return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
+    ({ Type, Source }) =>
+      Type === 'volume' && Source?.replace(/\{\{ *\.([\w.]+) *\}\}/g, (_, key) => String(values[key])) === Name,
+  );
+}
+
+export function Volumes() {
+  const { nodes, nodeById, tasksByNode } = useCluster();
+  const specs = useSpecs();
+  const matches = useMatcher();
+  const [nodeId, setNodeId] = useParam('node');
+  const only = nodeById.get(nodeId) ?? (nodes.length > MAX_NODES ? nodes[0] : undefined);
+  const { data } = useQuery({
+    queryKey: ['/volumes', only?.ID],
+    queryFn: ({ signal }) => readNodes(only ? [only] : nodes, signal),
+    refetchInterval: 15_000,
+  });
+  const rows = data?.volumes.filter(({ Name, node }) => [Name, node.Name].some(matches)) ?? [];
+  const services = new Map<string, Service>(specs.data?.map((service) => [service.ID, service]));
+  const usersOf = (volume: Row) =>
+    (tasksByNode.get(volume.node.ID) ?? []).filter(isActive).flatMap((task) => {
+      const service = services.get(task.ServiceID);
+      return service && mounts(service, task, volume) ? [service] : [];
+    });
+  return (
+    <Page
+      title="Volumes"
+      about="A local volume keeps its data on one node."
+      actions={
+        <>
+          <Search label="Filter volumes" />
+          <select aria-label="Node" value={only?.ID ?? ''} onChange={(event) => setNodeId(event.target.value)}>
+            {nodes.length <= MAX_NODES && <option value="">All nodes</option>}
+            {nodes.map(({ ID, Name }) => (
+              <option key={ID} value={ID}>
+                {Name}
+              </option>
+            ))}
+          </select>
+        </>
+      }
+    >
+      {data && data.missing.length > 0 && (
+        <Notice tone="warn">The volumes of these nodes are missing: {data.missing.join(', ')}</Notice>
+      )}
+      {!data || !specs.data ? (
+        <Loading error={specs.error} />
+      ) : data.volumes.length + data.missing.length === 0 ? (
+        <Blank
+          icon="volume"
+          title={only ? `No volumes on ${only.Name}` : 'No volumes yet'}
+          command="docker service create --name cache --mount src=data,dst=/data redis"
+        >
+          A node creates a volume when a task first mounts it.
+        </Blank>
+      ) : (
+        <Card title={count(rows.length, 'volume') + (only ? ` on ${only.Name}` : '')}>
+          <Table
+            rows={rows}
+            empty="No volumes match."
+            columns={{
+              Name: ({ Name }) => (
+                <span className="name" title={Name}>
+                  <Icon name="volume" />
+                  {Name.replace(ANONYMOUS, '$1…')}
+                </span>
+              ),
+              Node: ({ node }) => <NodeLink id={node.ID} />,
+              'Used by': (volume) => (
+                <UsedBy
+                  services={[...new Set(usersOf(volume))]}
+                  otherwise={volume.isAttached ? 'A running or stopped container' : 'Unused'}
+                />
+              ),
+              Driver: ({ Driver }) => Driver,
+              Created: ({ CreatedAt }) => CreatedAt && <Ago time={CreatedAt} />,
+              Actions: (volume) => <RemoveVolume volume={volume} />,
+            }}
+          />
+        </Card>
+      )}
+    </Page>
+  );
+}
+
+function RemoveVolume({ volume: { Name, node, isAttached } }: { volume: Row }) {
+  return (
+    <Action
+      label="Remove"
+      subject={`${Name} on ${node.Name}`}
+      kind="quiet"
+      denied={denial.privilege('containers') ?? (isAttached ? 'A container still uses it.' : undefined)}
+    >
+      <Confirm
+        verb="Remove"
+        isDestructive
+        command={`docker volume rm ${quote(Name)}`}
+        run={() => remove(`/volumes/${encodeURIComponent(Name)}?node=${node.ID}`).then(refresh('/volumes'))}
+      >
+        This deletes the volume with all its data. It cannot be undone. The equivalent command must run on {node.Name}.
+      </Confirm>
+    </Action>
+  );
+}
