@@ -6,7 +6,8 @@ import { succeed } from './command.ts';
 /** Starts the Chromium that is on the `PATH`, without a window. */
 export async function launchBrowser(): Promise<Browser> {
   const executablePath = await succeed('sh', ['-c', 'command -v chromium']);
-  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
+  // Playwright would exit on Ctrl-C, before a benchmark has removed its lab.
+  return chromium.launch({ executablePath, handleSIGINT: false, args: ['--disable-gpu', '--disable-quic'] });
 }
 
 /** Runs `ruche lab dashboard` from the bundle, and returns its login link. */

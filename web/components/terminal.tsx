@@ -26,7 +26,9 @@ async function connect(
   report: (status: string) => void,
 ) {
   const { Status } = await get<Task>(`/tasks/${taskId}`, signal);
-  const { Id } = await post<{ Id: string }>(`/containers/${Status.ContainerStatus?.ContainerID}/exec`, {
+  // A worker reports this ID, so it must not be able to select another path.
+  const container = encodeURIComponent(Status.ContainerStatus?.ContainerID ?? '');
+  const { Id } = await post<{ Id: string }>(`/containers/${container}/exec`, {
     Cmd,
     Tty: true,
     AttachStdin: true,

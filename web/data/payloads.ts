@@ -24,8 +24,8 @@ export const usersOf = (id: string, services: readonly Service[]) =>
 export function nextName(name: string, taken: readonly string[]): string {
   const [, stem = `${name}-`, digits = '1'] = /^(.*[-_.]v?)(\d{1,9})$/.exec(name) ?? [];
   const suffix = String(Number(digits) + 1);
-  const room = MAX_NAME_LENGTH - suffix.length;
-  const next = (stem.length > room ? `${stem.slice(0, room - 1)}-` : stem) + suffix;
+  const limit = MAX_NAME_LENGTH - suffix.length;
+  const next = (stem.length > limit ? `${stem.slice(0, limit - 1)}-` : stem) + suffix;
   return taken.includes(next) ? nextName(next, taken) : next;
 }
 

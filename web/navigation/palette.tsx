@@ -57,13 +57,13 @@ function* entriesOf(cluster: Cluster): Generator<Entry> {
 
 /** Returns the entries that contain all words of the text. Exact matches come first. */
 function search(entries: readonly Entry[], text: string): Entry[] {
-  const wanted = text.trim().toLowerCase();
-  const words = wanted.split(/\s+/);
+  const query = text.trim().toLowerCase();
+  const words = query.split(/\s+/);
   const found = entries.filter(({ label, kind }) =>
     words.every((word) => `${label} ${kind}`.toLowerCase().includes(word)),
   );
   const { exact = [], other = [] } = Object.groupBy(found, ({ label }) =>
-    label.toLowerCase() === wanted ? 'exact' : 'other',
+    label.toLowerCase() === query ? 'exact' : 'other',
   );
   return [...exact, ...other].slice(0, MAX_RESULTS);
 }

@@ -265,16 +265,16 @@ function Network({ summary: { ID, Name, Stack } }: { summary: NamedSummary }) {
 /** Draws the path from the published ports through the services to the network. All rows have the same height. */
 function Diagram({ name, services }: { name: string; services: readonly ServiceSummary[] }) {
   const cluster = useCluster();
-  const shown = services.toSorted((a, b) => b.Ports.length - a.Ports.length).slice(0, MAX_DIAGRAM_ROWS);
-  const middle = shown.length / 2;
+  const visible = services.toSorted((a, b) => b.Ports.length - a.Ports.length).slice(0, MAX_DIAGRAM_ROWS);
+  const middle = visible.length / 2;
   return (
     <Card
       title="Published ports and services"
-      aside={shown.length < services.length && `${shown.length} of ${count(services.length, 'service')}`}
+      aside={visible.length < services.length && `${visible.length} of ${count(services.length, 'service')}`}
     >
       <figure className="diagram" aria-label={`The services on ${name}`}>
         <ul>
-          {shown.map((service) => (
+          {visible.map((service) => (
             <li key={service.ID}>
               <span className="ports">
                 {service.Ports.length > 0 && (
@@ -296,8 +296,8 @@ function Diagram({ name, services }: { name: string; services: readonly ServiceS
           ))}
         </ul>
         <div className="wires">
-          <svg viewBox={`0 0 2 ${shown.length}`} preserveAspectRatio="none" aria-hidden="true">
-            {shown.map(({ ID }, at) => (
+          <svg viewBox={`0 0 2 ${visible.length}`} preserveAspectRatio="none" aria-hidden="true">
+            {visible.map(({ ID }, at) => (
               <path
                 key={ID}
                 d={`M0 ${at + 0.5}C1 ${at + 0.5} 1 ${middle} 2 ${middle}`}

@@ -78,6 +78,7 @@ function Scale({ service }: FormProps) {
           ref={focus}
           type="number"
           min={0}
+          onFocus={(event) => event.target.select()}
           required
           value={text}
           onChange={(event) => setText(event.target.value)}

@@ -36,10 +36,10 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
   const { data, error } = useApi<CredentialInfo[]>(CREDENTIALS, { everyMs: 10_000 });
   const matches = useMatcher();
   if (data === undefined) return <Loading error={error} />;
-  const shown = data
+  const visible = data
     .filter(({ Name, User }) => (owner ? User === owner.Name : [Name, User].some(matches)))
     .sort((a, b) => b.CreatedAt.localeCompare(a.CreatedAt));
-  const { tokens = [], logins = [] } = Object.groupBy(shown, ({ Type }) => (Type === 'token' ? 'tokens' : 'logins'));
+  const { tokens = [], logins = [] } = Object.groupBy(visible, ({ Type }) => (Type === 'token' ? 'tokens' : 'logins'));
   const current = currentSession()?.Credential.ID;
   const table = (rows: CredentialInfo[], empty: string) => (
     <Table

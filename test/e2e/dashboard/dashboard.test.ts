@@ -157,6 +157,11 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     }
   });
 
+  // The later tests remove objects and kill hosts, and Chromium logs each request that fails as a result.
+  test('has written no errors to the console', () => {
+    expect(consoleErrors).toEqual([]);
+  });
+
   test('restarts, rolls back and removes a service', async () => {
     const ContainerSpec = { Image: 'busybox', Command: ['sleep', '1d'], StopSignal: 'SIGKILL' };
     const config = { Parallelism: 1, Monitor: 1e8 };
@@ -193,10 +198,6 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await succeed(process.execPath, ['dist/ruche.mjs', ...args, '--socket', swarm.socketOf('node4')]);
     await button('Close').click();
     await page.getByRole('row', { name: /node4 Ready Worker/ }).waitFor();
-  });
-
-  test('has written no errors to the console', () => {
-    expect(consoleErrors).toEqual([]);
   });
 
   test('blocks inline scripts and styles', async () => {
