@@ -7,6 +7,7 @@ const SLOWEST = [
   'chaos/daemon-kill',
   'demos/demo-updates',
   'demos/examples',
+  'install/ssh-setup',
   'conformance/cli-commands',
   'chaos/manager-faults',
   'chaos/random-swarm',

@@ -10,6 +10,13 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche daemon': ['ruche daemon --config /etc/ruche/ruche.json'],
   'ruche start': ['ruche start --engine docker'],
+  'ruche cluster create': [
+    'ruche cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3',
+    'ruche cluster create --advertise eth1 --name staging admin@server1:2222',
+  ],
+  'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
+  'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
+  'ruche node remove': ['ruche node remove server4'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],

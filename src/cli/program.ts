@@ -4,6 +4,7 @@ import { registerLogin } from './access/login.ts';
 import { registerToken, registerUser } from './access/users.ts';
 import { registerAudit } from './audit.ts';
 import { registerBackup } from './backup.ts';
+import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
 import { registerDialStdio } from './connection.ts';
 import { registerDaemon } from './daemon.ts';
@@ -32,6 +33,7 @@ export function createProgram(): Command {
       process.stdout.write(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
     });
   registerDaemon(program);
+  registerCluster(program);
   registerMembership(program);
   registerEndpoint(program);
   registerLogin(program);

@@ -12,6 +12,8 @@ export type DaemonAddress = string | RemoteAddress;
 export interface RemoteAddress {
   /** A `tcp://` URL with a port, or an `ssh://` URL. */
   readonly url: URL;
+  /** Replaces the arguments of `ssh`, including the remote command. */
+  readonly sshArguments?: readonly string[];
   readonly tls?: Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'rejectUnauthorized'> | undefined;
 }
 

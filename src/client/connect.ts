@@ -19,8 +19,8 @@ export function connectionOptions(address: DaemonAddress): RequestOptions {
 
 const hostOf = ({ hostname }: URL) => hostname.replace(/^\[(.*)\]$/, '$1');
 
-function dial({ url, tls }: RemoteAddress): Duplex {
-  if (url.protocol === 'ssh:') return new SshConnection(url);
+function dial({ url, tls, sshArguments: custom }: RemoteAddress): Duplex {
+  if (url.protocol === 'ssh:') return new SshConnection(custom ?? sshArguments(url));
   const host = hostOf(url);
   const target = { host, port: Number(url.port) };
   const socket = tls
@@ -50,9 +50,10 @@ type Callback = (error?: Error | null) => void;
 class SshConnection extends Duplex {
   readonly #child: ChildProcess;
 
-  constructor(url: URL) {
-    super();
-    const child = spawn('ssh', sshArguments(url), { stdio: 'pipe' });
+  constructor(args: readonly string[]) {
+    // An idle connection must close when the daemon stops, or the agent would use it for the next request.
+    super({ allowHalfOpen: false });
+    const child = spawn('ssh', args, { stdio: 'pipe' });
     this.#child = child;
     child.stdout.on('data', (chunk) => this.push(chunk) || child.stdout.pause());
     waitForExit(child).then(

@@ -57,8 +57,17 @@ async function login(address: string, flags: LoginFlags): Promise<void> {
   const url = parseEndpoint(address);
   const context = new LoginContext(flags.name, url.href);
   const ca = await chooseCa(url, flags, context);
+  await saveLogin(context, url, ca, await collectProof({ url, tls: { ca } }, flags));
+}
+
+/** Exchanges a proof of identity for a client certificate, stores it in the context, and prints the result. */
+export async function saveLogin(
+  context: LoginContext,
+  url: URL,
+  ca: string | undefined,
+  proof: LoginRequest,
+): Promise<void> {
   const daemon = { url, tls: { ca } };
-  const proof = await collectProof(daemon, flags);
   const { request: SigningRequest, privateKey: key } = await newSigningRequest();
   const session = await fetchApi<Required<SessionInfo>>(daemon, LOGIN, { body: { ...proof, SigningRequest } });
   context.save({ ca, cert: session.Certificate, key });

@@ -9,9 +9,11 @@ key=$3
 hostname "$2"
 for name in usr etc var; do
   mkdir -p "$directory/upper/$name" "$directory/work/$name"
-  mount -t overlay -o "lowerdir=/$name,upperdir=$directory/upper/$name,workdir=$directory/work/$name" overlay "/$name"
+  mount -t overlay -o "volatile,lowerdir=/$name,upperdir=$directory/upper/$name,workdir=$directory/work/$name" overlay "/$name"
 done
 install "$(dirname "$0")/systemctl" /usr/bin/systemctl
+# A covered mount would stay in the mount table, and the daemon would take it for its own.
+while mountpoint -q /run/netns; do umount --lazy /run/netns; done
 for name in run root home; do mount -t tmpfs -o mode=755 tmpfs "/$name"; done
 mkdir -p /run/sshd /run/systemd/system /run/lock /etc/ruche /etc/sudoers.d
 
@@ -26,7 +28,7 @@ printf '127.0.0.1 localhost %s\n' "$2" >/etc/hosts
 tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 for user in deploy guest; do useradd --create-home --password '*' "$user"; done
 echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy
-install -m 644 "$key.pub" /etc/ssh/test_keys
+for user in root deploy guest; do install -m 644 "$key.pub" "/etc/ssh/keys.$user"; done
 
-/usr/sbin/sshd -D -f /dev/null -h "$key" -o AuthorizedKeysFile=/etc/ssh/test_keys -o StrictModes=no &
+/usr/sbin/sshd -D -f /dev/null -h "$key" -o AuthorizedKeysFile=/etc/ssh/keys.%u -o StrictModes=no &
 wait

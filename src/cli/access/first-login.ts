@@ -1,0 +1,65 @@
+import { randomBytes } from 'node:crypto';
+import { isIPv6 } from 'node:net';
+import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../api/index.ts';
+import { fetchApi, LoginContext } from '../../client/index.ts';
+import { type Machine, waitUntilClear } from '../../provision/index.ts';
+import { fingerprintOf } from './flags.ts';
+import { saveLogin } from './login.ts';
+import { readSecret } from './prompt.ts';
+
+const ENDPOINT = '/ruche/v1/endpoint';
+const USERS = '/ruche/v1/users';
+const ENDPOINT_TIMEOUT_MS = 15_000;
+const TOKEN_TTL_SECONDS = 12 * 3_600;
+
+export interface FirstLoginFlags {
+  readonly username: string;
+  readonly passwordFile?: string;
+  readonly name: string;
+}
+
+/**
+ * Checks the flags, and returns the last step of `ruche cluster create`. That step enables the dashboard, creates the
+ * first administrator and logs in. The endpoint's CA arrives over SSH, so the user has no fingerprint to confirm.
+ */
+export async function prepareFirstLogin({ username, passwordFile, name }: FirstLoginFlags) {
+  const knownCa = new LoginContext(name, '').trustedCa();
+  const password = passwordFile === undefined ? undefined : await readSecret(passwordFile);
+  return async (managers: readonly [Machine, ...Machine[]]): Promise<void> => {
+    const [manager] = managers;
+    manager.report('enabling the dashboard');
+    const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
+    const { Version, Names } = await manager.call<EndpointInfo>(ENDPOINT);
+    const update = { Version, Enabled: true, Names: [...new Set([...Names, ...hosts])] };
+    const { Port, CACertificate: ca } = await manager.call<EndpointInfo>(ENDPOINT, update);
+    if (knownCa && ca && fingerprintOf(knownCa) !== fingerprintOf(ca))
+      throw new Error(`the docker context "${name}" belongs to another cluster; choose another name with --name`);
+    const [host = ''] = hosts;
+    const url = new URL(`tcp://${isIPv6(host) ? `[${host}]` : host}:${Port}`);
+    const failure = `the cluster is running, but its dashboard at https://${url.host} is unreachable`;
+    const timeoutMs = ENDPOINT_TIMEOUT_MS;
+    await waitUntilClear({ failure, advice: `open ${Port}/tcp on the managers for this machine`, timeoutMs }, () =>
+      fetchApi({ url, tls: { ca } }, '/ruche/v1/login', { timeoutMs }).then(() => undefined),
+    );
+    process.stdout.write(
+      `\nThe cluster is ready.\n\n  Dashboard:  https://${url.host}/ui/\n  User:       ${username}\n`,
+    );
+    const proof = await ensureUser(manager, username, password);
+    process.stdout.write('\n');
+    await saveLogin(new LoginContext(name, url.href), url, ca, proof);
+  };
+}
+
+/** Creates the administrator and returns a way to log in. The password of an existing user is never replaced. */
+async function ensureUser(manager: Machine, Username: string, supplied: string | undefined): Promise<LoginRequest> {
+  const exists = (await manager.call<UserInfo[]>(USERS)).some(({ Name }) => Name === Username);
+  if (exists && supplied === undefined) {
+    process.stdout.write(`  Password:   unchanged; to set a new one, run: ruche user passwd ${Username}\n`);
+    const request = { Name: `setup-${Date.now()}`, User: Username, TTLSeconds: TOKEN_TTL_SECONDS };
+    return { Token: (await manager.call<Required<CredentialInfo>>('/ruche/v1/credentials', request)).Token };
+  }
+  const Password = supplied ?? randomBytes(18).toString('base64url');
+  if (!exists) await manager.call(USERS, { Name: Username, Grants: [{ Role: 'admin' }], Password });
+  if (supplied === undefined) process.stdout.write(`  Password:   ${Password} (shown only once)\n`);
+  return { Username, Password };
+}

@@ -1,0 +1,96 @@
+import { type Command, Option } from 'commander';
+import { messageOf } from '../base/index.ts';
+import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
+import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { collect } from './options.ts';
+import { printable } from './output.ts';
+
+interface InstallFlags extends ConnectionOptions {
+  readonly packages?: string;
+  readonly advertise?: string;
+}
+
+interface CreateFlags extends InstallFlags, FirstLoginFlags {
+  readonly managers?: string;
+  readonly defaultAddrPool?: readonly string[];
+}
+
+const packagesOption = [
+  '--packages <source>',
+  'Directory or HTTPS URL of the packages (default: dist/packages if it exists, or the current directory)',
+] as const;
+const advertiseOption = [
+  '--advertise <interface>',
+  'Interface for cluster traffic, or "public" for the address that you connect to (default: where SSH arrives)',
+] as const;
+
+/** Registers the commands that set up machines over SSH. */
+export function registerCluster(program: Command): void {
+  const cluster = program.command('cluster').description('Create and upgrade a cluster over SSH');
+  cluster
+    .command('create <user@host...>')
+    .description('Install Ruche over SSH, form a cluster, enable the dashboard and log in')
+    .option(...packagesOption)
+    .option(...advertiseOption)
+    .option('--managers <count>', 'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)')
+    .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
+    .option('-u, --username <name>', 'Name of the first administrator', 'admin')
+    .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')
+    .option('--name <name>', 'Name of the docker context', 'ruche')
+    .action(create);
+  withConnection(cluster.command('upgrade [nodes...]'))
+    .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
+    .option(...packagesOption)
+    .action(async (names: string[], flags: InstallFlags) => {
+      const packages = await Packages.open(flags.packages);
+      await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
+    });
+
+  const node = program.command('node').description('Add and remove nodes over SSH');
+  withConnection(node.command('add <user@host...>'))
+    .description('Install Ruche over SSH, and join the machines to the cluster')
+    .option(...packagesOption)
+    .option(...advertiseOption)
+    .addOption(new Option('--role <role>', 'Role of the new nodes').choices(['worker', 'manager']).default('worker'))
+    .action(async (targets: string[], flags: InstallFlags & { role: string }) => {
+      const options = { ...flags, packages: await Packages.open(flags.packages) };
+      await withSession(async (session) => addNodes(session, await resolveDaemon(flags), targets, options));
+    });
+  withConnection(node.command('remove <node>'))
+    .alias('rm')
+    .description('Drain a node and take it out of the cluster')
+    .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
+    .action((name: string, flags: ConnectionOptions & { force?: true }) =>
+      withSession(async (session) => removeNode(session, await resolveDaemon(flags), name, flags.force === true)),
+    );
+}
+
+async function create(targets: string[], { managers, ...flags }: CreateFlags): Promise<void> {
+  if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
+    throw new Error(`--managers must be an odd number, and at most the number of machines (${targets.length})`);
+  const logIn = await prepareFirstLogin(flags);
+  const options = {
+    ...flags,
+    packages: await Packages.open(flags.packages),
+    ...(managers && { managers: Number(managers) }),
+  };
+  await withSession(async (session) => logIn(await createCluster(session, targets, options)));
+}
+
+/** Prints an operation's progress with the elapsed time, and closes its connections however it ends. */
+async function withSession(operation: (session: SshSession) => Promise<void>): Promise<void> {
+  const { stderr } = process;
+  const elapsed = () => `[${process.uptime().toFixed(0).padStart(3)} s]`;
+  const session = new SshSession((name, message) => stderr.write(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));
+  const interrupted = Promise.withResolvers<never>();
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.reject(new Error('interrupted')));
+  try {
+    await Promise.race([operation(session), interrupted.promise]);
+  } catch (cause) {
+    const lines = messageOf(cause).split(/\r*\n/).map(printable);
+    throw new Error(`${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`);
+  } finally {
+    await session.close();
+  }
+}

@@ -1,0 +1,35 @@
+import { type CodeOf, defineErrors } from '../base/index.ts';
+
+export const provisionError = defineErrors({
+  'ssh-target-invalid': {
+    kind: 'invalid',
+    message: ({ target }: { target: string }) => `invalid machine ${JSON.stringify(target)}; use [USER@]HOST[:PORT]`,
+  },
+  'packages-unusable': {
+    kind: 'invalid',
+    message: ({ source, reason }: { source: string; reason: string }) =>
+      `cannot use the packages in ${source}: ${reason}; build them with "npm run package", and name their directory or URL with --packages`,
+  },
+  'machine-failed': {
+    kind: 'unavailable',
+    message: ({ name, reason }: { name: string; reason: string }) => `${name}: ${reason}`,
+  },
+  'machines-failed': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) => reasons.join('\n'),
+  },
+  'condition-not-reached': {
+    kind: 'unavailable',
+    message: ({ failure, reason, advice }: { failure: string; reason: string; advice: string }) =>
+      `${failure} (${reason}); ${advice}`,
+  },
+});
+
+/** Returns an error about one machine or node. `reason` includes the fix. */
+export const machineError = (name: string, reason: string) => provisionError('machine-failed', { name, reason });
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    provision: CodeOf<typeof provisionError>;
+  }
+}

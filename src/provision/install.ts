@@ -1,0 +1,111 @@
+import { hash } from 'node:crypto';
+import { formatBytes } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Machine } from './machine.ts';
+import { isOlder, type Packages } from './packages.ts';
+
+/** The package, its unpacked files and its dependencies need about this much. */
+const MIN_FREE_BYTES = 500 * 1024 ** 2;
+/** Certificates are valid from one hour before they are issued, and two machines can be off in opposite directions. */
+const MAX_CLOCK_OFFSET_SECONDS = 1_800;
+const MIN_KERNEL = '5.17';
+const MIN_GLIBC = '2.28';
+const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' };
+const LOCK = '/run/ruche-install.lock';
+
+/** An installation continues after its connection is lost, so the script first waits for its lock. */
+const INSPECT = `[ ! -e ${LOCK} ] || flock ${LOCK} true
+echo "system=$(uname -s)"; echo "kernel=$(uname -r)"; echo "arch=$(uname -m)"
+echo "glibc=$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)"
+[ ! -d /run/systemd/system ] || echo init=systemd
+df -Pk /usr /var/lib /var/tmp | sed 1d | sort -nk 4 | awk 'NR == 1 { print "freeKiB=" $4; print "fullest=" $6 }'
+if command -v apt-get >/dev/null && [ ! -e /usr/local/lib/ruche/uninstall.sh ]; then
+  echo format=deb
+  if dpkg-query -s ruche | grep -q 'ok installed'; then echo "installed=$(ruche --version)"; fi
+else
+  echo format=tar.gz; echo "installed=$(ruche --version)"
+fi
+echo "time=$(date +%s)"`;
+
+/** Optional package sources often fail to update. If that matters, the installation reports the missing package. */
+const INSTALL_DEB = `export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+dpkg --configure -a; apt-get -q update
+apt-get -qy --no-remove --reinstall -o DPkg::Lock::Timeout=600 install ./ruche.deb`;
+const INSTALL_TARBALL = 'tar -xzf ruche.tar.gz && sh ruche/install.sh';
+
+const START = `findings=$(ruche doctor) || { echo "$findings" | sed -n '/^MISSING/,$p' >&2; exit 1; }
+systemctl enable --quiet ruche.service; systemctl start ruche.service`;
+const START_FAILURE = 'the daemon cannot start; for details, run there: journalctl -u ruche';
+
+type SystemInfo = Readonly<Partial<Record<string, string>>>;
+
+/** A machine that has passed the checks. */
+export interface CheckedMachine {
+  readonly machine: Machine;
+  /** The version of a complete installation, or an empty string. */
+  readonly installed: string;
+  readonly format: string;
+  readonly archive: Buffer;
+}
+
+/** Checks that a machine can run Ruche and that there is a package for it. It changes nothing. */
+export async function checkMachine(machine: Machine, packages: Packages): Promise<CheckedMachine> {
+  machine.report('checking the system');
+  const output = await machine.run(INSPECT, 'the system could not be checked');
+  const info: SystemInfo = Object.fromEntries(output.split('\n').map((line) => line.split('=')));
+  const problem = findProblem(info, packages.version, Date.now() / 1000);
+  if (problem !== undefined) throw machine.error(problem);
+  const { installed = '', format = '', arch = '' } = info;
+  return { machine, installed, format, archive: await packages.load(`${ARCHITECTURES[arch]}.${format}`) };
+}
+
+/** Returns why `version` cannot be installed on a machine with this system, if there is a reason. */
+export function findProblem(info: SystemInfo, version: string, nowSeconds: number): string | undefined {
+  const { system, kernel = '', arch = '', glibc, init, installed, fullest } = info;
+  const isBelow = (actual: string, minimum: string) => actual.localeCompare(minimum, 'en', { numeric: true }) < 0;
+  const unsupported = (need: string) => `this system is not supported; Ruche needs ${need}`;
+  if (system !== 'Linux' || isBelow(kernel, MIN_KERNEL))
+    return unsupported(`Linux ${MIN_KERNEL} or newer, but it has ${system} ${kernel}`);
+  if (ARCHITECTURES[arch] === undefined) return unsupported(`an amd64 or arm64 CPU, but it has ${arch}`);
+  if (!glibc || isBelow(glibc, MIN_GLIBC)) return unsupported(`glibc ${MIN_GLIBC} or newer`);
+  if (init !== 'systemd') return unsupported('systemd');
+  if (installed && isOlder(version, installed))
+    return `it has Ruche ${installed}, which is newer than ${version}; select other packages with --packages`;
+  const freeBytes = Number(info.freeKiB) * 1024;
+  if (installed !== version && freeBytes < MIN_FREE_BYTES)
+    return `the disk at ${fullest} has only ${formatBytes(freeBytes)} free; free up ${formatBytes(MIN_FREE_BYTES)}`;
+  if (Math.abs(Number(info.time) - nowSeconds) > MAX_CLOCK_OFFSET_SECONDS)
+    return "its clock differs from this machine's; run on the one that is wrong: timedatectl set-ntp true";
+  return undefined;
+}
+
+/** Makes a machine's daemon run `version`, and skips the steps that are already done. */
+export async function install({ machine, installed, format, archive }: CheckedMachine, version: string): Promise<void> {
+  if (installed !== version) {
+    machine.report(`uploading and installing Ruche ${version} (${formatBytes(archive.length)})`);
+    // The output goes to a file, so that a lost connection does not stop the package manager halfway.
+    const script = `trap '' HUP; exec 9>${LOCK}; flock 9
+directory=$(mktemp -d /var/tmp/ruche.XXXXXX); trap 'rm -rf "$directory"' EXIT; trap exit PIPE
+chmod 755 "$directory"; cd "$directory"; cat >ruche.${format}
+echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
+(${format === 'deb' ? INSTALL_DEB : INSTALL_TARBALL}) >log 2>&1 9>&- || { tail -n 20 log >&2; exit 1; }`;
+    await machine.run(script, 'the installation failed', archive);
+  }
+  await startDaemon(machine);
+  if ((await runningVersion(machine.daemon)) === version) return;
+  await machine.run('systemctl restart ruche.service', START_FAILURE);
+  const running = await runningVersion(machine.daemon);
+  if (running !== version)
+    throw machine.error(`it still runs Ruche ${running}; check the unit with: systemctl cat ruche`);
+}
+
+/** Runs `ruche doctor`, and starts the daemon unless it is running. */
+export async function startDaemon(machine: Machine): Promise<void> {
+  await machine.run(START, START_FAILURE);
+}
+
+/** Returns a daemon's Ruche version, or `undefined` if it is a Docker Engine. */
+export async function runningVersion(daemon: DaemonAddress): Promise<string | undefined> {
+  const { Components } = await fetchApi<{ Components: Array<{ Name: string; Version: string }> }>(daemon, '/version');
+  return Components.find(({ Name }) => Name === 'Ruche')?.Version;
+}

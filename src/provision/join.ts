@@ -1,0 +1,241 @@
+import { lookup } from 'node:dns/promises';
+import { isIPv4 } from 'node:net';
+import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
+import { formatList, formatShellArgument, messageOf } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Node } from '../model/index.ts';
+import { type Peer, verifyDataPath } from './data-path.ts';
+import { provisionError } from './errors.ts';
+import { type CheckedMachine, checkMachine, install, runningVersion, startDaemon } from './install.ts';
+import type { Machine, Membership, SshSession } from './machine.ts';
+import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, SSH_LABEL, updateNode } from './nodes.ts';
+import type { Packages } from './packages.ts';
+import { mapAll, waitUntilClear } from './wait.ts';
+
+/** The data path of new nodes is checked against at most this many existing ones. */
+const MAX_EXISTING_PEERS = 10;
+
+export interface JoinOptions {
+  readonly packages: Packages;
+  /** The name of the interface for cluster traffic, or `public` for the address that SSH connects to. */
+  readonly advertise?: string;
+}
+
+export interface CreateOptions extends JoinOptions {
+  readonly managers?: number;
+  readonly defaultAddrPool?: readonly string[];
+}
+
+interface Candidate extends CheckedMachine {
+  readonly address: string;
+  /** Defined if the machine was already in a cluster. */
+  readonly membership: Membership | undefined;
+}
+
+interface SwarmDetails {
+  readonly JoinTokens: { readonly Worker: string };
+  readonly DataPathPort: number;
+  readonly DefaultAddrPool?: readonly string[];
+}
+
+/** Two managers tolerate no failure, so a second one is added only together with a third. */
+export function defaultManagerCount(machines: number): number {
+  if (machines < 3) return 1;
+  return machines < 20 ? 3 : 5;
+}
+
+/** Installs Ruche on the targets and forms a cluster, or completes an earlier attempt. Returns the managers. */
+export async function createCluster(
+  session: SshSession,
+  targets: readonly string[],
+  options: CreateOptions,
+): Promise<[Machine, ...Machine[]]> {
+  const isLeading = ({ membership }: Candidate) => Number(membership?.ControlAvailable === true);
+  const candidates = (await checkCandidates(session, targets, options)).sort((a, b) => isLeading(b) - isLeading(a));
+  const [first] = candidates;
+  if (first === undefined) throw provisionError('ssh-target-invalid', { target: '' });
+  const { machine } = first;
+  const exists = isLeading(first) === 1;
+  if (exists) await requireSameCluster(machine, candidates, options);
+  await installAll(candidates, exists ? machine.daemon : undefined, options.packages);
+  if (!exists) {
+    machine.report(`creating the cluster at ${first.address}`);
+    await machine.call('/swarm/init', { ...nodeFields(first), DefaultAddrPool: options.defaultAddrPool });
+  }
+  const managers = candidates.slice(0, options.managers ?? defaultManagerCount(candidates.length));
+  await joinAll(machine.daemon, candidates, managers, []);
+  return [machine, ...managers.slice(1).map((manager) => manager.machine)];
+}
+
+/** Installs Ruche on the targets and joins them to a cluster, or completes an earlier attempt. */
+export async function addNodes(
+  session: SshSession,
+  cluster: DaemonAddress,
+  targets: readonly string[],
+  options: JoinOptions & { readonly role: string },
+): Promise<void> {
+  const nodes = await listNodes(cluster);
+  const candidates = await checkCandidates(session, targets, options);
+  const others = nodes
+    .filter((node) => healthProblem(node) === undefined && !isListed(node, candidates))
+    .sort((a, b) => Number(isManager(b)) - Number(isManager(a)));
+  const peers: Peer[] = [];
+  for (const node of others.slice(0, MAX_EXISTING_PEERS)) {
+    await connectToNode(session, node).then(
+      (machine) => peers.push(peerOf(machine, node, false)),
+      (error) => session.report(nameOf(node), `warning: its data path is not checked: ${messageOf(error)}`),
+    );
+  }
+  await installAll(candidates, cluster, options.packages);
+  await joinAll(cluster, candidates, options.role === 'manager' ? candidates : [], peers);
+}
+
+const isListed = (node: Node, candidates: readonly Candidate[]) =>
+  candidates.some(({ membership }) => membership?.NodeID === node.ID);
+
+/** A node joins as a paused worker, and it gets its label and its tasks only after its data path has been verified. */
+const isUnverified = ({ Spec }: Node) => Spec.Availability === 'pause' && Spec.Labels?.[SSH_LABEL] === undefined;
+
+const nodeFields = ({ address }: Candidate) => ({
+  ListenAddr: DEFAULT_LISTEN_ADDR,
+  AdvertiseAddr: address,
+  Availability: 'pause',
+});
+
+async function checkCandidates(
+  session: SshSession,
+  targets: readonly string[],
+  options: JoinOptions,
+): Promise<Candidate[]> {
+  const addresses = new Map<string, string>();
+  return mapAll(await mapAll(targets, (target) => session.connect(target), 1), async (machine) => {
+    const checked = await checkMachine(machine, options.packages);
+    const address = await chooseAddress(machine, options.advertise);
+    if (addresses.has(address))
+      throw machine.error(
+        `${addresses.get(address)} also has the address ${address}; list each machine once, or use --advertise`,
+      );
+    addresses.set(address, machine.target);
+    if (checked.installed === '') return { ...checked, address, membership: undefined };
+    await startDaemon(machine);
+    // The daemon may still be working on the request of an interrupted run.
+    await waitUntilClear(
+      { failure: `${machine.target} is busy`, advice: 'check it with: journalctl -u ruche' },
+      async () =>
+        (await machine.membership()).LocalNodeState === 'pending' ? 'it is joining or leaving a cluster' : undefined,
+    );
+    const membership = await machine.membership();
+    if (membership.LocalNodeState === 'locked')
+      throw machine.error('it is locked; unlock it with: docker swarm unlock');
+    return { ...checked, address, membership: membership.LocalNodeState === 'inactive' ? undefined : membership };
+  });
+}
+
+/** By default, a node advertises the local address of the SSH connection, which is its private address behind a NAT. */
+async function chooseAddress(machine: Machine, advertise: string | undefined): Promise<string> {
+  if (advertise === 'public') return (await lookup(await machine.hostName(), 4)).address;
+  const script =
+    advertise === undefined
+      ? `echo "$1" | cut -d ' ' -f 3; ip route get 192.0.2.1 | sed -n 's/.* src //p'`
+      : `ip -4 -o address show dev ${formatShellArgument(advertise)}`;
+  const failure = 'it has no IPv4 address to advertise; choose an interface with --advertise';
+  const address = (await machine.run(script, failure))
+    .split(/[\s/]/)
+    .find((word) => isIPv4(word) && !word.startsWith('127.'));
+  if (address === undefined) throw machine.error(failure);
+  return address;
+}
+
+/** Checks that a manager's cluster is the one that the command describes, and not one that was named by mistake. */
+async function requireSameCluster(
+  manager: Machine,
+  candidates: readonly Candidate[],
+  { defaultAddrPool, managers }: CreateOptions,
+): Promise<void> {
+  const nodes = await listNodes(manager.daemon);
+  const others = nodes.filter((node) => !isListed(node, candidates) && !isUnverified(node));
+  if (others.length > 0)
+    throw manager.error(
+      `it is already in a cluster with ${formatList(others.map(nameOf))}; to extend that cluster, use: ruche node add`,
+    );
+  if (managers !== undefined && nodes.filter(isManager).length > managers)
+    throw manager.error('its cluster already has more managers; omit --managers, or use: docker node demote');
+  const { DefaultAddrPool } = await manager.call<SwarmDetails>('/swarm');
+  if (defaultAddrPool !== undefined && String(defaultAddrPool) !== String(DefaultAddrPool))
+    throw manager.error(
+      'its cluster has another address pool; to start over, run on each machine: ruche leave --force',
+    );
+}
+
+/** Installs Ruche on the machines that are in no cluster. The others must belong to `cluster`. */
+async function installAll(
+  candidates: readonly Candidate[],
+  cluster: DaemonAddress | undefined,
+  { version }: Packages,
+): Promise<void> {
+  const nodes = cluster === undefined ? [] : await listNodes(cluster);
+  const required = cluster === undefined ? version : await runningVersion(cluster);
+  for (const { machine, membership } of candidates) {
+    if (membership !== undefined && !nodes.some(({ ID }) => ID === membership.NodeID))
+      throw machine.error('it belongs to another cluster; to take it out, run there: ruche leave');
+    if (membership === undefined && required !== version)
+      throw machine.error(
+        `the cluster runs ${required ?? 'Docker'}, but the packages have version ${version}; use --packages, or first run: ruche cluster upgrade`,
+      );
+  }
+  await mapAll(
+    candidates.filter(({ membership }) => membership === undefined),
+    (candidate) => install(candidate, version),
+  );
+}
+
+async function joinAll(
+  cluster: DaemonAddress,
+  candidates: readonly Candidate[],
+  managers: readonly Candidate[],
+  existing: readonly Peer[],
+): Promise<void> {
+  const { JoinTokens, DataPathPort } = await fetchApi<SwarmDetails>(cluster, '/swarm');
+  const RemoteAddrs = (await listNodes(cluster)).flatMap(({ ManagerStatus }) => ManagerStatus?.Addr ?? []);
+  const advice = `open ${portOf(RemoteAddrs[0])}/tcp on the managers and ${DataPathPort}-${DataPathPort + 2}/udp between all nodes`;
+  const waitUntilHealthy = ({ target }: Machine, id: string) =>
+    waitUntilClear({ failure: `${target} did not become ready`, advice }, async () =>
+      healthProblem(await getNode(cluster, id)),
+    );
+  const joined = await mapAll(candidates, async (candidate) => {
+    const { machine } = candidate;
+    if ((await machine.membership()).LocalNodeState === 'inactive') {
+      machine.report(`joining the cluster as ${candidate.address}`);
+      await machine
+        .call('/swarm/join', { ...nodeFields(candidate), RemoteAddrs, JoinToken: JoinTokens.Worker })
+        .catch((error) => {
+          throw provisionError('condition-not-reached', {
+            failure: 'a node could not join',
+            reason: messageOf(error),
+            advice,
+          });
+        });
+    }
+    const { NodeID: id } = await machine.membership();
+    await waitUntilHealthy(machine, id);
+    return { id, ...peerOf(machine, await getNode(cluster, id), managers.includes(candidate)) };
+  });
+  await verifyDataPath([...existing, ...joined], DataPathPort);
+  for (const { id, machine, managerPort } of joined) {
+    const Role = managerPort === undefined ? 'worker' : 'manager';
+    await updateNode(cluster, id, (node) => ({
+      Role,
+      Labels: { ...node.Spec.Labels, [SSH_LABEL]: machine.target },
+      ...(isUnverified(node) && { Availability: 'active' }),
+    }));
+    await waitUntilHealthy(machine, id);
+    machine.report(`ready as a ${Role}`);
+  }
+}
+
+const portOf = (address = DEFAULT_LISTEN_ADDR) => Number(address.split(':').at(-1));
+
+function peerOf(machine: Machine, node: Node, becomesManager: boolean): Peer {
+  const managerPort = becomesManager || isManager(node) ? portOf(node.ManagerStatus?.Addr) : undefined;
+  return { machine, address: node.Status.Addr ?? '', managerPort };
+}

@@ -1,0 +1,47 @@
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Node } from '../model/index.ts';
+import { machineError } from './errors.ts';
+import type { Machine, SshSession } from './machine.ts';
+
+/** The node label that records how to reach a node, as `[USER@]HOST[:PORT]`. */
+export const SSH_LABEL = 'ruche.ssh';
+
+export const nameOf = (node: Node): string => node.Description?.Hostname || node.ID;
+export const isManager = (node: Node): boolean => node.Spec.Role === 'manager';
+export const listNodes = (cluster: DaemonAddress) => fetchApi<Node[]>(cluster, '/nodes');
+export const getNode = (cluster: DaemonAddress, name: string) =>
+  fetchApi<Node>(cluster, `/nodes/${encodeURIComponent(name)}`);
+
+/** Replaces the fields of a node's spec that `change` returns. */
+export async function updateNode(
+  cluster: DaemonAddress,
+  id: string,
+  change: (node: Node) => Partial<Node['Spec']>,
+): Promise<void> {
+  const node = await getNode(cluster, id);
+  await fetchApi(cluster, `/nodes/${id}/update?version=${node.Version.Index}`, {
+    body: { ...node.Spec, ...change(node) },
+  });
+}
+
+/** Returns why a node is not healthy, or `undefined` if it is. */
+export function healthProblem(node: Node): string | undefined {
+  if (node.Status.State !== 'ready') return `${nameOf(node)} is ${node.Status.State}`;
+  if (isManager(node) && node.ManagerStatus?.Reachability !== 'reachable')
+    return `${nameOf(node)} is not a reachable manager`;
+  return undefined;
+}
+
+/** Connects to the machine that a node's label names. */
+export async function connectToNode(session: SshSession, node: Node): Promise<Machine> {
+  const target = node.Spec.Labels?.[SSH_LABEL];
+  if (target !== undefined) return await session.connect(target);
+  const command = `docker node update --label-add ${SSH_LABEL}=USER@HOST ${node.ID}`;
+  throw machineError(nameOf(node), `its SSH address is unknown; set it with: ${command}`);
+}
+
+/** Throws if the machine, which reports `actualId`, is another node. An address can be reused or mistyped. */
+export function requireSameNode(machine: Machine, actualId: string | undefined, node: Node): void {
+  if (actualId && actualId !== node.ID)
+    throw machine.error(`it is not ${nameOf(node)}; correct that node's label ${SSH_LABEL}`);
+}

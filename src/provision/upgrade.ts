@@ -1,0 +1,87 @@
+import { engineVersion } from '../api/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Node } from '../model/index.ts';
+import { checkMachine, install, runningVersion } from './install.ts';
+import type { Machine, SshSession } from './machine.ts';
+import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, requireSameNode } from './nodes.ts';
+import type { Packages } from './packages.ts';
+import { mapAll, waitUntilClear } from './wait.ts';
+
+/** A node stays `ready` for 15 seconds after its daemon has stopped, even if it never reconnects. */
+const RESTART_GRACE_MS = 20_000;
+
+/**
+ * Sorts nodes for an upgrade: followers, the leader, and then workers. Unhealthy nodes come first within their role, so
+ * that a repeated run stops at the same node instead of taking down another.
+ */
+export function upgradeOrder(nodes: readonly Node[]): Node[] {
+  const rank = (node: Node) =>
+    (isManager(node) ? 0 : 4) + (healthProblem(node) ? 0 : 2) + (node.ManagerStatus?.Leader ? 1 : 0);
+  return nodes.toSorted((a, b) => rank(a) - rank(b) || nameOf(a).localeCompare(nameOf(b)));
+}
+
+/** Upgrades the named nodes, or all nodes, one at a time. Throws at the first node that does not become healthy. */
+export async function upgradeCluster(
+  session: SshSession,
+  cluster: DaemonAddress,
+  names: readonly string[],
+  packages: Packages,
+): Promise<void> {
+  const { version } = packages;
+  const nodes = upgradeOrder(
+    await (names.length === 0 ? listNodes(cluster) : mapAll(names, (name) => getNode(cluster, name))),
+  );
+  const { UnlockKey } = await fetchApi<{ UnlockKey: string }>(cluster, '/swarm/unlockkey');
+  const connected = await mapAll(nodes, async (node) => ({ node, machine: await connectToNode(session, node) }), 1);
+  const steps = await mapAll(connected, async ({ node, machine }) => {
+    const checked = await checkMachine(machine, packages);
+    // A daemon that does not respond needs the upgrade too, which reports the problem if it persists.
+    const running = await runningVersion(machine.daemon).catch(() => undefined);
+    if (running !== undefined) requireSameNode(machine, (await machine.membership()).NodeID, node);
+    return { ...checked, node, running };
+  });
+  // The cluster may not have noticed yet that the daemon at which an earlier run stopped is down.
+  steps.sort((a, b) => Number(a.running !== undefined) - Number(b.running !== undefined));
+  for (const step of steps) {
+    const { node, machine, running, installed } = step;
+    const isCurrent = running === version && installed === version;
+    if (!isCurrent) {
+      if (isManager(node) && running !== undefined) await waitForOtherManagers(cluster, node);
+      await install(step, version);
+      machine.report('waiting until the node is healthy');
+    }
+    const trustedAtMs = performance.now() + (isCurrent ? 0 : RESTART_GRACE_MS);
+    const failure = `the upgrade stopped, because ${nameOf(node)} did not come back healthy`;
+    const advice = 'run "journalctl -u ruche" there, and check that it reaches the managers (usually on 2377/tcp)';
+    await waitUntilClear({ failure, advice }, async () => {
+      const problem = await resumeMembership(machine, UnlockKey);
+      if (problem !== undefined) return problem;
+      // A manager has caught up with the log when its own store shows its new version.
+      const current = await getNode(isManager(node) ? machine.daemon : cluster, node.ID);
+      // Only the embedded engine reports Ruche's version.
+      const [engine = ''] = current.Description?.Engine?.EngineVersion?.split(' ') ?? [];
+      const hasReconnected = engine.includes('+ruche.')
+        ? engine === engineVersion(version)
+        : performance.now() >= trustedAtMs;
+      return hasReconnected ? healthProblem(current) : 'it has not reconnected';
+    });
+    machine.report(`${nameOf(node)} ${isCurrent ? 'already' : 'now'} runs ${version}`);
+  }
+}
+
+function waitForOtherManagers(cluster: DaemonAddress, node: Node): Promise<void> {
+  const failure = `restarting ${nameOf(node)} would endanger the quorum`;
+  return waitUntilClear({ failure, advice: 'repair or remove that manager first' }, async () =>
+    (await listNodes(cluster))
+      .filter((other) => isManager(other) && other.ID !== node.ID)
+      .map(healthProblem)
+      .find(Boolean),
+  );
+}
+
+/** Unlocks a locked manager. Returns the daemon's state unless it is active. */
+async function resumeMembership(machine: Machine, UnlockKey: string): Promise<string | undefined> {
+  const { LocalNodeState: state, Error: error } = await machine.membership();
+  if (state === 'locked') await machine.call('/swarm/unlock', { UnlockKey });
+  return state === 'active' ? undefined : error || `its state is ${state}`;
+}

@@ -1,0 +1,50 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '../base/index.ts';
+import { provisionError } from './errors.ts';
+
+const POLL_INTERVAL_MS = 500;
+const DEFAULT_TIMEOUT_MS = 120_000;
+/** The number of machines that are set up at the same time. They share the user's uplink. */
+const MAX_PARALLEL = 8;
+
+/**
+ * Polls until `obstacle` returns `undefined` instead of a description. An error also counts as an obstacle, because
+ * daemons restart and leaders change meanwhile.
+ *
+ * @throws {RucheError} `condition-not-reached`, with the last obstacle.
+ */
+export async function waitUntilClear(
+  { failure, advice, timeoutMs = DEFAULT_TIMEOUT_MS }: { failure: string; advice: string; timeoutMs?: number },
+  obstacle: () => Promise<string | undefined>,
+): Promise<void> {
+  const deadline = performance.now() + timeoutMs;
+  for (;;) {
+    const reason = await obstacle().catch((error: Error) => messageOf(error.cause ?? error));
+    if (reason === undefined) return;
+    if (performance.now() > deadline) throw provisionError('condition-not-reached', { failure, reason, advice });
+    await delay(POLL_INTERVAL_MS);
+  }
+}
+
+/** Maps all items, even if some fail, and then throws one error that lists every failure. */
+export async function mapAll<T, R>(
+  items: readonly T[],
+  action: (item: T) => Promise<R>,
+  parallel = MAX_PARALLEL,
+): Promise<R[]> {
+  const results: R[] = [];
+  const reasons: string[] = [];
+  const queue = items.entries();
+  const work = async () => {
+    for (const [index, item] of queue) {
+      try {
+        results[index] = await action(item);
+      } catch (error) {
+        reasons.push(messageOf(error));
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: parallel }, work));
+  if (reasons.length > 0) throw provisionError('machines-failed', { reasons });
+  return results;
+}
