@@ -14,7 +14,9 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 import { startNetworkPlugin } from '../../support/network-plugin.ts';
 import { capturePackets } from '../../support/packet-capture.ts';
 
-/** The worker that uses a Docker Engine and runs the standalone containers. */
+/** The worker that runs the standalone containers. */
+const STANDALONE_NODE = 'node7';
+/** The only node with a Docker Engine, which network plugins need. */
 const DOCKER_ENGINE_NODE = 'node8';
 /** Serves the container's hostname over HTTP, like the images in the talks. */
 const SERVE = `trap "exit 0" TERM; echo Hostname: $HOSTNAME > /tmp/index.html; httpd -f -h /tmp & wait`;
@@ -34,10 +36,10 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
     await swarm.switchToDockerEngine(DOCKER_ENGINE_NODE);
     const empty = await mkdtemp(join(tmpdir(), 'ruche-e2e-curl-'));
     try {
-      for (const socket of ['node1', DOCKER_ENGINE_NODE].map((host) => swarm.socketOf(host))) {
+      for (const socket of ['node1', STANDALONE_NODE, DOCKER_ENGINE_NODE].map((host) => swarm.socketOf(host))) {
         const server = ['EXPOSE 80', `CMD ${JSON.stringify(['sh', '-c', SERVE])}`];
         await importImages({ socket }, { [WHOAMI]: server });
-        const programs = ['curl', 'sh', 'sleep', 'socat'].flatMap((name) => ['--program', name]);
+        const programs = ['curl', 'sh', 'sleep', 'ngrep'].flatMap((name) => ['--program', name]);
         const pack = ['dist/ruche.mjs', 'image', 'pack', empty, '--tag', CURL, ...programs];
         await succeed(process.execPath, pack, { env: { DOCKER_HOST: `unix://${socket}` } });
       }
@@ -58,8 +60,8 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
   const dockerOn = (host: string, line: string, ...extraArgs: readonly string[]) =>
     succeed('docker', cli(host, line, extraArgs), { timeoutMs: WAIT_TIMEOUT_MS });
   const docker = (line: string, ...extraArgs: readonly string[]) => dockerOn('node1', line, ...extraArgs);
-  const onEngineNode = (line: string, ...extraArgs: readonly string[]) =>
-    dockerOn(DOCKER_ENGINE_NODE, line, ...extraArgs);
+  const onEngineNode = (line: string) => dockerOn(DOCKER_ENGINE_NODE, line);
+  const onStandaloneNode = (line: string) => dockerOn(STANDALONE_NODE, line);
   /** Skips image resolution, because there is no registry. */
   const create = (line: string, ...extraArgs: readonly string[]) =>
     docker(`service create --quiet --no-resolve-image ${line}`, ...extraArgs);
@@ -114,11 +116,11 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
   test('a packet capture shows HTTP on the unencrypted network but not on the encrypted one', async () => {
     await docker('network create insecure --driver overlay --attachable');
     await docker('network create secure --opt encrypted --driver overlay --attachable');
-    const elsewhere = `--constraint node.hostname!=${DOCKER_ENGINE_NODE}`;
+    const elsewhere = `--constraint node.hostname!=${STANDALONE_NODE}`;
     await create(`--name web --network secure --network insecure ${elsewhere} ${WHOAMI}`);
-    const captureUntil = await startCapture(DOCKER_ENGINE_NODE);
+    const captureUntil = await startCapture(STANDALONE_NODE);
     for (const network of ['secure', 'insecure'])
-      expect(await onEngineNode(`run --rm --net ${network} ${CURL} curl -sS web/?through-${network}`)).toMatch(
+      expect(await onStandaloneNode(`run --rm --net ${network} ${CURL} curl -sS web/?through-${network}`)).toMatch(
         /^Hostname: /,
       );
     const wire = await captureUntil('GET /?through-insecure HTTP/1.1');
@@ -127,38 +129,38 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
 
   test('one service reaches another by name, and a host-network container can capture the traffic', async () => {
     await docker('network create --driver overlay demo-net');
-    await create(`--network demo-net --name whoami --constraint node.hostname==${DOCKER_ENGINE_NODE} ${WHOAMI}`);
+    await create(`--network demo-net --name whoami --constraint node.hostname==${STANDALONE_NODE} ${WHOAMI}`);
     const loop = 'while true; do curl http://whoami/; sleep 2; done';
     await create(
-      `--network demo-net --name curlito --constraint node.hostname!=${DOCKER_ENGINE_NODE} ${CURL} sh -c`,
+      `--network demo-net --name curlito --constraint node.hostname!=${STANDALONE_NODE} ${CURL} sh -c`,
       loop,
     );
-    const response = `Hostname: ${await onEngineNode('ps -q --filter name=whoami')}`;
+    const response = `Hostname: ${await onStandaloneNode('ps -q --filter name=whoami')}`;
     await waitFor(
       'the client logs a response',
       async () => (await docker('service logs --raw curlito')).includes(response),
       WAIT_TIMEOUT_MS,
     );
-    // Substitutes for `ngrep -tpd eth0 HTTP`.
-    await onEngineNode(`run -d --name ngrep --net host ${CURL} socat -u INTERFACE:eth0 STDOUT`);
+    await onStandaloneNode(`run -dt --name ngrep --net host ${CURL} ngrep -tpd eth0 HTTP`);
+    // ngrep wraps its output at any character.
     const isSeen = async () =>
-      /GET \/ HTTP\/1\.1\r\nHost: whoami.*HTTP\/1\.1 200 OK/s.test(await onEngineNode('logs ngrep'));
+      /GET\/HTTP\/1\.1\.\.Host:whoami.*HTTP\/1\.1200OK/.test((await onStandaloneNode('logs ngrep')).replace(/\s/g, ''));
     await waitFor('the request and the response are captured', isSeen, WAIT_TIMEOUT_MS);
-    await onEngineNode('rm -f ngrep');
+    await onStandaloneNode('rm -f ngrep');
   });
 
   test('standalone containers get static addresses in a custom subnet, appear in inspect, and can connect and disconnect', async () => {
     await docker('network create --driver overlay --attachable --subnet 10.90.0.0/24 chosen');
     await create(`--name inner --network chosen --constraint node.hostname==node2 ${WHOAMI}`);
-    await onEngineNode(`run -d --name fixed --net chosen --ip 10.90.0.77 ${WHOAMI}`);
-    await onEngineNode(`run -d --name later ${CURL} sleep 1000`);
-    await onEngineNode('network connect --ip 10.90.0.78 chosen later');
+    await onStandaloneNode(`run -d --name fixed --net chosen --ip 10.90.0.77 ${WHOAMI}`);
+    await onStandaloneNode(`run -d --name later ${CURL} sleep 1000`);
+    await onStandaloneNode('network connect --ip 10.90.0.78 chosen later');
     const attachedContainers = async (host: string) => {
       const text = await dockerOn(host, 'network inspect chosen --format', '{{json .Containers}}');
       const containers = JSON.parse(text) as Record<string, { Name: string; IPv4Address: string }>;
       return Object.values(containers).map(({ Name, IPv4Address }) => `${Name} ${IPv4Address}`);
     };
-    expect(await attachedContainers(DOCKER_ENGINE_NODE)).toEqual(
+    expect(await attachedContainers(STANDALONE_NODE)).toEqual(
       expect.arrayContaining(['fixed 10.90.0.77/24', 'later 10.90.0.78/24']),
     );
     expect(await attachedContainers('node2')).toContainEqual(
@@ -169,12 +171,12 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
       (await run('docker', cli(host, `exec ${line}`, []))).stdout.startsWith('Hostname: ');
     await waitFor('a task reaches a container', probe('node2', `${inner} timeout 5 wget -qO- fixed`), WAIT_TIMEOUT_MS);
     const address = await dockerOn('node2', `exec ${inner} hostname -i`);
-    const probeFromLater = probe(DOCKER_ENGINE_NODE, `later curl -sm2 ${address}`);
+    const probeFromLater = probe(STANDALONE_NODE, `later curl -sm2 ${address}`);
     await waitFor('the connected container reaches a task', probeFromLater, WAIT_TIMEOUT_MS);
-    await onEngineNode('network disconnect chosen later');
+    await onStandaloneNode('network disconnect chosen later');
     expect(await probeFromLater()).toBe(false);
-    expect((await attachedContainers(DOCKER_ENGINE_NODE)).join()).not.toContain('later');
-    await onEngineNode('rm -f fixed later');
+    expect((await attachedContainers(STANDALONE_NODE)).join()).not.toContain('later');
+    await onStandaloneNode('rm -f fixed later');
   });
 
   test('schedules the tasks of a plugin network on the node that has the plugin', async () => {
@@ -213,7 +215,7 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
     ].sort();
     for (const manager of swarm.managers) expect(await networksOf(manager)).toEqual(all);
     expect(await docker('network ls --filter name=demo-net --format {{.Driver}}')).toBe('overlay');
-    const users = { 'demo-net': [DOCKER_ENGINE_NODE, ...(await hostsOf('curlito'))], secure: await hostsOf('web') };
+    const users = { 'demo-net': [STANDALONE_NODE, ...(await hostsOf('curlito'))], secure: await hostsOf('web') };
     for (const worker of swarm.workers) {
       expect(await networksOf(worker)).toEqual(expect.arrayContaining(local));
       for (const [network, hosts] of Object.entries(users)) {
