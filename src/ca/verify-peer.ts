@@ -111,11 +111,17 @@ export function verifyPeer(
  * removed or demoted, regardless of who signed the certificate.
  */
 export function mayBeNewerThanStore(
-  { nodeId, validFrom }: CertificateInfo,
+  { nodeId, validFrom, validUntil }: CertificateInfo,
   store: Pick<NodeRegistry, 'get'> & { cluster(): Pick<Cluster, 'Internal'> | undefined },
 ): boolean {
   const node = store.get('node', nodeId);
-  if (node !== undefined) return isNewerThanListed(node, validFrom);
+  if (node !== undefined) {
+    // cfssl rounds times to the minute, so a promoted node's certificate can start together with its worker certificate.
+    const { Role, ManagerCertExpiry = 0, Certificates = [] } = node.Internal;
+    if (Role === 'manager' && validUntil > ManagerCertExpiry)
+      return Certificates.every(({ ValidFrom }) => ValidFrom <= validFrom);
+    return isNewerThanListed(node, validFrom);
+  }
   const { FormerManagers = [] } = store.cluster()?.Internal ?? {};
   return FormerManagers.every(({ ID }) => ID !== nodeId);
 }

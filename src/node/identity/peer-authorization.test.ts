@@ -82,6 +82,24 @@ test('a manager without a leader does not accept a known former manager as a man
   expect(authorizeWith(withCertificateFrom(1), {}, true)).toBe('certificate-rejected');
 });
 
+test('a lagging manager accepts a promoted node whose two certificates start at the same time', async () => {
+  const now = Date.UTC(2026, 0, 1);
+  const cluster = await clusterWithRoot(now);
+  const { node } = await member(cluster, 'a', 'worker', now);
+  const { credentials } = await member(cluster, 'a', 'manager', now);
+  const info = parseNodeCertificate(credentials.certificate) ?? expect.unreachable('no certificate');
+  expect(node.Internal.Certificates).toMatchObject([{ ValidFrom: info.validFrom }]);
+  const authorizeWith = (internal: Partial<Node['Internal']>) => {
+    const store = { cluster: () => cluster, get: () => ({ ...node, Internal: { ...node.Internal, ...internal } }) };
+    const getState = () => ({ store, isCurrent: false, isInExpiryGrace: false });
+    return nodeAuthorizer(getState, cluster.ID, { now: () => now })({ ...info, isSigned: true, isTrusted: true });
+  };
+  expect(authorizeWith({ Role: 'manager' })).toBe('manager');
+  // The store has seen this certificate, so it has been replaced.
+  for (const Role of ['manager', 'worker'] as const)
+    expect(authorizeWith({ Role, ManagerCertExpiry: info.validUntil })).toMatchObject({ code: 'certificate-rejected' });
+});
+
 test('managers accept each other after all were offline for longer than their certificate lifetime', async () => {
   expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: false })).toBe('manager');
   expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: true })).toBe('expired');

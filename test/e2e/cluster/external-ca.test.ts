@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { newSigningRequest, readKeyFile, signEndpointCertificate, signNodeCertificate } from '../../../src/ca/index.ts';
+import { readKeyFile, signNodeCertificate } from '../../../src/ca/index.ts';
 import type { ClusterId, NodeId } from '../../../src/model/index.ts';
 import { readBackup } from '../../../src/node/backup/backup.ts';
 import { succeed, waitFor } from '../../support/command.ts';
@@ -49,24 +49,16 @@ const cfsslKey = async (command: string[], request: object): Promise<{ cert: str
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-cfssl-'));
-  const { cert, key } = await cfsslKey(['gencert', '-initca'], { CN: 'company-ca' });
-  root = cert;
-  const { request, privateKey } = await newSigningRequest();
-  const validity = { now: Date.now(), expiresAt: Date.now() + 3_600_000 };
   const guide = await readFile('docs/guides/external-ca.md', 'utf8');
+  const [, commands = ''] = /```sh(.*?)```/s.exec(guide) ?? [];
+  await succeed('env', [`--chdir=${directory}`, 'sh', '-ec', commands.replace('ca.example.com', host)]);
+  root = await readFile(path('ca.pem'), 'utf8');
   const [{ signing }, { profiles }] = [...guide.matchAll(/```json(.*?)```/gs)].map(([, text = '']) => JSON.parse(text));
   const web = { expiry: '1h', usages: ['signing', 'server auth'] };
+  // These certificates are due for renewal as soon as they are issued.
+  const aged = { ...signing.default, backdate: '9h', expiry: '10h' };
   const files = {
-    'ca.pem': cert,
-    'ca-key.pem': key,
-    'server.pem': await signEndpointCertificate(
-      { certificate: cert, privateKey: key },
-      request,
-      { hosts: [host] },
-      validity,
-    ),
-    'server-key.pem': privateKey,
-    'config.json': JSON.stringify({ signing: { ...signing, profiles: { ...profiles, web } } }),
+    'config.json': JSON.stringify({ signing: { ...signing, profiles: { ...profiles, web, aged } } }),
     passphrase: 'correct horse battery',
   };
   for (const [name, text] of Object.entries(files)) await writeFile(path(name), text);
@@ -175,6 +167,30 @@ test('renews certificates through a fallback server', async () => {
   });
   await docker(`node demote ${id}`);
   await expect.poll(async () => (await workerCertificate()).subject, POLL).toContain('worker');
+  await expectReady();
+});
+
+test('renews a certificate because of its age, and retries after an outage', async () => {
+  await docker(`swarm update --external-ca ${server},profile=aged`);
+  const former = await workerInfo('NodeID');
+  await worker.dockerOk(['swarm', 'leave']);
+  await docker(`node rm --force ${former}`);
+  await joinWorker();
+  await stopCfssl();
+  await expect.poll(() => worker.output, POLL).toMatch(/"reason":"time".*ECONNREFUSED/);
+  await expectReady();
+  await startCfssl('-mutual-tls-ca', 'ca.pem');
+  await docker(`swarm update --external-ca ${server}`);
+  const daysLeft = async () => ((await workerCertificate()).validToDate.getTime() - Date.now()) / 86_400_000;
+  await expect.poll(daysLeft, POLL).toBeGreaterThan(89);
+  await expectReady();
+});
+
+test('keeps the external CA when the swarm is recovered during an outage', async () => {
+  await stopCfssl();
+  await docker(`swarm init --force-new-cluster ${manager.addressFlags.join(' ')}`);
+  expect(await docker('info')).toContain(url);
+  await startCfssl('-mutual-tls-ca', 'ca.pem');
   await expectReady();
 });
 
