@@ -197,7 +197,8 @@ export function canonicalArchitecture(name: string): string {
 
 function volumeDrivers({ Spec }: TaskTemplate): readonly string[] {
   return flatMapShared(Spec.ContainerSpec?.Mounts, ({ VolumeOptions }) => {
-    const name = VolumeOptions?.DriverConfig?.Name ?? '';
+    // A plugin that runs on the host has no tag, and stack files for installed plugins often name one.
+    const name = VolumeOptions?.DriverConfig?.Name?.replace(/:latest$/, '') ?? '';
     return name === '' || name === 'local' ? none : [name];
   });
 }
