@@ -28,7 +28,7 @@ const tasks = (service: string) =>
 const createService = (flags: string, script = 'true') =>
   docker(`service create -d --no-resolve-image --stop-signal KILL ${flags} busybox sh -c`, `${script}; sleep 600`);
 const mount = (name: string) =>
-  `--mount source=${name},target=/data,volume-driver=rclone,volume-opt=remote=${directory}/store`;
+  `--mount source=${name},target=/data,volume-driver=rclone:latest,volume-opt=remote=${directory}/store`;
 
 async function startHost(hostname: string): Promise<Host> {
   const mounts = await MountNamespace.create(PLUGINS);
@@ -112,6 +112,11 @@ test("gives a dead node's data to the replacement task", async () => {
 test('fails only the tasks that need a plugin that hangs', async () => {
   manager.rclone.kill('SIGSTOP');
   onTestFinished(() => void manager.rclone.kill('SIGCONT'));
+  // There are more copies than the daemon has I/O threads.
+  const container = await docker('ps -q -f name=db');
+  const copies = Promise.all(
+    Array.from({ length: 5 }, (_, index) => docker(`cp ${container}:/data/${index} -`).catch(String)),
+  );
   const here = '--constraint node.hostname==node1';
   await createService(`--name stuck --replicas 12 --restart-condition none ${here} ${mount('stuck')}`);
   await createService(`--name plain ${here} --mount source=plain,target=/data`);
@@ -119,6 +124,7 @@ test('fails only the tasks that need a plugin that hangs', async () => {
   expect(await docker('volume ls -q')).toBe('data\nplain');
   const errors = async () => (await tasks('stuck')).match(/volume plugin rclone is not available: no response/g);
   await expect.poll(errors, POLL).toHaveLength(12);
+  for (const error of await copies) expect(error).toContain('open data: volume plugin rclone is not available');
   expect(await docker('info -f {{.Plugins.Volume}}')).toBe('[local]');
   await manager.daemon.stop();
   await manager.daemon.launch();

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type FileHandle, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { messageOf } from '../../../base/index.ts';
 import { describeExit, isAlive, spawn, waitForExit } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { Container } from '../containers/container.ts';
@@ -8,6 +9,7 @@ import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { pathExists } from '../host/path-exists.ts';
+import { volumeError } from '../volumes/errors.ts';
 import { externalPathAt, openRootDirectory, pathAt, statAt } from './directory-handle.ts';
 import { ensureDirectory } from './unpack.ts';
 
@@ -26,6 +28,7 @@ type View = 'full' | 'bare';
 
 /** An exit is detected immediately or, at the latest, by the next sweep. */
 const EXIT_TIMEOUT_MS = 10_000;
+const VOLUME_TIMEOUT_MS = 15_000;
 
 /** Opens a container's file system. A stopped container cannot be started or removed until the root is released. */
 export async function openRoot(
@@ -33,6 +36,7 @@ export async function openRoot(
   container: Container,
   view: View = 'full',
 ): Promise<ContainerRoot> {
+  if (view === 'full') await requireResponsiveVolumes(container.record);
   const running = await openRunning(container, view);
   if (running !== undefined) return running;
   // If the container is still recorded as running, its init process has exited and its monitor is about to exit.
@@ -51,6 +55,21 @@ export async function openRoot(
   } catch (cause) {
     unlock();
     throw cause;
+  }
+}
+
+/**
+ * Throws if the file system of a mounted plugin volume hangs. Each access would block one of the daemon's few I/O
+ * threads, so a child process tries first. It reads the file system's statistics, which the kernel does not cache.
+ */
+async function requireResponsiveVolumes({ mounts }: Container['record']): Promise<void> {
+  for (const mount of mounts) {
+    if (mount.kind !== 'volume' || mount.driver === undefined) continue;
+    const { volumeName: name = '', driver, source } = mount;
+    // The exit code does not matter, because an access that fails does not block.
+    await runCommand('stat', ['--file-system', source], { timeoutMs: VOLUME_TIMEOUT_MS }).catch((cause: unknown) => {
+      throw volumeError('volume-plugin-unavailable', { action: 'open', name, driver, reason: messageOf(cause), cause });
+    });
   }
 }
 
@@ -80,7 +99,10 @@ async function mountStopped(context: EngineContext, { record, bundle }: Containe
   const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_WAIT_SCRIPT, 'sh', layers];
   try {
     // The helper's mount namespace may not receive mounts that are made after it starts.
-    if (view === 'full') await context.volumes.mount(record);
+    if (view === 'full') {
+      await context.volumes.mount(record);
+      await requireResponsiveVolumes(record);
+    }
   } catch (cause) {
     await context.volumes.unmount(record);
     throw cause;
