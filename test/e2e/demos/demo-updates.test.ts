@@ -68,6 +68,9 @@ describe('update demos from the talks', () => {
     const runningRange = await stopWatching();
     // At least three and at most four tasks run at any time.
     expect([runningRange.min, runningRange.max]).toEqual([3, 4]);
+    // The CLI does not wait for the last old task to stop.
+    const stopped = async () => (await tasks('slip')).filter(({ Status }) => Status.State === 'shutdown');
+    await expect.poll(stopped, { timeout: 60_000 }).toHaveLength(3);
     const all = await tasks('slip');
     const newTasks = all
       .filter((task) => versionOf(task) === 'v2.0.0')
