@@ -19,6 +19,12 @@ while read -r file; do rm -f "/usr/local/$file"; done </usr/local/lib/ruche/inst
 rm -rf /usr/local/lib/ruche /usr/local/share/doc/ruche /var/cache/ruche
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 if [ $# -eq 1 ]; then
-  rm -rf --one-file-system /etc/ruche /var/lib/ruche
+  # A volume that is still mounted has data from elsewhere, which can be on the same file system.
+  if grep -qF " $(readlink -m /var/lib/ruche)/" /proc/self/mounts; then
+    echo "ruche: /var/lib/ruche was kept, because it contains mounts; reboot, and then delete it" >&2
+  else
+    rm -rf --one-file-system /var/lib/ruche || echo "ruche: mount points were left in place" >&2
+  fi
+  rm -rf --one-file-system /etc/ruche || echo "ruche: /etc/ruche was left in place" >&2
   if getent group ruche >/dev/null; then groupdel ruche; fi
 fi

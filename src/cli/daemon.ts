@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { type FlagValues, type ReadyReport, readConfiguration, runDaemon, systemClock } from '../daemon/index.ts';
+import { stopEmbeddedContainers } from '../node/index.ts';
 import { tearDown } from '../provision/index.ts';
 import { shellAlias } from './executable.ts';
 import { version } from './version.ts';
@@ -62,6 +63,10 @@ export function registerDaemon(program: Command): void {
   program
     .command('teardown', { hidden: true })
     .action(async () => tearDown(await readConfiguration(undefined), systemClock()));
+  // The systemd unit runs this command when the host shuts down.
+  program
+    .command('stop-containers', { hidden: true })
+    .action(async () => stopEmbeddedContainers(await readConfiguration(undefined)));
 }
 
 function withFlags(command: Command): Command {

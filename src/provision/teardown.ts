@@ -28,9 +28,13 @@ export async function tearDown(
     await killContainers(owner);
     // Another run directory may be shared with other programs, so it is left for the next reboot.
     const runDirectories = configuration.runDirectory === DEFAULT_RUN_DIRECTORY ? [DEFAULT_RUN_DIRECTORY] : [];
+    const targets: string[] = [];
     for (const target of (await run(['findmnt', '-ln', '-o', 'TARGET'], '')).split('\n').toReversed())
       if ([stateDirectory, ...runDirectories].some((directory) => target.startsWith(`${directory}/`)))
-        await run(['umount', '--lazy', target], '');
+        targets.push(target);
+    // Unmounting a recursive bind of shared mounts would also unmount the originals.
+    for (const target of targets) await run(['mount', '--make-rprivate', target], '');
+    for (const target of targets) await run(['umount', '--lazy', target], '');
     await removeNetworks(owner, forwardingMarkerPath(configuration.runDirectory, owner), clock);
     // The helper processes exit when their sockets are gone.
     await run(['rm', '-rf', '--one-file-system', ...runDirectories], '');

@@ -10,6 +10,7 @@
  * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
 export type { Builder } from './build/builder.ts';
+export { stopForHostShutdown } from './containers/host-shutdown.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';

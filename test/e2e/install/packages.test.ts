@@ -75,3 +75,11 @@ test('the tarball leaves the socket of a Docker Engine alone, and it uninstalls'
   await server('systemctl is-active ruche; /usr/local/lib/ruche/uninstall.sh --purge');
   await expect.poll(leftovers).toBe('');
 });
+
+test('a purge keeps the data of a bind volume that it could not unmount', async () => {
+  const volume = '/var/lib/ruche/engine/volumes/data';
+  await server(`dpkg --unpack ${stem}.deb; mkdir -p /var/lib/precious ${volume}
+    touch /var/lib/precious/file; mount --bind /var/lib/precious ${volume}`);
+  expect(await server('dpkg --purge ruche 2>&1')).toContain('/var/lib/ruche was kept');
+  expect(await server('ls /var/lib/precious')).toBe('file');
+});

@@ -52,22 +52,8 @@ export class Journal {
     return { kind: 'replace', path, text: encodeRecord(record), syncDirectory: record.state.kind !== 'starting' };
   }
 
-  /** Reads all container directories. Rejects if a record has a different format version. */
-  async readAll(): Promise<readonly JournalEntry[]> {
-    const names = (await readdir(this.#directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
-    return await Promise.all(names.map((name) => this.#read(name as ContainerId)));
-  }
-
-  async #read(id: ContainerId): Promise<JournalEntry> {
-    const path = join(this.bundle(id), 'container.json');
-    try {
-      const text = await readIfExists(path);
-      return text === undefined ? { id } : { id, record: decodeRecord(text, id, path) };
-    } catch (cause) {
-      if (!(cause instanceof Error) || (cause instanceof RucheError && cause.code !== 'engine-record-corrupt'))
-        throw cause;
-      return { id, readError: cause };
-    }
+  readAll(): Promise<readonly JournalEntry[]> {
+    return readJournal(this.#directory);
   }
 
   /** Renames a container's directory so that recovery ignores it. Returns the new path. */
@@ -104,5 +90,23 @@ export class Journal {
 
   finishRemoval(id: ContainerId): Promise<void> {
     return this.#files.perform([{ kind: 'remove-directory', path: this.bundle(id) + REMOVING_SUFFIX }]);
+  }
+}
+
+/** Reads all container directories. Rejects if a record has a different format version. */
+export async function readJournal(directory: string): Promise<readonly JournalEntry[]> {
+  const names = (await readdir(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
+  return await Promise.all(names.map((name) => readEntry(directory, name as ContainerId)));
+}
+
+async function readEntry(directory: string, id: ContainerId): Promise<JournalEntry> {
+  const path = join(directory, id, 'container.json');
+  try {
+    const text = await readIfExists(path);
+    return text === undefined ? { id } : { id, record: decodeRecord(text, id, path) };
+  } catch (cause) {
+    if (!(cause instanceof Error) || (cause instanceof RucheError && cause.code !== 'engine-record-corrupt'))
+      throw cause;
+    return { id, readError: cause };
   }
 }

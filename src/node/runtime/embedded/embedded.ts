@@ -10,8 +10,9 @@ import {
   openImages,
   proxyFromEnvironment,
 } from '../../../engine/embedded/images/index.ts';
-import { createEmbeddedEngine, type EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
+import { readBoot } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import type { HostEngine } from '../node-engine.ts';
@@ -146,4 +147,9 @@ function imageMessage({ action, actor, name }: ImageEvent, now: number): ApiEven
     status: action,
     id: actor,
   };
+}
+
+/** Stops the containers of the embedded engine when the host shuts down. The daemon must have exited. */
+export async function stopEmbeddedContainers({ stateDirectory }: Pick<NodeConfig, 'stateDirectory'>): Promise<void> {
+  await stopForHostShutdown(join(stateDirectory, 'engine'), (await readBoot()).id);
 }
