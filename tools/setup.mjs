@@ -55,6 +55,12 @@ const packages = {
     ['sudo', 'lets an ordinary user set up test machines', ['/usr/bin/sudo']],
     ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],
   ],
+  vm: [
+    ['qemu-system-x86', 'runs the virtual machines', ['/usr/bin/qemu-system-x86_64']],
+    ['mmdebstrap', 'installs Debian for the virtual machines', ['/usr/bin/mmdebstrap']],
+    ['e2fsprogs', 'creates their disk image', ['/usr/sbin/mke2fs', '/sbin/mke2fs']],
+    ['openssh-client', 'connects to them', ['/usr/bin/ssh']],
+  ],
   bench: [
     ...imageTools,
     ['etcd-server', 'provides the baseline for the Raft benchmark', ['/usr/bin/etcd']],
@@ -64,7 +70,14 @@ const packages = {
 };
 
 /** The other purposes whose packages each purpose also requires. */
-const prerequisites = { build: [], start: [], test: ['start'], full: ['start', 'test'], bench: ['start', 'test'] };
+const prerequisites = {
+  build: [],
+  start: [],
+  test: ['start'],
+  full: ['start', 'test'],
+  vm: ['start', 'test'],
+  bench: ['start', 'test'],
+};
 
 /** Packages that start a system service when they are installed. Ruche does not need the service and disables it. */
 const services = {

@@ -1,8 +1,9 @@
-// Runs one of the three test tiers and prints a summary.
+// Runs one of the test tiers and prints a summary.
 //
 //   npm test            types, lint, unit tests, the bundle, a few dozen simulator seeds, and test/smoke
 //   npm run test:full   the suites in test/e2e and more simulator runs
 //   npm run soak        the same suites with ten times as many seeds, kills and random changes
+//   npm run test:vm     the packages on Debian in QEMU
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,13 +23,14 @@ interface Step {
 const USAGE = `Usage: npm test
        npm run test:full -- [--list] [--resume] [SUITE... | FILE...]
        npm run soak -- [--list] [--resume] [SUITE... | FILE...]
+       npm run test:vm
 
   --list    list the suites and show which of them have passed
   --resume  skip the suites that passed the last time they ran
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
-const STEP_DEADLINE_MINUTES = { fast: 20, full: 90, soak: 240 };
+const STEP_DEADLINE_MINUTES = { fast: 20, full: 90, soak: 240, vm: 30 };
 const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
 const EXIT_INTERRUPTED = 130;
@@ -41,7 +43,8 @@ if (options.list) {
 }
 
 const isRoot = process.getuid?.() === 0;
-const deadlineMinutes = STEP_DEADLINE_MINUTES[options.full ? (isSoak ? 'soak' : 'full') : 'fast'];
+const tier = options.full ? (isSoak ? 'soak' : 'full') : 'fast';
+const deadlineMinutes = STEP_DEADLINE_MINUTES[options.vm ? 'vm' : tier];
 await removeAbandonedRuns();
 const workDirectory = await createRunDirectory();
 /** The TMPDIR of all steps. Anything named `ruche*` that remains in it at the end has leaked. */
@@ -62,7 +65,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || interrupt(), PARENT_CHECK_INTERVAL_MS).unref();
 
-if (options.files.length > 0) await runFiles();
+if (options.vm) await runVmTier();
+else if (options.files.length > 0) await runFiles();
 else if (options.full) await runFullTier();
 else await runFastTier();
 printSummary();
@@ -120,6 +124,13 @@ async function runFiles(): Promise<void> {
   await checkForLeaks();
 }
 
+async function runVmTier(): Promise<void> {
+  const { name, command } = vitest('vm', 'test/vm/vitest.config.ts', [], 'verbose');
+  if (!isRoot || process.arch !== 'x64') failures.push('vm: requires root on an x86-64 machine');
+  else await runInForeground({ name, command: sandboxed(workDirectory, command) });
+  await checkForLeaks();
+}
+
 function buildBundle(): Promise<boolean> {
   return runInForeground({ name: 'bundle', command: [process.execPath, 'tools/build.ts'] });
 }
@@ -132,8 +143,8 @@ function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean 
   return false;
 }
 
-function vitest(name: string, config: string, folders: readonly string[]): Step {
-  const reporters = ['--reporter=default', '--reporter=./tools/test-report.ts'];
+function vitest(name: string, config: string, folders: readonly string[], reporter = 'default'): Step {
+  const reporters = [`--reporter=${reporter}`, '--reporter=./tools/test-report.ts'];
   return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...folders] };
 }
 
@@ -264,10 +275,10 @@ function readArguments() {
     const flag = { type: 'boolean', default: false } as const;
     const { values, positionals: suites } = parseArgs({
       allowPositionals: true,
-      options: { full: flag, list: flag, resume: flag },
+      options: { full: flag, vm: flag, list: flag, resume: flag },
     });
     if (!values.full && (values.list || values.resume || suites.length > 0))
-      throw new Error('npm test takes no arguments');
+      throw new Error('this tier takes no arguments');
     if (suites.every((name) => name.endsWith('.test.ts') && existsSync(name)))
       return { ...values, suites: [] as string[], files: suites };
     const unknown = suites.find((suite) => !allSuites.includes(suite));

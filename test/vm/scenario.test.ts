@@ -1,0 +1,136 @@
+// The tests follow one cluster through its life, so they run in order. See docs/decisions/53-vm-tests.md.
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeAll, expect, test } from 'vitest';
+import { version } from '../../src/cli/version.ts';
+import { importBusybox } from '../support/busybox.ts';
+import { run, succeed } from '../support/command.ts';
+import { address, boot, buildImage, on, prepareHost, STEP_TIMEOUT_MS, writePackageDisk } from './guests.ts';
+
+const NEXT_VERSION = `${Number.parseInt(version, 10) + 1}.0.0`;
+const MANAGER = 1;
+const WORKER = 2;
+const GUESTS = [MANAGER, WORKER];
+const SECRET = 'bonjour';
+const RUNNING = 'app_store=1/1\napp_web=1/1';
+
+const directory = await mkdtemp(join(tmpdir(), 'vm-'));
+process.env.PATH = `${directory}:${process.env.PATH}`;
+
+const socket = (index: number) => join(directory, `${index}.sock`);
+const forwardSocket = (index: number) =>
+  succeed('ssh', ['-L', `${socket(index)}:/var/run/docker.sock`, address(index), 'true'], {
+    timeoutMs: STEP_TIMEOUT_MS,
+  });
+const dockerOn = (index: number, args: readonly string[], input = '') =>
+  succeed('docker', ['-H', `unix://${socket(index)}`, ...args], { input, timeoutMs: STEP_TIMEOUT_MS });
+const docker = (args: string, ...rest: string[]) => dockerOn(MANAGER, [...args.split(' '), ...rest]);
+const onBoth = (script: string) => Promise.all(GUESTS.map((index) => on(index, script)));
+const replicas = () => docker('service ls --format {{.Name}}={{.Replicas}}');
+const inStore = async (script: string) => docker(`exec ${await docker('ps -qf name=app_store')} sh -c`, script);
+const taskPids = () => onBoth('pgrep -of "^(httpd|sh -c trap)"');
+const storeLog = () => on(WORKER, 'cat /srv/log');
+
+async function expectTraffic(): Promise<void> {
+  await expect.poll(() => inStore('timeout 20 wget -qO- web/greeting')).toBe(SECRET);
+  for (const index of GUESTS) {
+    const get = () => fetch(`http://${address(index)}:8080/greeting`).then((response) => response.text());
+    await expect.poll(get).toBe(SECRET);
+  }
+}
+
+async function expectConfinement(): Promise<void> {
+  const output = await inStore('cd /sys/fs/cgroup; cat cpu.max memory.max pids.max /proc/1/attr/current');
+  expect(output.split('\n')).toEqual(['50000 100000', String(32 * 1024 ** 2), '50', 'ruche-default (enforce)']);
+}
+
+beforeAll(async () => {
+  const image = await buildImage(process.env.DEBIAN_SUITE ?? 'bookworm');
+  await prepareHost(directory);
+  await Promise.all([
+    ...GUESTS.map((index) => boot(directory, image, index)),
+    writePackageDisk(directory, [version, NEXT_VERSION]),
+  ]);
+  const versions = 'cat /etc/debian_version; uname -r; dpkg-query -W systemd apparmor runc conmon nftables';
+  process.stdout.write(`Debian ${await on(MANAGER, versions)}\n`);
+});
+
+afterEach(async ({ task }) => {
+  if (task.result?.state === 'fail') process.stderr.write(`${(await onBoth('journalctl -n 60')).join('\n\n')}\n`);
+});
+
+test('installs the package', async () => {
+  const backups = JSON.stringify({ backupDirectory: '/var/backups/ruche', backupPassphraseFile: '/root/passphrase' });
+  await on(MANAGER, `umask 077; mcookie >passphrase; mkdir -p /etc/ruche; echo '${backups}' >/etc/ruche/ruche.json`);
+  await on(WORKER, "echo '/srv *(rw,no_root_squash,no_subtree_check)' >/etc/exports; systemctl start nfs-server");
+  await onBoth(`mount -r /dev/vdb /mnt; dpkg -i /mnt/${version}.deb; systemctl is-active ruche`);
+  await Promise.all(GUESTS.map(forwardSocket));
+  await Promise.all(GUESTS.map((index) => expect.poll(() => importBusybox({ socket: socket(index) })).toBeUndefined()));
+});
+
+test('forms a cluster', async () => {
+  // An emulated daemon needs more than the default 15 seconds to restart.
+  await docker(`swarm init --advertise-addr ${address(MANAGER)} --dispatcher-heartbeat 2m`);
+  const token = await docker('swarm join-token -q worker');
+  // The worker waits in real time, so an attempt can time out while the manager's code is still being translated.
+  await expect
+    .poll(() => dockerOn(WORKER, ['swarm', 'join', '--token', token, address(MANAGER)]).catch(String))
+    .toMatch(/joined a swarm|already part of/);
+  await expect.poll(() => docker('node ls --format {{.Hostname}}={{.Status}}')).toBe('vm1=Ready\nvm2=Ready');
+});
+
+test('deploys a stack with a secret, a published port and an NFS volume', async () => {
+  await dockerOn(MANAGER, ['secret', 'create', 'greeting', '-'], SECRET);
+  await docker('stack deploy --resolve-image never -c test/vm/stack.yml app');
+  await expect.poll(replicas).toBe(RUNNING);
+  await expect.poll(storeLog).toBe('started');
+  await expectTraffic();
+});
+
+test('confines a task with cgroup v2 and AppArmor', async () => {
+  await expectConfinement();
+  expect(await inStore('dd if=/dev/zero of=/dev/null bs=64M count=1; echo $?')).toBe('137');
+});
+
+test('encrypts traffic with kernel WireGuard', async () => {
+  const received = async () => {
+    const output = await on(WORKER, 'ip -n ruche-net-tunnels -s link show type wireguard');
+    return [...output.matchAll(/RX:.*\n *(\d+)/g)].reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+  };
+  const before = await received();
+  await inStore('ping -c 3 -W 60 -s 1000 tasks.web');
+  expect((await received()) - before).toBeGreaterThan(3_000);
+});
+
+test('writes a scheduled backup under the systemd unit', async () => {
+  await expect.poll(() => on(MANAGER, 'ls /var/backups/ruche')).toMatch(/^swarm-.*\.backup$/);
+});
+
+test('upgrades without restarting a task', async () => {
+  const processes = await taskPids();
+  await onBoth(`dpkg -i /mnt/${NEXT_VERSION}.deb`);
+  await expect
+    .poll(async () => (await docker('node ls --format {{.EngineVersion}}')).split('\n'))
+    .toEqual(GUESTS.map(() => expect.stringContaining(`ruche.${NEXT_VERSION}`)));
+  await expectTraffic();
+  await expectConfinement();
+  expect(await taskPids()).toEqual(processes);
+});
+
+test('stops tasks gracefully for a reboot, and starts them again', async () => {
+  await on(MANAGER, 'systemd-run --on-active=1 --timer-property=AccuracySec=1 systemctl reboot');
+  await run('ssh', ['-O', 'exit', address(MANAGER)]);
+  await expect.poll(storeLog).toContain('started\nstopped\nstarted');
+  await forwardSocket(MANAGER);
+  await expect.poll(replicas).toBe(RUNNING);
+  await expectTraffic();
+});
+
+test('a purge leaves nothing behind, and keeps the data on the NFS server', async () => {
+  await onBoth('dpkg --purge ruche');
+  const state = `ps -eo args; ip link; ip netns; nft list tables; cat /proc/mounts /etc/group
+ls /etc /run /usr/bin /usr/lib /var/lib /var/cache /sys/fs/cgroup /etc/systemd/system/*.wants`;
+  await expect.poll(async () => (await onBoth(state)).join('\n').match(/.*(ruche|docker|httpd|sleep 8).*/g)).toBeNull();
+  expect(await storeLog()).toContain('started');
+});
