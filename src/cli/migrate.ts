@@ -149,10 +149,10 @@ function dockerDaemon(flags: ConnectionOptions): DaemonAddress {
   return dockerAddress(flags, process.env) ?? '/var/run/docker.sock';
 }
 
-/** Returns a signal that the first SIGINT or SIGTERM aborts. The same signal then ends the process as usual. */
+/** Returns a signal that the first SIGINT, SIGTERM or SIGHUP aborts. The same signal then ends the process as usual. */
 function interruption(): AbortSignal {
   const controller = new AbortController();
-  for (const name of ['SIGINT', 'SIGTERM'])
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.once(name, () => controller.abort(new Error('the command was interrupted')));
   return controller.signal;
 }

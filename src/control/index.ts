@@ -58,3 +58,4 @@ export {
 } from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
 export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';
+export { keepDeclaredSites } from './volumes/index.ts';

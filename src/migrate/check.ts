@@ -15,7 +15,7 @@ import {
   networkCreateSchema,
   serviceSpecSchema,
 } from '../model/index.ts';
-import { hostnameOf, type Inventory, type SourceService } from './inventory.ts';
+import { hostnameOf, type Inventory, type SourceNode, type SourceService } from './inventory.ts';
 import { isReadable } from './secrets.ts';
 
 const API_MINOR = 51;
@@ -45,6 +45,16 @@ export function checkInventory(inventory: Inventory): Finding[] {
       add('node', hostnameOf(node), ['note', 'It runs Windows, so it cannot join a Ruche cluster.']);
     if (node.Status.State !== 'ready')
       add('node', hostnameOf(node), ['note', 'It is not ready. Its tasks may have moved away from their data.']);
+    if (node.Spec.Availability === 'pause')
+      add('node', hostnameOf(node), [
+        'note',
+        'It is paused. After the import, no task starts on it until you activate it.',
+      ]);
+    if (sharesHostname(node, inventory))
+      add('node', hostnameOf(node), [
+        'note',
+        'Another node has this hostname. Rename one, because the import matches nodes by hostname.',
+      ]);
   }
   for (const network of inventory.networks) add('network', network.Name, ...checkNetwork(network));
   for (const secret of inventory.secrets.filter((each) => !isReadable(each)))
@@ -55,6 +65,10 @@ export function checkInventory(inventory: Inventory): Finding[] {
   for (const service of inventory.services)
     add('service', service.spec.Name, ...checkService(service), ...checkVolumes(service, inventory));
   return findings.sort((a, b) => a.level.localeCompare(b.level));
+}
+
+function sharesHostname(node: SourceNode, { nodes }: Inventory): boolean {
+  return nodes.filter((each) => each.Status.State === 'ready' && hostnameOf(each) === hostnameOf(node)).length > 1;
 }
 
 function* checkNetwork(network: NetworkSpec): Generator<Remark> {
@@ -69,20 +83,22 @@ function* checkNetwork(network: NetworkSpec): Generator<Remark> {
     yield ['note', 'Standalone containers are not migrated. Create those that use this network again.'];
 }
 
-function* checkService({ spec, isUpdating }: SourceService): Generator<Remark> {
+function* checkService({ spec, isUpdating, hasFinished }: SourceService): Generator<Remark> {
   const unsupported = findUnsupportedField(JSON.parse(JSON.stringify(spec), (_, value) => value ?? undefined));
   if (unsupported !== undefined) yield ['error', `Ruche does not support ${unsupported}.`];
   else yield* validate(serviceSpecSchema, spec, (decoded) => acceptServiceSpec(decoded, API_MINOR));
   if (isUpdating) yield ['note', 'Its update is unfinished. After the import, all tasks have the newest spec.'];
   if (isJob(spec)) yield ['note', 'A job runs when it is created, so it is imported only with --run-jobs.'];
+  else if (hasFinished) yield ['note', 'It has finished and would run again, so it is imported only with --run-jobs.'];
   const { ContainerSpec, LogDriver, Placement } = spec.TaskTemplate ?? {};
   if (LogDriver?.Name && !/^(json-file|local|none|syslog|gelf|fluentd|journald)$/.test(LogDriver.Name))
     yield ['note', `The log driver ${LogDriver.Name} needs nodes that use the Docker Engine.`];
   if (JSON.stringify(Placement ?? {}).includes('engine.labels.'))
     yield ['note', 'Its placement uses engine labels. On a new machine, set them in the "labels" of the daemon.'];
-  for (const { Type, Source = '', ReadOnly, VolumeOptions } of ContainerSpec?.Mounts ?? []) {
+  for (const { Type, Source = '', Target, ReadOnly, VolumeOptions } of ContainerSpec?.Mounts ?? []) {
     const driver = VolumeOptions?.DriverConfig?.Name || 'local';
     if (DOCKER_SOCKETS.some((socket) => socket === Source)) yield ['note', `${Source} will serve Ruche's API.`];
+    else if (Type === 'volume' && Source === '') yield ['note', `Its anonymous volume at ${Target} will be empty.`];
     else if (driver !== 'local') yield ['note', `Its nodes need the volume plugin ${driver}.`];
     else if (Type === 'bind' || (Source !== '' && ReadOnly))
       yield [
@@ -92,14 +108,23 @@ function* checkService({ spec, isUpdating }: SourceService): Generator<Remark> {
   }
 }
 
-function* checkVolumes({ spec, slots }: SourceService, { nodes }: Inventory): Generator<Remark> {
+function* checkVolumes({ spec, slots }: SourceService, inventory: Inventory): Generator<Remark> {
+  const isRenumbered = spec.Mode?.Replicated === undefined || slots.some(({ slot }, at) => slot !== at + 1);
+  for (const { Type, Source = '', VolumeOptions } of spec.TaskTemplate?.ContainerSpec?.Mounts ?? []) {
+    const location = [Source, ...Object.values(VolumeOptions?.DriverConfig?.Options ?? {})].join(' ');
+    if (/\.(Node|Service)\.ID\b/.test(location) || (isRenumbered && /\.Task\.Slot\b/.test(location)))
+      yield [
+        'error',
+        `IDs and slot numbers change, so its tasks would not find ${Type === 'bind' ? 'path' : 'volume'} ${Source}. Move this service by hand.`,
+      ];
+  }
   const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);
   if (names.length === 0) return;
   const volumes = describeVolumes(names);
-  const isRenumbered = spec.Mode?.Replicated === undefined || slots.some(({ slot }, at) => slot !== at + 1);
-  if (/\.(Node|Service)\.ID\b/.test(volumes) || (isRenumbered && /\.Task\.Slot\b/.test(volumes)))
-    yield ['error', `IDs and slot numbers change, so its tasks would not find ${volumes}. Move this service by hand.`];
-  const hosts = nodes.filter(({ ID }) => slots.some(({ nodeId }) => nodeId === ID)).map(hostnameOf);
+  const nodes = inventory.nodes.filter(({ ID }) => slots.some(({ nodeId }) => nodeId === ID));
+  if (nodes.some((node) => sharesHostname(node, inventory)))
+    yield ['error', 'Its data is on a node whose hostname is not unique. Rename the node before the export.'];
+  const hosts = nodes.map(hostnameOf);
   yield [
     'note',
     hosts.length > 0
@@ -120,7 +145,7 @@ function* validate<T extends TSchema>(
       yield ['note', `Ruche does not know the field ${path.slice(1)} and ignores it.`];
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    yield ['error', `Ruche rejects it: ${error.message}`];
+    yield ['error', `Ruche rejects it: ${error.message.replace(/^rpc error: .*? desc = /, '')}`];
   }
 }
 

@@ -25,6 +25,7 @@ export async function importInventory(
   const target = await readTarget(daemon);
   const plan = planImport(source, target, options);
   if (plan.problems.length > 0) throw new Error(['nothing was imported:', ...plan.problems].join('\n  - '));
+  for (const warning of plan.warnings) progress(`warning: ${warning}`);
   const context = { daemon, target, signal, progress };
   try {
     for (const node of currentNodes(source)) await updateNode(context, node, plan.nodes.get(node.ID));
@@ -46,7 +47,7 @@ export async function importInventory(
       else if (target.services.has(Name)) progress(`service ${Name}: exists, and was left unchanged`);
       else
         progress(
-          `service ${Name}: skipped${skip.includes(Name) ? '' : ', because it is a job; add --run-jobs to create and run it'}`,
+          `service ${Name}: skipped${skip.includes(Name) ? '' : ', because it runs only once; add --run-jobs to create and run it'}`,
         );
     }
     required(rejections.filter(Boolean).join('\n'));

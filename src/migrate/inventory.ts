@@ -5,6 +5,7 @@ import {
   type ConfigSpec,
   compareTimestamps,
   isJob,
+  isTerminal,
   type NetworkSpec,
   type Node,
   type Secret,
@@ -36,6 +37,8 @@ export type SourceNode = Pick<Node, 'ID' | 'Spec' | 'Description' | 'Status' | '
 export interface SourceService {
   readonly spec: ServiceSpec;
   readonly isUpdating: boolean;
+  /** Set if all tasks have exited and are not restarted, as with a database migration. */
+  readonly hasFinished?: boolean;
   /** The node on which each slot last ran, in the order of the slots. `nodeId` is absent if the slot never ran. */
   readonly slots: ReadonlyArray<{ readonly slot: number; readonly nodeId?: string | undefined }>;
 }
@@ -47,6 +50,9 @@ type SwarmInfo = Pick<Cluster, 'ID' | 'Spec'> & {
 };
 
 export const hostnameOf = (node: SourceNode): string => node.Description?.Hostname ?? node.ID;
+
+/** Reports whether creating a service would repeat work that is meant to be done once. */
+export const runsOnce = (service: SourceService): boolean => isJob(service.spec) || service.hasFinished === true;
 
 /** Reads a Swarm through one of its managers, without changing it. Rejects with the daemon's message. */
 export async function readInventory(daemon: DaemonAddress): Promise<Inventory> {
@@ -71,6 +77,7 @@ export async function readInventory(daemon: DaemonAddress): Promise<Inventory> {
       .map((service) => ({
         spec: portableService(service, names),
         isUpdating: service.UpdateStatus?.State?.endsWith('completed') === false,
+        hasFinished: hasFinished(service.Spec, tasks.get(service.ID) ?? []),
         slots: slotsOf(service.Spec, tasks.get(service.ID) ?? []),
       })),
   };
@@ -122,6 +129,14 @@ function portableService(
     TaskTemplate: { ...Spec.TaskTemplate, Networks },
     ...(hasChosenPorts && Endpoint?.Ports && { EndpointSpec: { ...Spec.EndpointSpec, Ports: Endpoint.Ports } }),
   };
+}
+
+/** Reports whether a service has no live task, and its restart policy does not replace the last one. */
+export function hasFinished(spec: ServiceSpec, tasks: readonly Task[]): boolean {
+  if (tasks.some(({ Status }) => !isTerminal(Status.State))) return false;
+  const state = tasks.toSorted((a, b) => compareTimestamps(b.CreatedAt, a.CreatedAt))[0]?.Status.State;
+  const condition = spec.TaskTemplate?.RestartPolicy?.Condition;
+  return condition === 'none' ? state !== undefined : condition === 'on-failure' && state === 'complete';
 }
 
 /** Finds where the slots of a service last ran. Slots that are no longer in use are omitted, and a global service has one per node. */

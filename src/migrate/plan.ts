@@ -1,6 +1,9 @@
-import { isJob, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
+import { localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
 import { checkInventory } from './check.ts';
-import { hostnameOf, type Inventory, type SourceNode, type SourceService } from './inventory.ts';
+import { hostnameOf, type Inventory, runsOnce, type SourceNode, type SourceService } from './inventory.ts';
+
+/** Matches the value of a constraint on the node ID. */
+const NODE_ID = /(?<=^\s*node\.id\s*[=!]=\s*)\S+/i;
 
 export interface ImportOptions {
   /** The hostnames of the new nodes, by the hostnames of the nodes that they replace. Other nodes keep their names. */
@@ -24,6 +27,8 @@ export interface ImportPlan {
   readonly services: readonly ServiceSpec[];
   /** The reasons why the import must not start. */
   readonly problems: readonly string[];
+  /** The services that will be created, but may not run where they did. */
+  readonly warnings: readonly string[];
 }
 
 /** Maps an export to the nodes of a cluster. This is a pure function. Services that already exist are left out. */
@@ -41,8 +46,10 @@ export function planImport(source: Inventory, target: Target, options: ImportOpt
     if (node !== undefined) nodes.set(old.ID, node);
   }
   const services = source.services.filter(
-    ({ spec }) =>
-      !target.services.has(spec.Name) && !skip.includes(spec.Name ?? '') && (options.runsJobs || !isJob(spec)),
+    (each) =>
+      !target.services.has(each.spec.Name) &&
+      !skip.includes(each.spec.Name ?? '') &&
+      (options.runsJobs || !runsOnce(each)),
   );
   const networks = source.networks.filter(({ Name = '' }) => !target.networks.has(Name) && !skip.includes(Name));
   for (const { level, kind, name, message } of checkInventory({ ...source, services, networks }))
@@ -59,8 +66,45 @@ export function planImport(source: Inventory, target: Target, options: ImportOpt
   return {
     nodes,
     services: services.map((service) => place(service, nodes, renames)),
-    problems: [...new Set(problems)],
+    problems: [...new Set([...problems, ...mergedVolumes(services, source, nodes)])],
+    warnings: services.flatMap((service) => [...placementWarnings(service, nodes)]),
   };
+}
+
+function* placementWarnings({ spec, slots }: SourceService, nodes: ImportPlan['nodes']): Generator<string> {
+  if (localVolumeMounts(spec.TaskTemplate).length > 0 && !slots.some(({ nodeId }) => nodeId))
+    yield `The export does not show which node has the data of ${spec.Name}. Without a constraint, it can start with an empty volume.`;
+  for (const constraint of spec.TaskTemplate?.Placement?.Constraints ?? []) {
+    const id = NODE_ID.exec(constraint)?.[0];
+    if (id !== undefined && !nodes.has(id))
+      yield `The constraint "${constraint}" of ${spec.Name} names a node that is not in this cluster. Replace the constraint.`;
+  }
+}
+
+/** Volumes of the same name on two machines become one if a single node replaces both. Two databases would then share their files. */
+function* mergedVolumes(
+  services: readonly SourceService[],
+  source: Inventory,
+  nodes: ImportPlan['nodes'],
+): Generator<string> {
+  const hostnames = new Map<string | undefined, string>(source.nodes.map((node) => [node.ID, hostnameOf(node)]));
+  const origins = new Map<string, string | undefined>();
+  const uses = services
+    .filter(({ spec }) => serviceModeKind(spec).startsWith('replicated'))
+    .flatMap(({ spec, slots }) =>
+      localVolumeMounts(spec.TaskTemplate).flatMap(({ Source = '' }) =>
+        slots.map((slot) => ({ ...slot, Source, Name: spec.Name })),
+      ),
+    );
+  for (const { Name, Source, slot, nodeId } of uses) {
+    const [node, from] = [nodes.get(nodeId), hostnames.get(nodeId)];
+    if (node === undefined) continue;
+    const key = [node.ID, Source, Source.includes('.Service.') && Name, Source.includes('.Task.Slot') && slot].join();
+    const other = origins.get(key) ?? from;
+    origins.set(key, other);
+    if (other !== from)
+      yield `${other} and ${from} each have a volume ${Source}, so ${hostnameOf(node)} cannot replace both. Correct --node, or add --skip ${Name}.`;
+  }
 }
 
 function* unknownNames(source: Inventory, target: Target, { renames, skip }: ImportOptions): Generator<string> {
@@ -82,11 +126,14 @@ function* dataProblems(
   nodes: ImportPlan['nodes'],
   options: ImportOptions,
 ): Generator<string> {
-  if (localVolumeMounts(spec.TaskTemplate).length === 0) return;
+  const mounts = localVolumeMounts(spec.TaskTemplate);
+  if (mounts.length === 0) return;
   for (const old of source.nodes.filter(({ ID }) => slots.some(({ nodeId }) => nodeId === ID))) {
     const [node, name] = [nodes.get(old.ID), hostnameOf(old)];
     if (node === undefined)
       yield `The data of ${spec.Name} is on ${name}, which is not a ready node of this cluster. Join it, or name its replacement with --node ${name}=NEW.`;
+    else if (hostnameOf(node) !== name && mounts.some(({ Source }) => Source?.includes('.Node.Hostname')))
+      yield `A volume of ${spec.Name} is named after the host ${name}. Keep that hostname, or add --skip ${spec.Name} and move the service by hand.`;
     else if (!options.hasCopiedVolumes && !isSameEngine(old, node))
       yield `The data of ${spec.Name} is on ${name}, but ${hostnameOf(node)} has another address or engine. Copy the volumes to it, and add --volumes-copied.`;
   }
@@ -109,8 +156,11 @@ function place(
   const { Placement } = spec.TaskTemplate ?? {};
   const Constraints = Placement?.Constraints?.map((constraint) =>
     constraint
-      .replace(/(?<=^\s*node\.id\s*[=!]=\s*)\S+/i, (id) => nodes.get(id)?.ID ?? id)
-      .replace(/(?<=^\s*node\.hostname\s*[=!]=\s*)\S+/i, (name) => renames.get(name) ?? name),
+      .replace(NODE_ID, (id) => nodes.get(id)?.ID ?? id)
+      .replace(
+        /(?<=^\s*node\.hostname\s*[=!]=\s*)\S+/i,
+        (name) => [...renames].find(([old]) => old.toLowerCase() === name.toLowerCase())?.[1] ?? name,
+      ),
   );
   const hosts = slots.map(({ nodeId }) => nodes.get(nodeId)?.Description?.Hostname ?? '');
   const hasData =

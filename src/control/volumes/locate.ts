@@ -6,7 +6,9 @@ import {
   type Node,
   type NodeId,
   runningSince,
+  type Service,
   type ServiceId,
+  type ServiceSpec,
   type Task,
   type TaskTemplate,
   type VolumeSite,
@@ -50,6 +52,20 @@ export function findDeclaredSite(view: View, task: Task): VolumeSite | undefined
   const nodes = view.byName('node', Hostname);
   const node = nodes.find(({ Status }) => Status.State === 'ready') ?? nodes[0];
   return { NodeID: node?.ID ?? ('' as NodeId), Hostname, Volumes: volumeNames(template, task, node), TaskVersion: 0 };
+}
+
+/**
+ * Returns `spec` with the service's label `ruche.volume.nodes` if a replica that it names has not run yet. `docker stack deploy`
+ * replaces all labels, and that replica would then start on any node with an empty volume. Otherwise, returns `spec` itself.
+ */
+export function keepDeclaredSites(view: View, service: Service, spec: ServiceSpec): ServiceSpec {
+  const hostnames = service.Spec.Labels?.['ruche.volume.nodes'];
+  if (hostnames === undefined || spec.Labels?.['ruche.volume.nodes'] !== undefined) return spec;
+  if (spec.Mode?.Replicated === undefined || localVolumeMounts(spec.TaskTemplate).length === 0) return spec;
+  const isNeeded = hostnames
+    .split(',')
+    .some((name, at) => name.trim() !== '' && findVolumeSite(view, service.ID, at + 1) === undefined);
+  return isNeeded ? { ...spec, Labels: { ...spec.Labels, 'ruche.volume.nodes': hostnames } } : spec;
 }
 
 function siteOf(view: View, task: Task): VolumeSite | undefined {

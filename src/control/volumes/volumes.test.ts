@@ -12,6 +12,7 @@ import {
   type TaskSpec,
 } from '../../model/index.ts';
 import { explainVolumes } from '../scheduler/index.ts';
+import { keepDeclaredSites } from './locate.ts';
 
 const data: Mount = { Type: 'volume', Source: 'data', Target: '/data' };
 const mounting = (mount: Mount, task: TaskSpec = {}) => ({
@@ -473,4 +474,17 @@ test('starts each slot on the node that ruche.volume.nodes names, and then follo
   world.setState(third, 'down');
   world.run(120);
   expect(tasks().map(errorOf)[2]).toMatch(/^data left on host3/);
+});
+
+test('an update keeps ruche.volume.nodes until the replicas have run, unless it sets the label', () => {
+  const world = new World();
+  world.addNode();
+  const service = world.createService(db({ Labels: { 'ruche.volume.nodes': 'host2' } }));
+  const label = (spec: ServiceSpec) => keepDeclaredSites(world.view, service, spec).Labels?.['ruche.volume.nodes'];
+  world.run(5);
+  expect(label(db())).toBe('host2');
+  expect(label(db({ Labels: { 'ruche.volume.nodes': '' } }))).toBe('');
+  world.addNode();
+  world.run(5);
+  expect(label(db())).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-import { rollBackSpec, serviceAddressWarnings, updateSpec } from '../../../control/index.ts';
+import { keepDeclaredSites, rollBackSpec, serviceAddressWarnings, updateSpec } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
   clockOffsetMs,
@@ -91,7 +91,8 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   }
   if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
   const isRollback = request.rollback === 'previous';
-  const spec = resolveSpec(view, isRollback ? previousSpec(service) : checkedSpec(service, request), service.ID);
+  const resolved = resolveSpec(view, isRollback ? previousSpec(service) : checkedSpec(service, request), service.ID);
+  const spec = isRollback ? resolved : keepDeclaredSites(view, service, resolved);
   const transaction: Transaction = {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: request.version },
@@ -107,6 +108,10 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
     ...driverWarnings(view, spec, service.Spec),
     ...serviceAddressWarnings(view, spec, service.Spec),
   ];
+  if (spec !== resolved)
+    warnings.push(
+      'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node',
+    );
   return { transaction, warnings };
 }
 
