@@ -80,3 +80,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The backups of {{ $labels.instance }} are failing. Its log has the reason.'
+      - alert: LogShippingFailing
+        expr: increase(ruche_log_shipping_failures_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach a log collector. Its log has the reason.'
+      - alert: LogsDropped
+        expr: ruche_log_dropped_bytes_total > 0 unless ruche_log_dropped_bytes_total == ruche_log_dropped_bytes_total offset 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has deleted logs before they were shipped.'

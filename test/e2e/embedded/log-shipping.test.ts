@@ -137,8 +137,40 @@ test('continues from the saved position after restarts of the daemon and the con
   await expect.poll(() => rsyslog.read('steps'), POLL).toEqual(['a', 'b', 'a']);
 });
 
-test('counts what rotation deletes during an outage', async () => {
+test('counts the files that were rotated away while the daemon was down', async () => {
   expect(await metric('dropped_bytes')).toBe(0);
+  const { daemon } = fixture;
+  const directory = await mkdtemp(`${daemon.directory}/g`);
+  // A round writes about 10 KiB, so the last container rotates only once and loses nothing.
+  const containers = { running: [8, 999], exited: [8, 0], intact: [2, 999] };
+  for (const [name, [rounds, seconds]] of Object.entries(containers)) {
+    const script = `until [ -e /g/go ]; do usleep 100000; done
+      for i in $(seq ${rounds}); do seq 200; usleep 200000; done; touch /g/${name}; sleep ${seconds}`;
+    await docker(
+      'run',
+      '-d',
+      '--name',
+      name,
+      '-v',
+      `${directory}:/g`,
+      '--log-opt',
+      'cache-max-size=16k',
+      'busybox',
+      'sh',
+      '-c',
+      script,
+    );
+  }
+  await daemon.kill();
+  await writeFile(`${directory}/go`, '');
+  await expect.poll(() => readdir(directory), POLL).toHaveLength(4);
+  await daemon.launch();
+  await expect.poll(() => metric('dropped_bytes'), POLL).toBe(2 * 16_384);
+  await (await startRsyslog()).expectNumbers('intact', 200);
+});
+
+test('counts what rotation deletes during an outage', async () => {
+  const before = await metric('dropped_bytes');
   await docker(
     'run',
     '-d',
@@ -149,5 +181,5 @@ test('counts what rotation deletes during an outage', async () => {
     '-c',
     'while seq 200; do usleep 20000; done',
   );
-  await expect.poll(() => metric('dropped_bytes'), POLL).toBeGreaterThan(0);
+  await expect.poll(() => metric('dropped_bytes'), POLL).toBeGreaterThan(before);
 });

@@ -47,3 +47,10 @@ test('warns when required volume affinity does not apply to any mount', () => {
   expect(mounting(bind, {})).toEqual([]);
   expect(mounting(bind, { ...spec, Mode: { Global: {} } })).toEqual([]);
 });
+
+test('warns about the log limits that the embedded engine does not apply', () => {
+  const LogDriver = { Name: 'fluentd', Options: { 'fluentd-async': 'true', 'fluentd-max-retries': '3' } };
+  expect(serviceWarnings({ TaskTemplate: { LogDriver } })).toEqual([
+    expect.stringContaining('fluentd-max-retries has no effect'),
+  ]);
+});

@@ -81,7 +81,26 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     warnings.push(
       `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
     );
-  return [...warnings, ...volumeWarnings(spec), ...affinityWarnings(spec), ...attachmentWarnings(spec)];
+  return [
+    ...warnings,
+    ...volumeWarnings(spec),
+    ...affinityWarnings(spec),
+    ...attachmentWarnings(spec),
+    ...logWarnings(spec),
+  ];
+}
+
+/** These limits are not errors, because they apply on nodes with a Docker Engine. */
+function logWarnings({ TaskTemplate }: ServiceSpec): readonly string[] {
+  const names = Object.keys(TaskTemplate?.LogDriver?.Options ?? {});
+  return names
+    .filter((name) =>
+      /^(fluentd-(buffer-limit|max-retries|async-reconnect-interval)|gelf-tcp-max-reconnect)$/.test(name),
+    )
+    .map(
+      (name) =>
+        `the log option ${name} has no effect on the embedded engine, which buffers on disk and always reconnects: cache-max-size and cache-max-file limit its buffer`,
+    );
 }
 
 /** Docker accepts and ignores these settings, and existing stack files contain them, so they are not errors. */

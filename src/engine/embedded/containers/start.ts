@@ -58,7 +58,8 @@ export async function startLogRotation(context: EngineContext, container: Contai
   // The shipper must know its position before a file expires.
   if (log.shipping !== undefined) await context.logShipping.start(container);
   const onExpire = (file: LogFile) => context.logShipping.expire(id, file);
-  container.logRotator = new LogRotator(container.logDirectory, { ...log, onExpire }, (cause) =>
+  const onRotate = (older: LogFile, newer: LogFile) => context.logShipping.rotated(container, older, newer);
+  container.logRotator = new LogRotator(container.logDirectory, { ...log, onExpire, onRotate }, (cause) =>
     context.log.warn({ container: id, cause }, 'failed to rotate container log'),
   );
   await container.logRotator.start();

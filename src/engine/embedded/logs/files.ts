@@ -47,6 +47,15 @@ export function contentSize(file: LogFile): number {
   }
 }
 
+/**
+ * Reports whether the log had other files between these two. Replacing a file sets its change time, and its direct successor is
+ * created before that. Returns false if the file system does not record creation times.
+ */
+export function hasGapBetween(older: LogFile, newer: LogFile): boolean {
+  const [before, after] = [older, newer].map(({ path }) => statSync(path, { bigint: true, throwIfNoEntry: false }));
+  return before !== undefined && after !== undefined && after.birthtimeNs > before.ctimeNs;
+}
+
 export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>
   one.inode === other.inode && one.sequence === other.sequence;
 

@@ -18,6 +18,8 @@ import type { LogSettings } from './settings.ts';
 interface Retention extends Pick<LogSettings, 'maxFiles' | 'compress'> {
   /** Called before a file is deleted. */
   readonly onExpire?: (file: LogFile) => void;
+  /** Called with the two newest files when a file has been linked, before the older one is compressed. */
+  readonly onRotate?: (older: LogFile, newer: LogFile) => void;
 }
 
 /**
@@ -72,6 +74,8 @@ export class LogRotator {
       this.#sequence++;
       // Stat the link, because the file may have been replaced since. A stale inode would cause a second link.
       this.#retained.push({ path, sequence: this.#sequence, inode: statSync(path, { bigint: true }).ino });
+      const [older, newer] = this.#retained.slice(-2);
+      if (older && newer) this.#retention.onRotate?.(older, newer);
       for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles))) {
         this.#retention.onExpire?.(old);
         for (const oldPath of [old.path, compressedPath(old)]) rmSync(oldPath, { force: true });

@@ -65,7 +65,13 @@ export class LogShipping {
         log.error({ container: id, cause }, 'failed to resume the log of a removed container');
       }
     }
-    for (const container of containers) await this.start(container);
+    for (const container of containers) {
+      if (container.record.log.shipping === undefined) continue;
+      // A container that exited while the daemon was down has no rotator.
+      const [older, newer] = (await listLogFiles(container.logDirectory)).slice(-2);
+      await this.start(container);
+      if (older && newer) this.rotated(container, older, newer);
+    }
     for (const id of names.map((name) => name.replace(/\..*/, ''))) if (!this.#shippers.has(id)) await this.#delete(id);
   }
 
@@ -89,6 +95,11 @@ export class LogShipping {
   /** Reports that rotation is about to delete a file of a container's log. */
   expire(id: string, file: LogFile): void {
     this.#shippers.get(id)?.expire(file);
+  }
+
+  /** Reports two consecutive files of a container's log, so that output that was lost between them is counted. */
+  rotated({ record: { id, log } }: LoggingContainer, older: LogFile, newer: LogFile): void {
+    this.#shippers.get(id)?.countGap(older, newer, log.maxSizeBytes);
   }
 
   /** Takes over the unshipped log of a container that is being removed. It does not wait for the collector. */

@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { Backoff, type BackoffPolicy, messageOf, sleep } from '../../../../base/index.ts';
 import { nanosToMs, parseDuration } from '../../../../model/index.ts';
 import type { EngineLogger } from '../../context.ts';
-import { contentSize, isSameFile, type LogFile, listLogFiles, openIfExists } from '../files.ts';
+import { contentSize, hasGapBetween, isSameFile, type LogFile, listLogFiles, openIfExists } from '../files.ts';
 import { LineSplitter } from '../line.ts';
 import { ChangeNotifier, type LogSource } from '../reader.ts';
 import { Delivery, type DeliveryContext } from './delivery.ts';
@@ -47,6 +47,8 @@ export class Shipper {
   #hasMore = false;
   /** Set from a failure until the next confirmation. */
   #backoff: Backoff | undefined;
+  /** The sequence number of the file after the last gap that was counted. */
+  #countedGap = 0;
 
   constructor(options: ShipperOptions, source: LogSource, position: ShippedPosition) {
     this.#options = options;
@@ -89,6 +91,20 @@ export class Shipper {
   expire(file: LogFile): void {
     if (this.#reading?.file.sequence === file.sequence) this.#reading.expiredSize = contentSize(file);
     else this.#countLoss(file, contentSize(file));
+  }
+
+  /** Counts one file of `fileBytes` if files between these two were never retained. Their real number is unknown. */
+  countGap(older: LogFile, newer: LogFile, fileBytes: number): void {
+    const { counters, log, target } = this.#options;
+    const isKnown = newer.sequence <= this.#countedGap || isSameFile(this.#position, newer);
+    if (isKnown || !hasGapBetween(older, newer)) return;
+    if (this.#countedGap === 0)
+      log.warn(
+        { container: target.id },
+        'log files were rotated away while the daemon was down or busy; raise cache-max-size',
+      );
+    this.#countedGap = newer.sequence;
+    counters.droppedBytes += fileBytes;
   }
 
   #countLoss(file: LogFile, size: number): void {
