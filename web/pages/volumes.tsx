@@ -5,7 +5,7 @@ import { Icon } from '../components/icon.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
 import { get, messageOf, refresh, remove } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { byName, count, quote } from '../data/format.ts';
+import { byName, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
@@ -48,18 +48,21 @@ async function readNode(node: NodeSummary, signal: AbortSignal): Promise<Row[]> 
 
 async function readNodes(nodes: readonly NodeSummary[], signal: AbortSignal) {
   const volumes: Row[] = [];
-  const missing: string[] = [];
+  const missing: { Name: string; reason: string }[] = [];
   const queue = nodes.values();
   const work = async () => {
     for (const node of queue)
       await readNode(node, AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)])).then(
         (rows) => volumes.push(...rows),
-        (error: unknown) => missing.push(`${node.Name} (${messageOf(error)})`),
+        (error: unknown) => missing.push({ Name: node.Name, reason: messageOf(error) }),
       );
   };
   await Promise.all(Array.from({ length: PARALLELISM }, work));
   const rank = ({ Name }: Row) => Number(ANONYMOUS.test(Name));
-  return { volumes: volumes.sort((a, b) => rank(a) - rank(b) || byName(a, b) || byName(a.node, b.node)), missing };
+  return {
+    volumes: volumes.sort((a, b) => rank(a) - rank(b) || byName(a, b) || byName(a.node, b.node)),
+    missing: missing.sort(byName),
+  };
 }
 
 /** Reports whether a task mounts a volume. It expands the placeholders that are common in volume names. */
@@ -115,8 +118,11 @@ export function Volumes() {
         </>
       }
     >
-      {data && data.missing.length > 0 && (
-        <Notice tone="warn">The volumes of these nodes are missing: {data.missing.join(', ')}</Notice>
+      {data?.missing[0] && (
+        <Notice tone="warn">
+          The volumes of these nodes are missing: {data.missing.map(({ Name }) => Name).join(', ')}.{' '}
+          {data.missing.length > 1 ? 'Select a node to see why.' : sentence(data.missing[0].reason)}
+        </Notice>
       )}
       {!data || !specs.data ? (
         <Loading error={specs.error} />

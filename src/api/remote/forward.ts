@@ -85,6 +85,8 @@ export async function forward(
   } catch (error) {
     close();
     const isOlder = error instanceof RucheError && error.code === 'method-unknown';
+    if (isOlder && found.Description?.Engine?.EngineVersion === 'simulated')
+      throw unreachable('it is a simulated worker, which has no containers or volumes');
     throw unreachable(isOlder ? 'it or its manager runs an older version of Ruche' : messageOf(error));
   }
 }

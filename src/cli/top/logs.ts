@@ -41,18 +41,22 @@ export async function followLog(
   const path = `/${Kind}s/${ID}/logs?stdout=1&stderr=1&timestamps=1&details=1&follow=1&tail=${TAIL_LINES}`;
   while (!signal.aborted) {
     const received: LogLine[] = [];
+    // The previous lines stay until new ones arrive. Otherwise, the log of a stopped task would blink at each retry.
+    let lines: readonly LogLine[] = [];
     const publish = () => {
-      view.lines = [...view.lines, ...received.splice(0)]
+      lines = [...lines, ...received.splice(0)]
         .sort((a, b) => Number(a.time > b.time) - Number(a.time < b.time))
         .slice(-MAX_LINES);
+      view.lines = lines;
       onChange();
     };
     try {
       const response = await openStream(daemon, path, signal);
-      Object.assign(view, { lines: [], problem: undefined });
+      view.problem = undefined;
       for await (const record of recordsOf(response, !response.headers['content-type']?.includes('multiplexed'))) {
-        const [, time, taskId = '', text = ''] = LINE.exec(record.slice(0, MAX_LINE_LENGTH)) ?? [];
-        if (time === undefined) view.problem = record;
+        const clipped = record.length > MAX_LINE_LENGTH ? `${record.slice(0, MAX_LINE_LENGTH)} [truncated]` : record;
+        const [, time, taskId = '', text = ''] = LINE.exec(clipped) ?? [];
+        if (time === undefined) view.problem = clipped;
         else if (received.push({ time, taskId, text: printable(text).trimEnd() }) === 1) setImmediate(publish);
       }
     } catch (error) {

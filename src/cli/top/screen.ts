@@ -70,16 +70,41 @@ export function tableLines(view: TableView, rows: readonly Row[], height: number
 /** Returns at most `height` lines of a log, wrapped at `width`. It limits the scroll offset of the view to the log. */
 export function logLines(state: ClusterState, view: LogView, width: number, height: number): Line[] {
   const { paused, filter } = view;
-  const wrapping = new RegExp(`.{1,${width}}`, 'gsu');
-  const rows = (paused ?? view).lines
-    .map(({ time, taskId, text }) => `${new Date(time).toTimeString().slice(0, 8)} ${nameOf(state, taskId)} | ${text}`)
-    .flatMap((text) => (matches(text, filter) && text.match(wrapping)) || []);
+  // The rows are collected newest first, so that the lines above the screen cost nothing.
+  const rows: string[] = [];
+  for (const { time, taskId, text } of (paused ?? view).lines.toReversed()) {
+    if (rows.length >= height + (paused?.offset ?? 0)) break;
+    const line = `${new Date(time).toTimeString().slice(0, 8)} ${nameOf(state, taskId)} | ${text}`;
+    if (matches(line, filter)) rows.push(...wrap(line, width).reverse());
+  }
   if (rows.length === 0) return [{ text: `  There are no ${filter && 'matching '}lines yet.` }];
   if (paused !== undefined) paused.offset = clamp(paused.offset, 0, rows.length - height);
   return rows
+    .reverse()
     .slice(0, rows.length - (paused?.offset ?? 0))
     .slice(-height)
     .map((text) => ({ text }));
+}
+
+/** East Asian scripts, full-width forms and emoji. A narrow character in these ranges only makes its row end early. */
+const WIDE =
+  /[\u1100-\u115f\u2e80-\ud7a3\uf900-\ufaff\ufe10-\ufe19\ufe30-\uff60\uffe0-\uffe6\u{16fe0}-\u{3ffff}\p{Emoji_Presentation}]/u;
+
+/** Splits printable text into one or more rows of at most `width` columns. A wide character takes two columns. */
+export function wrap(text: string, width: number): string[] {
+  const rows: string[] = [];
+  let [start, end, used] = [0, 0, 0];
+  for (const character of text) {
+    const columns = character > '~' && WIDE.test(character) ? 2 : 1;
+    if (used + columns > width) {
+      rows.push(text.slice(start, end));
+      start = end;
+      used = 0;
+    }
+    used += columns;
+    end += character.length;
+  }
+  return [...rows, text.slice(start)];
 }
 
 /** The minimum takes precedence. */

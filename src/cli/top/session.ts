@@ -1,4 +1,5 @@
-import { emitKeypressEvents, type Key } from 'node:readline';
+import { createInterface, emitKeypressEvents, type Key } from 'node:readline';
+import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FeedObject, ServiceSummary } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
@@ -8,12 +9,14 @@ import { spawn, waitForExit } from '../../os/index.ts';
 import { plural } from '../output.ts';
 import { type ClusterState, followCluster, readUsage } from './cluster.ts';
 import { followLog } from './logs.ts';
-import { header, keyHelp, type Line, logLines, tableLines, type View } from './screen.ts';
+import { header, keyHelp, type Line, logLines, tableLines, type View, wrap } from './screen.ts';
 import { createTable, nameOf, orders, type Row, rowsOf, type TableView } from './table.ts';
 import { Terminal } from './terminal.ts';
 
 /** Changes of the cluster are drawn at most this often. Keys are handled at once. */
 const FRAME_MS = 200;
+/** How long Esc waits for the rest of a key's sequence. With the default of 500 ms, it would swallow the next key. */
+const ESCAPE_MS = 50;
 const USAGE_POLL_MS = 4_000;
 /** The number of services whose tasks get usage figures in one table, starting with those on the screen. */
 const MAX_USAGE_SERVICES = 50;
@@ -55,7 +58,8 @@ export class TopSession {
     process.on('SIGINT', () => this.#isInShell || process.exit(130));
     return followCluster(this.#daemon, this.#state, () => {
       if (this.#requests !== undefined) return this.#drawSoon();
-      emitKeypressEvents(process.stdin);
+      // Node.js accepts the timeout only as part of an interface.
+      emitKeypressEvents(process.stdin, createInterface({ input: new PassThrough(), escapeCodeTimeout: ESCAPE_MS }));
       process.stdin.on('keypress', (_, key: Key) => this.#onKey(key));
       this.#showView();
     });
@@ -112,10 +116,7 @@ export class TopSession {
     if (this.#isInShell || this.#requests === undefined) return;
     const [view, state, { width }] = [this.#view, this.#state, this.#terminal.size];
     const status = this.#status();
-    const wrapped = (status.text.match(new RegExp(`.{1,${width}}`, 'gsu')) ?? ['']).slice(
-      0,
-      Math.min(3, this.#bodyHeight - 1),
-    );
+    const wrapped = wrap(status.text, width).slice(0, Math.min(3, this.#bodyHeight - 1));
     const length = this.#bodyHeight - wrapped.length + 1;
     if (!reusesRows) this.#rows = view.kind === 'log' ? [] : rowsOf(state, view, Date.now());
     const body = view.kind === 'log' ? logLines(state, view, width, length) : tableLines(view, this.#rows, length);
@@ -144,6 +145,8 @@ export class TopSession {
 
   #onKey({ name = '', sequence = '', ctrl }: Key): void {
     if (this.#isInShell) return;
+    // Node.js reports two presses of Esc as one key if they arrive together.
+    if (sequence === '\x1b\x1b') this.#onKey({ name });
     if (ctrl && name === 'c') process.exit(0);
     this.#message = undefined;
     const key = /^\P{Cc}$/u.test(sequence) ? sequence : name.length > 1 ? name : '';

@@ -61,7 +61,8 @@ test('opens a shell in the selected task, and shows its log without escape seque
   await press('l');
   await screen().toMatch(/web\.2 \| started\n.*web\.2 \| slot 2/);
   expect(await modes()).toBe('1 0 0');
-  await press('Escape');
+  // The first Esc closes the prompt, and the second one leaves the log.
+  await press('/', 'Escape', 'Escape');
   await screen().toContain('> web.2');
 });
 
