@@ -1,5 +1,5 @@
 // Debian servers in QEMU. They use fixed names and addresses, so they need the network namespace of the test runner.
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -11,6 +11,7 @@ import { buildPackages } from '../support/machines/machines.ts';
 export const STEP_TIMEOUT_MS = 10 * 60_000;
 const CACHE = resolve('node_modules/.cache/ruche-vm');
 const GATEWAY = 254;
+const guests: ChildProcess[] = [];
 
 /** Returns the address of the guest `vm1`, `vm2` and so on. */
 export const address = (index: number) => `198.18.0.${index}`;
@@ -72,7 +73,7 @@ export async function writePackageDisk(directory: string, versions: readonly str
   await succeed('mke2fs', ['-q', '-t', 'ext4', '-d', files, join(directory, 'packages.img')], options);
 }
 
-/** Starts a guest, which runs until the test runner's sandbox ends. Its changes to the image are discarded. */
+/** Starts a guest. Its changes to the image are discarded. */
 export async function boot(directory: string, image: string, index: number): Promise<void> {
   const name = `vm${index}`;
   await succeed('ip', ['-batch', '-'], { input: `tuntap add ${name} mode tap\nlink set ${name} up master lan\n` });
@@ -99,7 +100,7 @@ export async function boot(directory: string, image: string, index: number): Pro
     ],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );
-  qemu.unref();
+  guests.push(qemu);
   await waitFor(
     `${name} accepts SSH (its console is in ${CACHE}/${name}.log)`,
     () => {
@@ -108,6 +109,11 @@ export async function boot(directory: string, image: string, index: number): Pro
     },
     STEP_TIMEOUT_MS,
   );
+}
+
+/** Ends all guests. They share this process's error output, so vitest cannot exit while they run. */
+export function powerOff(): void {
+  for (const qemu of guests) qemu.kill('SIGKILL');
 }
 
 /** Runs a script as root on a guest, and returns its output. The wrapper of `prepareHost` must be on the PATH. */

@@ -2,11 +2,11 @@
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { version } from '../../src/cli/version.ts';
 import { importBusybox } from '../support/busybox.ts';
 import { run, succeed } from '../support/command.ts';
-import { address, boot, buildImage, on, prepareHost, STEP_TIMEOUT_MS, writePackageDisk } from './guests.ts';
+import { address, boot, buildImage, on, powerOff, prepareHost, STEP_TIMEOUT_MS, writePackageDisk } from './guests.ts';
 
 const NEXT_VERSION = `${Number.parseInt(version, 10) + 1}.0.0`;
 const MANAGER = 1;
@@ -55,6 +55,7 @@ beforeAll(async () => {
   const versions = 'cat /etc/debian_version; uname -r; dpkg-query -W systemd apparmor runc conmon nftables';
   process.stdout.write(`Debian ${await on(MANAGER, versions)}\n`);
 });
+afterAll(powerOff);
 
 afterEach(async ({ task }) => {
   if (task.result?.state === 'fail') process.stderr.write(`${(await onBoth('journalctl -n 60')).join('\n\n')}\n`);
