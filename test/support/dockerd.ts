@@ -26,6 +26,11 @@ export const hasDockerd = existsSync(DOCKERD) && process.getuid?.() === 0;
 /** Options for a test that needs a Docker Engine. */
 export const requiresDockerd = skipUnless(hasDockerd, `requires root and ${DOCKERD}`);
 
+/** Returns the major version of the installed Docker Engine, or 0 if there is none. */
+export async function dockerdMajor(): Promise<number> {
+  return hasDockerd ? Number(/\d+/.exec((await run(DOCKERD, ['--version'])).stdout)) : 0;
+}
+
 /** A private Docker Engine for a test, with its own isolated network namespace, state, containerd and cgroups. */
 export interface Dockerd {
   /** Path of the Unix socket. */

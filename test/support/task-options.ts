@@ -6,8 +6,8 @@ export interface OptionEffect {
   readonly task: TaskSpec;
   readonly script: string;
   readonly expected: string | RegExp;
-  /** Set if Docker Engine 20.10 is too old for the option. The task must then be rejected with this text. */
-  readonly tooNewForDocker?: string;
+  /** The first Docker Engine that has the option, and the field that the error names on an older one. */
+  readonly needsDocker?: { readonly major: number; readonly field: string };
 }
 
 /** The objects on the node that the options refer to. */
@@ -213,7 +213,7 @@ function recentEffects({ directory }: OptionFixtures): readonly OptionEffect[] {
         'stat -c %F /new',
         'directory',
       ),
-      tooNewForDocker: 'CreateMountpoint',
+      needsDocker: { major: 23, field: 'CreateMountpoint' },
     },
     {
       ...mount(
@@ -222,7 +222,7 @@ function recentEffects({ directory }: OptionFixtures): readonly OptionEffect[] {
         `${access('/top')}; ${access('/top/sub')}`,
         'read-only writable',
       ),
-      tooNewForDocker: 'ReadOnlyNonRecursive',
+      needsDocker: { major: 25, field: 'ReadOnlyNonRecursive' },
     },
     {
       ...mount(
@@ -231,7 +231,7 @@ function recentEffects({ directory }: OptionFixtures): readonly OptionEffect[] {
         access('/all/sub'),
         'read-only',
       ),
-      tooNewForDocker: 'ReadOnlyForceRecursive',
+      needsDocker: { major: 25, field: 'ReadOnlyForceRecursive' },
     },
     {
       ...mount(
@@ -240,9 +240,12 @@ function recentEffects({ directory }: OptionFixtures): readonly OptionEffect[] {
         'cp /bin/busybox /exec/echo; /exec/echo ran',
         'ran',
       ),
-      tooNewForDocker: 'TmpfsOptions.Options',
+      needsDocker: { major: 27, field: 'TmpfsOptions.Options' },
     },
-    { ...container('StartInterval', { Healthcheck }, 'ls /checked', '/checked'), tooNewForDocker: 'StartInterval' },
+    {
+      ...container('StartInterval', { Healthcheck }, 'ls /checked', '/checked'),
+      needsDocker: { major: 25, field: 'StartInterval' },
+    },
   ];
 }
 

@@ -12,9 +12,13 @@ import { Router } from '../../../src/api/http/router.ts';
 import { createHttpServer } from '../../../src/api/http/server.ts';
 import { createDockerProxy } from '../../../src/api/proxy/index.ts';
 import { EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, dockerdMajor, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { skipUnless } from '../../support/skip.ts';
 
 const run = promisify(execFile);
+
+const isOldEngine = (await dockerdMajor()) < 23;
+const requiresOldEngine = skipUnless(isOldEngine, 'requires Docker Engine 20.10');
 
 /** CLI 28 uses API 1.50 and dockerd 20.10 uses API 1.41, so the proxy must translate every CLI command. */
 describe('the Docker CLI through the proxy to an older engine', requiresDockerd, () => {
@@ -193,18 +197,23 @@ describe('the Docker CLI through the proxy to an older engine', requiresDockerd,
   test('creates, lists and removes volumes, and never prunes more than the client requested', async () => {
     expect(await docker('volume', 'create', 'data')).toBe('data\n');
     expect(await docker('volume', 'ls', '-q')).toBe('data\n');
-    expect(await dockerFails('volume', 'prune', '-f')).toContain('requires Docker Engine API 1.42');
+    if (isOldEngine) expect(await dockerFails('volume', 'prune', '-f')).toContain('requires Docker Engine API 1.42');
+    else await docker('volume', 'prune', '-f');
     expect(await docker('volume', 'ls', '-q')).toBe('data\n');
     expect(await docker('volume', 'prune', '-f', '--all')).toContain('data');
     expect(await docker('system', 'df')).toContain('Images');
   });
 
-  test('rejects a field that the engine is too old to support and names it in the error', async () => {
-    const health = ['--health-cmd', 'true', '--health-start-interval', '1s'];
-    expect(await dockerFails('run', ...health, 'busybox', 'true')).toContain(
-      'Healthcheck.StartInterval requires Docker Engine API 1.44, but the engine on this node supports 1.41',
-    );
-  });
+  test(
+    'rejects a field that the engine is too old to support and names it in the error',
+    requiresOldEngine,
+    async () => {
+      const health = ['--health-cmd', 'true', '--health-start-interval', '1s'];
+      expect(await dockerFails('run', ...health, 'busybox', 'true')).toContain(
+        'Healthcheck.StartInterval requires Docker Engine API 1.44, but the engine on this node supports 1.41',
+      );
+    },
+  );
 
   test('follows logs until the container exits', async () => {
     await docker(

@@ -5,15 +5,19 @@ import { extractVerifiedImage } from '../../../src/engine/embedded/images/index.
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, dockerdMajor, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { engineSuite } from '../../support/engine/contract/suite.ts';
+import { skipUnless } from '../../support/skip.ts';
 
 const open = (dockerd: Dockerd, deadlines = {}) => {
   const connection = new EngineConnection(parseEngineAddress(`unix://${dockerd.socket}`));
   return DockerEngine.connect(connection, AbortSignal.timeout(20_000), deadlines);
 };
 
-describe('Docker Engine 20.10 from Debian', requiresDockerd, () => {
+const major = await dockerdMajor();
+const requiresOldEngine = skipUnless(major < 25, 'requires a Docker Engine before version 25');
+
+describe('the Docker Engine from Debian', requiresDockerd, () => {
   engineSuite({
     name: 'docker',
     image: 'busybox:latest',
@@ -58,7 +62,7 @@ describe('Docker Engine client, including engine failures', requiresDockerd, () 
     await watchFails;
     await expect(engine.describe(signal())).rejects.toMatchObject({ code: 'engine-unreachable', kind: 'unavailable' });
     await dockerd.restart();
-    expect((await engine.describe(signal())).Engine?.EngineVersion).toMatch(/^20\.10\./);
+    expect((await engine.describe(signal())).Engine?.EngineVersion).toMatch(new RegExp(`^${major}\\.`));
     await engine.close();
   });
 
@@ -109,7 +113,7 @@ describe('Docker Engine client, including engine failures', requiresDockerd, () 
     expect([stdout, stderr]).toEqual(['# Architecture\n', expect.stringMatching(/create \/b: Permission denied/)]);
   });
 
-  test('rejects a field that requires a newer API version and names the field', async () => {
+  test('rejects a field that requires a newer API version and names the field', requiresOldEngine, async () => {
     const engine = await open(dockerd);
     const Healthcheck = { Test: ['CMD', 'true'], StartInterval: 1_000_000_000 };
     const creating = engine.createContainer('late', { Image: 'busybox:latest', Healthcheck }, { signal: signal() });

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { ContainerSpec, Mount, TaskSpec } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { succeed, waitFor } from '../../support/command.ts';
+import { dockerdMajor } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture, engineKinds } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { mergeTasks, type OptionFixtures, optionEffects } from '../../support/task-options.ts';
@@ -23,6 +24,7 @@ const base: TaskSpec = {
 };
 /** The table without real fixtures, for the test titles. */
 const table = optionEffects({ directory: '', secretId: '', configId: '' });
+const dockerMajor = await dockerdMajor();
 
 describe.each(engineKinds)('task options on the %s engine', (engine) => {
   let fixture: DaemonFixture;
@@ -104,18 +106,20 @@ describe.each(engineKinds)('task options on the %s engine', (engine) => {
   });
 
   describe.each(Object.entries(table))('%s', (name, effects) => {
-    const isTooNew = engine === 'docker' && effects.some(({ tooNewForDocker }) => tooNewForDocker !== undefined);
+    const isTooNew = ({ needsDocker }: (typeof effects)[number]) =>
+      engine === 'docker' && (needsDocker?.major ?? 0) > dockerMajor;
     let id: string;
     beforeAll(async () => {
-      if (!isTooNew)
-        id = await start(name, mergeTasks(...(optionEffects(fixtures)[name] ?? []).map(({ task }) => task)));
+      const supported = (optionEffects(fixtures)[name] ?? []).filter((effect) => !isTooNew(effect));
+      if (supported.length > 0) id = await start(name, mergeTasks(...supported.map(({ task }) => task)));
     });
 
-    for (const [index, { title, script, expected, tooNewForDocker }] of effects.entries()) {
-      if (isTooNew)
+    for (const [index, effect] of effects.entries()) {
+      const { title, script, expected, needsDocker } = effect;
+      if (isTooNew(effect))
         test(`reports on the task that the engine is too old for ${title}`, async () => {
           const spec = optionEffects(fixtures)[name]?.[index]?.task.ContainerSpec ?? {};
-          expect(await errorOf(`${name}-${index}`, spec)).toContain(`${tooNewForDocker} requires Docker Engine API`);
+          expect(await errorOf(`${name}-${index}`, spec)).toContain(`${needsDocker?.field} requires Docker Engine API`);
         });
       else
         test(`applies ${title}`, async () => {
