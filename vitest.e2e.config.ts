@@ -8,6 +8,7 @@ const SLOWEST = [
   'demos/demo-updates',
   'demos/examples',
   'install/ssh-setup',
+  'cluster/migrate',
   'conformance/cli-commands',
   'chaos/manager-faults',
   'chaos/random-swarm',

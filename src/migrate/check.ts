@@ -115,7 +115,7 @@ function* checkVolumes({ spec, slots }: SourceService, inventory: Inventory): Ge
     if (/\.(Node|Service)\.ID\b/.test(location) || (isRenumbered && /\.Task\.Slot\b/.test(location)))
       yield [
         'error',
-        `IDs and slot numbers change, so its tasks would not find ${Type === 'bind' ? 'path' : 'volume'} ${Source}. Move this service by hand.`,
+        `IDs and slot numbers change, so its tasks would not find ${Type === 'bind' ? 'path' : 'volume'} ${Source}. Move this service manually.`,
       ];
   }
   const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);

@@ -106,18 +106,18 @@ async function updateNode(
 /** Keeps the subnets, because access rules often name them. The ingress network is replaced only in a cluster without services. */
 async function createNetworks(context: Context, networks: readonly NetworkSpec[]): Promise<void> {
   const { daemon, target, signal, progress } = context;
-  const wanted = networks.find(({ Ingress }) => Ingress);
+  const exported = networks.find(({ Ingress }) => Ingress);
   const ingress = (await swarmNetworks(daemon)).find(({ Ingress }) => Ingress);
   const settings = ({ IPAM, Options }: NetworkSpec) => [IPAM?.Config?.map(({ Subnet }) => Subnet), Options];
   const isReplaced =
-    wanted &&
+    exported &&
     ingress &&
     target.services.size === 0 &&
-    !isDeepStrictEqual(settings(wanted), settings(portableNetwork(ingress)));
+    !isDeepStrictEqual(settings(exported), settings(portableNetwork(ingress)));
   if (isReplaced) {
     await fetchApi(daemon, `/networks/${ingress.Id}`, { method: 'DELETE', signal });
     target.networks.delete(ingress.Name);
-  } else if (wanted && ingress) target.networks.set(wanted.Name, ingress.Id);
+  } else if (exported && ingress) target.networks.set(exported.Name, ingress.Id);
   // These are created last, so that they do not take the subnet of another network.
   const overlapping: NetworkSpec[] = [];
   for (const network of networks) {

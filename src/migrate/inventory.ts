@@ -147,7 +147,7 @@ export function slotsOf(spec: ServiceSpec, tasks: readonly Task[]): SourceServic
   const isInUse = (slot: readonly Task[]) =>
     isJob(spec) || slot.some(({ DesiredState }) => ['ready', 'running'].includes(DesiredState));
   const inUse = slots.filter(isInUse);
-  // A replica that has exited for good still has data.
+  // A replica that has exited permanently still has data.
   const stopped = slots
     .filter((slot) => !isInUse(slot))
     .slice(0, Math.max(0, Number(spec.Mode?.Replicated?.Replicas ?? 0) - inUse.length));

@@ -133,7 +133,7 @@ function* dataProblems(
     if (node === undefined)
       yield `The data of ${spec.Name} is on ${name}, which is not a ready node of this cluster. Join it, or name its replacement with --node ${name}=NEW.`;
     else if (hostnameOf(node) !== name && mounts.some(({ Source }) => Source?.includes('.Node.Hostname')))
-      yield `A volume of ${spec.Name} is named after the host ${name}. Keep that hostname, or add --skip ${spec.Name} and move the service by hand.`;
+      yield `A volume of ${spec.Name} is named after the host ${name}. Keep that hostname, or add --skip ${spec.Name} and move the service manually.`;
     else if (!options.hasCopiedVolumes && !isSameEngine(old, node))
       yield `The data of ${spec.Name} is on ${name}, but ${hostnameOf(node)} has another address or engine. Copy the volumes to it, and add --volumes-copied.`;
   }

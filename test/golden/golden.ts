@@ -6,7 +6,7 @@ const DIRECTORY = join(import.meta.dirname, 'data');
 
 const HINT =
   'An on-disk or wire format changed. If the change is deliberate, regenerate the golden files with ' +
-  '`UPDATE_GOLDEN=1 npx vitest run test/golden`. Until version 0.2.0, a deliberate change needs no migration code.';
+  '`UPDATE_GOLDEN=1 npx vitest run test/golden`. Released formats must stay readable: see docs/checklists/new-feature-level.md.';
 
 /** The files or messages of one format, by name. */
 export type Parts = Readonly<Record<string, Uint8Array>>;

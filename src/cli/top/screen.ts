@@ -49,12 +49,12 @@ export function header(state: ClusterState, tab: TableView['kind'], view: View):
 /** Returns at most `height` lines of a table. It scrolls the view to its selection, or selects a neighbor if that is gone. */
 export function tableLines(view: TableView, rows: readonly Row[], height: number): Line[] {
   const found = rows.findIndex(({ object }) => object.ID === view.selectedId);
-  const room = Math.max(1, height - 1);
+  const capacity = Math.max(1, height - 1);
   view.cursor = clamp(found < 0 ? view.cursor : found, 0, rows.length - 1);
   view.selectedId = rows[view.cursor]?.object.ID;
-  view.top = clamp(clamp(view.top, view.cursor - room + 1, view.cursor), 0, rows.length - room);
+  view.top = clamp(clamp(view.top, view.cursor - capacity + 1, view.cursor), 0, rows.length - capacity);
   if (rows.length === 0) return [{ text: `  There are no ${view.filter && 'matching '}${view.kind}s.` }];
-  const visible = rows.slice(view.top, view.top + room);
+  const visible = rows.slice(view.top, view.top + capacity);
   const [heading, ...texts] = alignColumns([headings[view.kind], ...visible.map(({ cells }) => cells)]);
   return [
     { text: `  ${heading}`, style: 'bold' },

@@ -13,12 +13,12 @@ import { header, keyHelp, type Line, logLines, tableLines, type View, wrap } fro
 import { createTable, nameOf, orders, type Row, rowsOf, type TableView } from './table.ts';
 import { Terminal } from './terminal.ts';
 
-/** Changes of the cluster are drawn at most this often. Keys are handled at once. */
+/** Changes of the cluster are drawn at most this often. Keys are handled immediately. */
 const FRAME_MS = 200;
 /** How long Esc waits for the rest of a key's sequence. With the default of 500 ms, it would swallow the next key. */
 const ESCAPE_MS = 50;
 const USAGE_POLL_MS = 4_000;
-/** The number of services whose tasks get usage figures in one table, starting with those on the screen. */
+/** The number of services whose tasks get usage values in one table, starting with those on the screen. */
 const MAX_USAGE_SERVICES = 50;
 /** The number of lines above and below the body. */
 const MARGIN_LINES = 4;
