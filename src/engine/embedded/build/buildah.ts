@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
@@ -8,6 +8,8 @@ import { buildError } from './errors.ts';
 /** How much of the end of the output is kept. This is enough for any image configuration. */
 const MAX_OUTPUT_CHARACTERS = 8 * 1024 * 1024;
 const MAX_ERROR_CHARACTERS = 16 * 1024;
+/** buildah's limit on the open files and the processes of a `RUN` step. */
+const DEFAULT_LIMIT = 1_048_576;
 
 /** In these namespaces, no process or mount outlives buildah, and buildah does not outlive the daemon. */
 const ISOLATION = '--pdeathsig KILL unshare --pid --kill-child --mount-proc --propagation slave'.split(' ');
@@ -26,6 +28,20 @@ export interface BuildahOptions {
 export function requireBuildah(): void {
   if (!TOOL_ENVIRONMENT.PATH.split(':').some((directory) => existsSync(join(directory, 'buildah'))))
     throw embeddedError('engine-tool-missing', { tool: 'buildah', package: 'buildah' });
+}
+
+/**
+ * Returns flags that keep buildah's default limits within the daemon's hard limits. buildah 1.39 would exceed them, which fails
+ * without CAP_SYS_RESOURCE. A later `--ulimit` takes precedence.
+ */
+export function limitFlags(): string[] {
+  const limits = readFileSync('/proc/self/limits', 'utf8');
+  return Object.entries({ nofile: /^Max open files +\S+ +(\d+)/m, nproc: /^Max processes +\S+ +(\d+)/m }).flatMap(
+    ([name, pattern]) => {
+      const hard = Number(pattern.exec(limits)?.[1]);
+      return hard < DEFAULT_LIMIT ? `--ulimit=${name}=${hard}:${hard}` : [];
+    },
+  );
 }
 
 /**
@@ -64,6 +80,8 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
     signal.throwIfAborted();
     if (status.code === 0) return output;
     const reason = /.*^Error: (.+)/ms.exec(`${output}\n${status.stderr}`)?.[1]?.trim();
+    if (reason?.includes('could not find "netavark"'))
+      throw embeddedError('engine-tool-missing', { tool: 'netavark', package: 'netavark' });
     throw buildError('build-failed', { reason: reason ?? `buildah: ${describeExit(status)}` });
   } finally {
     signal.removeEventListener('abort', kill);

@@ -14,7 +14,7 @@ import { pruneCutoff } from '../images/operations/filters.ts';
 import { parseReference } from '../images/reference.ts';
 import { selectRegistryAuth } from '../images/registry/credentials.ts';
 import { toEndpointRequest } from '../spec/endpoints.ts';
-import { type BuildahOptions, buildah, requireBuildah } from './buildah.ts';
+import { type BuildahOptions, buildah, limitFlags, requireBuildah } from './buildah.ts';
 import { unpackContext } from './context.ts';
 import { type BaseImage, resolveImages } from './dockerfile.ts';
 import { buildError } from './errors.ts';
@@ -156,6 +156,7 @@ export class Builder {
           `--cgroup-parent=${cgroups.containerPath(build.id)}`,
         ],
         ...[`--file=${directory}/Dockerfile`, `--ignorefile=${directory}/ignore`, `--iidfile=${directory}/id`],
+        ...limitFlags(),
         ...options.flags,
         ...(await this.#connect(build)),
         join(directory, 'context'),
