@@ -17,7 +17,7 @@ export async function bundleProgram(contents: string, outfile: string): Promise<
     // package.json declares that modules have no side effects, but test modules may have some.
     ignoreAnnotations: true,
     // CommonJS dependencies need `require`.
-    banner: { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" },
+    banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
     logLevel: 'warning',
   });
 }

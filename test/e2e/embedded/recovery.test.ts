@@ -77,6 +77,7 @@ function startChild(program: string, prefix: string): Child {
 }
 
 async function killChild(child: Child): Promise<void> {
+  expect(child.process.exitCode, 'the daemon exited before it was killed').toBeNull();
   const closed = new Promise((resolve) => child.process.once('close', resolve));
   child.process.kill('SIGKILL');
   await closed;
