@@ -127,7 +127,7 @@ class LabDashboard {
     }
   }
 
-  /** Returns the browser's session if it is valid. While no manager responds, the last answer of one applies. */
+  /** Returns the browser's session if it is valid. While no manager responds, the cached result applies. */
   async #findSession(request: IncomingMessage): Promise<SessionInfo | undefined> {
     const credentials = credentialsOf(request);
     const id = JSON.stringify(credentials);
