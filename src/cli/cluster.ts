@@ -3,6 +3,7 @@ import { messageOf } from '../base/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { registerFeatureLevel } from './feature-level.ts';
 import { collect } from './options.ts';
 import { printable } from './output.ts';
 
@@ -46,6 +47,7 @@ export function registerCluster(program: Command): void {
       const packages = await Packages.open(flags.packages);
       await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
     });
+  registerFeatureLevel(cluster);
 
   const node = program.command('node').description('Add and remove nodes over SSH');
   withConnection(node.command('add <user@host...>'))

@@ -295,9 +295,9 @@ function isOutcomeUnknown(result: PromiseSettledResult<Outcome>): boolean {
 
 /** Whether the transaction itself is invalid, so that a retry cannot succeed. */
 function isPermanentError(reason: unknown): boolean {
-  return (
-    reason instanceof RucheError && (reason.code === 'transaction-too-large' || reason.code === 'entry-inapplicable')
-  );
+  if (!(reason instanceof RucheError)) return false;
+  const { code } = reason;
+  return code === 'transaction-too-large' || code === 'entry-inapplicable' || code === 'feature-unavailable';
 }
 
 function isLarge(transactions: readonly Transaction[]): boolean {

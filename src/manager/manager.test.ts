@@ -83,16 +83,16 @@ test("bootstraps a new swarm with the clock's timestamp and becomes the leader",
 });
 
 test('refuses to start on an unsupported feature level and leaves the Raft log intact', async () => {
-  const later = { Version: '0.2.0', OldestLevel: 1, NewestLevel: 2 };
+  const later = { Version: '9.0.0', OldestLevel: 1, NewestLevel: 90 };
   const input = { ...bootstrapInput(), description: { Internal: { Ruche: later } } };
   const { manager, wal } = await start(undefined, { runs: later, bootstrap: bootstrap(input) });
   await manager.stop();
   const commands = () => wal.recovered().records.filter(({ kind = 0 }) => kind === 0);
   const before = commands();
-  await expect(start(wal)).rejects.toThrow('this swarm uses feature level 2, but Ruche');
+  await expect(start(wal)).rejects.toThrow('this swarm uses feature level 90, but Ruche');
   expect(commands()).toEqual(before);
   const restarted = await start(wal, { runs: later });
-  expect(restarted.manager.view().cluster()?.Internal).toMatchObject({ FeatureLevel: 2, FeatureVersion: '0.2.0' });
+  expect(restarted.manager.view().cluster()?.Internal).toMatchObject({ FeatureLevel: 90, FeatureVersion: '9.0.0' });
   await restarted.manager.stop();
 });
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
-import { nodeObject, put } from '../../test/support/store/fixtures.ts';
+import { clusterObject, nodeObject, put } from '../../test/support/store/fixtures.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
@@ -250,4 +250,18 @@ test('drops queued control proposals when leadership ends', async () => {
   wal.release();
   await Promise.all([first, controlProposal, request]);
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(['node1', 'node3']);
+});
+
+test.each([
+  'request',
+  'control',
+  'status',
+] as const)('keeps a %s above the feature level out of the log', async (kind) => {
+  const { proposer, entries } = await setUp();
+  const cluster = clusterObject();
+  // Every kind is newer than level 0.
+  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: 0 } };
+  await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
+  await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
+  expect(entries()).toEqual([1]);
 });

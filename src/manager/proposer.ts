@@ -11,6 +11,7 @@ import {
 import { raftError } from '../raft/index.ts';
 import { type NextTurn, type ReplicatedLog, replicationError, type StoreStateMachine } from '../replication/index.ts';
 import {
+  checkFeatureLevel,
   encodeTransaction,
   joinEntry,
   MAX_TRANSACTION_BYTES,
@@ -108,8 +109,12 @@ export class Proposer {
     return this.submit(build(this.#options.view, this.#options.storeNow()), 'request', signal);
   }
 
-  /** Rejects with `transaction-too-large` above the entry size limit, or above `MAX_REQUEST_BYTES` for a client. */
+  /**
+   * Rejects with `transaction-too-large` above the entry size limit, or above `MAX_REQUEST_BYTES` for a client. Rejects
+   * with `feature-unavailable` if the transaction needs a higher feature level than the cluster has.
+   */
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
+    checkFeatureLevel(this.#options.view, transaction);
     const queue = this.#queues[kind];
     const bytes = encodeTransaction(transaction);
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)

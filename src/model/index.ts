@@ -43,7 +43,19 @@ export {
   swarmUnlockRequestSchema,
   type VxlanIdCooldown,
 } from './cluster/cluster.ts';
-export { featureLevelError, featureLevels, rucheVersionOf } from './cluster/feature-level.ts';
+export {
+  type Feature,
+  type FeatureLevel,
+  featureLevelError,
+  featureLevels,
+  HOLD_LABEL,
+  hasFeatureLevel,
+  isFeatureLevelHeld,
+  LEVEL_0_2,
+  LEVEL_0_3,
+  releaseOfLevel,
+  rucheVersionOf,
+} from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';
 export {
   certificateExpiryMs,

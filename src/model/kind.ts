@@ -1,4 +1,5 @@
 import type { TSchema } from 'typebox';
+import type { Feature, FeatureLevel } from './cluster/feature-level.ts';
 import type { NetworkId } from './ids.ts';
 import type { ApiObject } from './json/api-form.ts';
 import type { Network } from './network/network.ts';
@@ -6,6 +7,10 @@ import type { TaskTemplate } from './task-template/task-template.ts';
 
 /** Describes a kind of stored object `T` to the store, the API and the metrics. See docs/checklists/new-kind.md. */
 export interface Kind<T, IndexName extends string = never> {
+  /** The feature level that introduced the kind. Below it, no transaction may write or refer to such an object. */
+  readonly level: FeatureLevel;
+  /** Returns the fields and labels of an object that need a feature level of their own. */
+  readonly features?: (object: T) => Iterable<Feature>;
   /** Returns the name by which clients can refer to an object. The store indexes it, ignoring case. */
   readonly nameOf?: (object: T) => string | undefined;
   /** Whether API lookups by name ignore case. Uniqueness checks always do. */

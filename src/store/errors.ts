@@ -6,6 +6,11 @@ export const storeError = defineErrors({
     message: ({ size, limit }: { size: string; limit: string }) =>
       `the transaction is too large: ${size} exceeds the limit of ${limit}`,
   },
+  'feature-unavailable': {
+    kind: 'conflict',
+    message: ({ feature, release, remedy }: { feature: string; release: string; remedy: string }) =>
+      `${feature} is not available until the whole cluster uses Ruche ${release} or later: ${remedy}`,
+  },
   'entry-version': {
     kind: 'internal',
     message: ({ version, supported }: { version: number; supported: number }) =>

@@ -35,6 +35,7 @@ export {
 export { checkEntry } from './codec/entry-check.ts';
 export { snapshotSlices } from './codec/snapshot.ts';
 export { storeError } from './errors.ts';
+export { checkFeatureLevel, requireFeature } from './feature-gate.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';
 export { Store } from './store.ts';

@@ -181,6 +181,7 @@ export const drainPreviewSchema = list(drainEffect);
 export const statusSchema = named('ClusterStatus', {
   ClusterID: text(),
   Health: oneOf('healthy', 'degraded', 'unavailable'),
+  FeatureLevel: optional(integer("The cluster's feature level. Ruche 0.2, whose level is 1, does not report it.")),
   Quorum: Type.Object({
     Available: flag("If false, the rest of the response is this manager's last known state."),
     Required: integer('The number of managers that form a majority.'),

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatList, type Instant } from '../../base/index.ts';
 import { addressWarning } from '../../control/index.ts';
-import { isJob, type Node, nameOf, restartPolicy, type Service } from '../../model/index.ts';
+import { isFeatureLevelHeld, isJob, type Node, nameOf, restartPolicy, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
@@ -51,6 +51,7 @@ export async function clusterStatus(
   return {
     ClusterID: view.cluster()?.ID ?? '',
     Health: hasQuorum ? (isDegraded ? 'degraded' : 'healthy') : 'unavailable',
+    FeatureLevel: view.cluster()?.Internal.FeatureLevel ?? 0,
     Quorum,
     Nodes: {
       Total: nodes.length,
@@ -136,6 +137,8 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
   if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
   if (cluster?.RootRotationInProgress)
     messages.push('a root CA rotation is waiting for nodes to renew their certificates');
+  if (cluster !== undefined && isFeatureLevelHeld(cluster))
+    messages.push('the feature level is held, so an upgrade enables no new features: run "ruche cluster release"');
   const versions = new Set<string>();
   const conflicts: string[] = [];
   for (const { Description, Status } of view.list('node')) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { World } from '../../../test/support/control/world.ts';
-import type { Node, NodeId } from '../../model/index.ts';
+import { HOLD_LABEL, type Node, type NodeId } from '../../model/index.ts';
 
 /** Makes a node report a version that supports the given range of feature levels. */
 function install(
@@ -84,5 +84,37 @@ test('does not raise the level if a manager is downgraded concurrently', () => {
   world.apply(decided);
   expect(world.dropped).toBe(1);
   world.run(1);
+  expect(levelOf(world)).toEqual([1, undefined]);
+});
+
+function setHold(world: World, value: string): void {
+  const cluster = world.view.cluster() ?? expect.unreachable('no cluster');
+  const object = { ...cluster, Spec: { ...cluster.Spec, Labels: { [HOLD_LABEL]: value } } };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
+  world.run(0);
+}
+
+test('keeps a held level across a change of leader, and raises it when the hold ends', () => {
+  const { world, managers, workers } = createCluster(3, 1);
+  setHold(world, 'true');
+  for (const node of [...managers, ...workers]) install(world, node, '0.3.0', [1, 2]);
+  world.changeLeader();
+  world.run(0);
+  expect(levelOf(world)).toEqual([1, undefined]);
+  setHold(world, 'false');
+  expect(levelOf(world)).toEqual([2, '0.3.0']);
+});
+
+test('stores no newer level for a manager during a hold, so that a leader with Ruche 0.2 cannot raise the level', () => {
+  const { world, managers } = createCluster(1, 0);
+  const [manager] = managers as [Node];
+  const storedLevel = () => world.node(manager.ID).Description?.Internal?.Ruche?.NewestLevel;
+  setHold(world, 'true');
+  install(world, manager, '0.3.0', [1, 2]);
+  expect(storedLevel()).toBe(1);
+  install(world, manager, '0.3.1', [1, 2]);
+  expect(storedLevel()).toBe(1);
+  install(world, manager, '0.2.0', [1, 1]);
+  setHold(world, 'false');
   expect(levelOf(world)).toEqual([1, undefined]);
 });

@@ -1,4 +1,12 @@
-import { type Cluster, type Node, type NodeId, type RucheVersion, rucheVersionOf } from '../../model/index.ts';
+import {
+  type Cluster,
+  isFeatureLevelHeld,
+  LEVEL_0_2,
+  type Node,
+  type NodeId,
+  type RucheVersion,
+  rucheVersionOf,
+} from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { affectsMembership } from '../members/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
@@ -6,7 +14,7 @@ import { unchanged } from '../runtime/writes.ts';
 
 /**
  * Creates the loop that raises the cluster's feature level to the newest one supported by all managers, reachable or
- * not, and all workers that are not down.
+ * not, and all workers that are not down. The level stays as it is while an administrator holds it.
  *
  * A worker that returns with an older version is rejected until it is upgraded. The loop scans all nodes at the start
  * of a leadership term, and afterward only those that change.
@@ -59,7 +67,10 @@ export function featureLevelLoop(): Loop {
       }
       const cluster = view.cluster();
       const level = Math.min(...newest.keys());
-      if (cluster === undefined || managers.size === 0 || level <= cluster.Internal.FeatureLevel) return [];
+      if (cluster === undefined || managers.size === 0) return [];
+      if (isFeatureLevelHeld(cluster))
+        return cluster.Internal.FeatureLevel === LEVEL_0_2 ? hideNewerLevels(view, managers) : [];
+      if (level <= cluster.Internal.FeatureLevel) return [];
       return [raise(view, cluster, level, [...managers])];
     },
     nextDeadline: () => (marked.size > 0 || isStarting ? Number.NEGATIVE_INFINITY : undefined),
@@ -77,7 +88,28 @@ function affectsLevel({ table, before, after }: Changed): boolean {
   );
 }
 
-/** A manager that restarts with another version reports it before it participates, so the preconditions fail. */
+/**
+ * Makes the hold effective for Ruche 0.2, which does not know it. A manager that returns to that version can become the
+ * leader before it has reported the version. It would then find that all nodes support a newer level, raise the level
+ * and stop. To prevent this, the stored `NewestLevel` of each manager is lowered to the level of Ruche 0.2.
+ */
+function hideNewerLevels(view: View, managers: Iterable<NodeId>): Transaction[] {
+  const transactions: Transaction[] = [];
+  for (const id of managers) {
+    const node = view.get('node', id);
+    const stored = node?.Description?.Internal?.Ruche;
+    if (node === undefined || stored === undefined || stored.NewestLevel <= LEVEL_0_2) continue;
+    const Ruche = { ...stored, NewestLevel: LEVEL_0_2, ReportedLevel: stored.NewestLevel };
+    const Description = { ...node.Description, Internal: { ...node.Description?.Internal, Ruche } };
+    transactions.push({
+      preconditions: [unchanged('node', node)],
+      changes: [{ kind: 'put', table: 'node', object: { ...node, Description } }],
+    });
+  }
+  return transactions;
+}
+
+/** The preconditions fail if a manager reports another version, or the level is held, before the change commits. */
 function raise(view: View, cluster: Cluster, FeatureLevel: number, managers: readonly NodeId[]): Transaction {
   const managerNodes = managers.map((id) => view.get('node', id)).filter((node) => node !== undefined);
   const versions = managerNodes.map(({ Description }) => rucheVersionOf(Description));

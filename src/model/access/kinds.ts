@@ -1,4 +1,5 @@
 import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { Grant } from './grant.ts';
@@ -16,6 +17,7 @@ export interface User extends Meta {
 }
 
 export const userKind: Kind<User, 'subject'> = {
+  level: LEVEL_0_2,
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
   indexes: { subject: (user) => user.Internal.Sso?.Subject },
@@ -40,6 +42,7 @@ export interface Credential extends Meta {
 }
 
 export const credentialKind: Kind<Credential, 'user' | 'digest'> = {
+  level: LEVEL_0_2,
   indexes: { user: ({ Spec }) => Spec.UserID, digest: ({ Internal }) => Internal.Digest },
 };
 
@@ -78,4 +81,4 @@ export interface SsoProvider {
   readonly GroupsClaim: string;
 }
 
-export const httpsEndpointKind: Kind<HttpsEndpoint> = { indexes: {} };
+export const httpsEndpointKind: Kind<HttpsEndpoint> = { level: LEVEL_0_2, indexes: {} };

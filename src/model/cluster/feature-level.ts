@@ -1,18 +1,55 @@
 import type { RucheError } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { NodeDescription, RucheVersion } from '../node/node.ts';
-import type { ClusterInternal } from './cluster.ts';
+import type { Cluster, ClusterInternal } from './cluster.ts';
+
+/** The feature level of everything that Ruche 0.2 understands. */
+export const LEVEL_0_2 = 1;
+/** The feature level of the kinds, labels and fields that Ruche 0.3 adds. */
+export const LEVEL_0_3 = 2;
+
+export type FeatureLevel = typeof LEVEL_0_2 | typeof LEVEL_0_3;
+
+/** The first release that supports each feature level. */
+export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = { [LEVEL_0_2]: '0.2', [LEVEL_0_3]: '0.3' };
+
+/** Something that a cluster may store only from a certain feature level on. */
+export interface Feature {
+  /** The subject of the error message, such as `the label ruche.lb`. */
+  readonly name: string;
+  readonly level: FeatureLevel;
+}
 
 /**
  * The range of cluster feature levels that this version of Ruche supports. Any change to Raft entries or node messages
  * that older versions would not understand needs a new level, and is only used once `ClusterInternal.FeatureLevel` has
  * reached it. See docs/checklists/new-feature-level.md.
  */
-export const featureLevels = { OldestLevel: 1, NewestLevel: 1 } as const satisfies Partial<RucheVersion>;
+export const featureLevels = { OldestLevel: 1, NewestLevel: 2 } as const satisfies Partial<RucheVersion>;
+
+/** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */
+export function hasFeatureLevel(view: { cluster(): Cluster | undefined }, level: FeatureLevel): boolean {
+  return (view.cluster()?.Internal.FeatureLevel ?? 0) >= level;
+}
+
+/**
+ * The cluster label with which an administrator keeps the feature level from rising. It has no `ruche.` prefix, because
+ * it must be set before an upgrade, and Ruche 0.2 rejects unknown labels with that prefix.
+ */
+export const HOLD_LABEL = 'ruche-hold-feature-level';
+
+/** Ruche 0.2 does not validate the label. Raising the level cannot be undone, so every value but `false` holds it. */
+export function isFeatureLevelHeld({ Spec }: Pick<Cluster, 'Spec'>): boolean {
+  return (Spec.Labels?.[HOLD_LABEL] ?? 'false') !== 'false';
+}
 
 /** Returns the version that a node last reported. Versions that report nothing support level 1. */
 export function rucheVersionOf(description: NodeDescription | undefined): RucheVersion {
-  return description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
+  const stored = description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
+  const { ReportedLevel } = stored;
+  // Managers store the unknown fields of a description without validating them.
+  if (ReportedLevel === undefined || !Number.isSafeInteger(ReportedLevel)) return stored;
+  return { ...stored, NewestLevel: ReportedLevel };
 }
 
 /** Returns an error, which names the version to install, if a version does not support the cluster's feature level. */

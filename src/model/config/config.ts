@@ -1,4 +1,5 @@
 import type { Static } from 'typebox';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -29,6 +30,7 @@ export interface Config extends Meta {
 const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
 
 export const configKind: Kind<Config> = {
+  level: LEVEL_0_2,
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
   indexes: {},

@@ -1,9 +1,11 @@
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
 import { INGRESS } from '../task-template/task-template.ts';
 import type { Network } from './network.ts';
 
 export const networkKind: Kind<Network, 'role'> = {
+  level: LEVEL_0_2,
   nameOf: (network) => network.Spec.Name,
   indexes: { role: ({ Spec }) => (Spec.Ingress === true ? INGRESS : undefined) },
   present: presentNetwork,

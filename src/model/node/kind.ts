@@ -1,3 +1,4 @@
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
@@ -6,6 +7,7 @@ import { diskPressureOf } from './disk-pressure.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has'> = {
+  level: LEVEL_0_2,
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     // Few nodes have these properties, and frequent requests need to find them.

@@ -83,6 +83,8 @@ export interface RucheVersion {
   readonly Version: string;
   readonly OldestLevel: number;
   readonly NewestLevel: number;
+  /** The `NewestLevel` that the node reported, if the leader has lowered that field. `rucheVersionOf` restores it. */
+  readonly ReportedLevel?: number;
 }
 
 /** An address range that a host uses or routes, which cluster networks must not overlap. */

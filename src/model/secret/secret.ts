@@ -1,4 +1,5 @@
 import type { Static } from 'typebox';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -41,6 +42,7 @@ const secretApiSchema = struct('Secret', {
 });
 
 export const secretKind: Kind<Secret> = {
+  level: LEVEL_0_2,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
   indexes: {},

@@ -1,3 +1,4 @@
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
@@ -15,6 +16,7 @@ import {
 } from './service-spec.ts';
 
 export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort'> = {
+  level: LEVEL_0_2,
   nameOf: (service) => service.Spec.Name,
   indexes: {
     // The IDs of the objects that the current spec references.

@@ -1,3 +1,4 @@
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta } from '../meta.ts';
@@ -25,6 +26,7 @@ export interface TaskTemplate {
 export const INGRESS = 'ingress';
 
 export const taskTemplateKind: Kind<TaskTemplate, 'network'> = {
+  level: LEVEL_0_2,
   indexes: {
     // The networks that the template's tasks join.
     network: (template) =>

@@ -1,5 +1,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { sharedStruct, toApiObject } from '../json/api-form.ts';
 import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
@@ -8,10 +9,13 @@ import type { Network } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
 import { taskSpecView } from '../service/kind.ts';
 import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/service-spec.ts';
+import { taskFeatures } from './fields.ts';
 import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 
 /** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
 export const taskKind: Kind<Task, 'startAfter'> = {
+  level: LEVEL_0_2,
+  features: taskFeatures,
   indexes: { startAfter: (task) => task.Internal.StartAfter },
   requiredFields: Type.Union(
     [

@@ -1,5 +1,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -32,6 +33,7 @@ export function volumeLocationId(serviceId: ServiceId, slot: number): string {
 }
 
 export const volumeLocationKind: Kind<VolumeLocation, 'service'> = {
+  level: LEVEL_0_2,
   indexes: { service: (location) => location.ServiceID },
   requiredFields: Type.Object({ ServiceID: Type.String({ minLength: 1 }) }),
 };

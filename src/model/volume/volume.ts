@@ -1,4 +1,5 @@
 import type { Static } from 'typebox';
+import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { NodeId, VolumeId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
@@ -53,6 +54,7 @@ const clusterVolumeApiSchema = struct('volume.ClusterVolume', {
 });
 
 export const volumeKind: Kind<Volume> = {
+  level: LEVEL_0_2,
   nameOf: (volume) => volume.Name,
   indexes: {},
   present: (volume, apiMinor) => ({
