@@ -1,10 +1,20 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatMs } from '../base/index.ts';
 
 export const osError = defineErrors({
   'state-unreadable': {
     kind: 'internal',
     message: ({ file, reason }: { file: string; reason: string }) =>
       `cannot use ${file}: ${reason}. Nothing was changed. Restore it from a backup, or force this node to leave the swarm`,
+  },
+  'helper-task-failed': {
+    kind: 'internal',
+    message: ({ what, reason }: { what: string; reason: string }) => `${what} failed: ${reason}`,
+  },
+  'helper-task-stalled': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) =>
+      `${what} made no progress for ${formatMs(timeoutMs)}: check that the disks and file servers involved respond`,
   },
 });
 

@@ -13,6 +13,7 @@ export const HELPER_ENTRIES = {
   'api-relay': 'src/node/runtime/api-socket/relay-main.ts',
   launcher: 'src/engine/embedded/host/launcher-main.ts',
   'file-worker': 'src/engine/embedded/host/file-worker-main.ts',
+  archive: 'src/engine/embedded/archive/helper/main.ts',
   'log-relay': 'src/engine/embedded/logs/shipping/relay-main.ts',
   raft: 'src/daemon/raft-thread-main.ts',
   'lab-ports': 'src/lab/ports-main.ts',

@@ -33,6 +33,16 @@ export {
   waitUntilReady,
 } from './helper-programs.ts';
 export { HelperSupervisor, serveRequests } from './helper-supervisor.ts';
+export {
+  FIRST_TASK_FD,
+  reportProgress,
+  runTask,
+  serveTask,
+  type TaskChannel,
+  type TaskOptions,
+  type TaskOutput,
+} from './helper-task.ts';
+export { type Jail, type JailMount, jailCommand } from './jail.ts';
 export { tryLock, waitForLock } from './lock.ts';
 export {
   errorCode,

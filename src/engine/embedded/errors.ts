@@ -249,10 +249,21 @@ export const embeddedError = defineErrors({
     kind: 'invalid',
     message: ({ path }: { path: string }) => `too many symbolic links while resolving ${path}`,
   },
-  'container-path-not-utf8': {
+  'container-path-nul': { kind: 'invalid', message: () => 'bad parameter: path cannot contain a NUL byte' },
+  'container-path-virtual': {
     kind: 'invalid',
     message: ({ path }: { path: string }) =>
-      `file name ${JSON.stringify(path)} is not valid UTF-8: copy its parent directory instead`,
+      `cannot copy ${path} because it belongs to a kernel file system such as /proc or /sys: use docker exec instead`,
+  },
+  'container-copies-busy': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ limit }: { limit: number }) =>
+      `this node is already running ${limit} copies or exports: try again later`,
+  },
+  'container-file-failed': {
+    kind: 'internal',
+    message: ({ path, reason }: { path: string; reason: string }) => `cannot copy ${path}: ${reason}`,
   },
   'container-path-mounted': {
     kind: 'conflict',

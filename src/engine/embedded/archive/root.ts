@@ -1,27 +1,19 @@
-import { once } from 'node:events';
-import { type FileHandle, stat, writeFile } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { describeExit, isAlive, spawn, waitForExit } from '../../../os/index.ts';
+import { FIRST_TASK_FD, isAlive, type JailMount, type TaskOptions, type TaskOutput } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
-import { embeddedError } from '../errors.ts';
-import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
-import { pathExists } from '../host/path-exists.ts';
+import { runCommand } from '../host/command.ts';
+import { descriptorPath, O_PATH, toRawName } from '../rootfs/descriptors.ts';
+import { rootMount } from '../rootfs/overlay.ts';
 import { volumeError } from '../volumes/errors.ts';
-import { externalPathAt, openRootDirectory, pathAt, statAt } from './directory-handle.ts';
-import { ensureDirectory } from './unpack.ts';
+import type { FileInfo, Operation, TreeMount } from './helper/protocol.ts';
+import { acquire, type ConfinedTree, runArchiveHelper } from './run-helper.ts';
 
-/** Mounts the root as a monitor does, prints a line, and waits for EOF on stdin, so that it exits with the daemon. */
-const MOUNT_AND_WAIT_SCRIPT =
-  'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && echo mounted && exec cat >/dev/null';
-
-/** A container's file system as its processes see it. */
-export interface ContainerRoot {
-  readonly directory: FileHandle;
-  release(): Promise<void>;
-}
+/** A container's file system, prepared for a jail. Dispose of it after the jail's program has ended. */
+export interface ContainerRoot extends ConfinedTree, AsyncDisposable {}
 
 /** `full` is all that the container's processes see. `bare` is its own files, without volumes and other mounts. */
 type View = 'full' | 'bare';
@@ -29,19 +21,31 @@ type View = 'full' | 'bare';
 /** An exit is detected immediately or, at the latest, by the next sweep. */
 const EXIT_TIMEOUT_MS = 10_000;
 const VOLUME_TIMEOUT_MS = 15_000;
+/** Where a jail has the container's root file system. */
+const JAIL_ROOT = '/rootfs';
+/** The files in a container's `/etc` that the engine manages. */
+const MANAGED_FILES = ['hosts', 'hostname', 'resolv.conf'];
 
-/** Opens a container's file system. A stopped container cannot be started or removed until the root is released. */
-export async function openRoot(
+/** Runs an operation of the archive helper on a container's files, and yields its output. */
+export async function* accessFiles(
   context: EngineContext,
   container: Container,
-  view: View = 'full',
-): Promise<ContainerRoot> {
+  view: View,
+  operation: Operation,
+  options: Pick<TaskOptions, 'input' | 'signal'> = {},
+): AsyncGenerator<TaskOutput<FileInfo>> {
+  await using root = await openRoot(context, container, view);
+  yield* runArchiveHelper(root, operation, options);
+}
+
+/** Prepares a container's file system. A stopped container cannot be started or removed until the result is disposed of. */
+export async function openRoot(context: EngineContext, container: Container, view: View): Promise<ContainerRoot> {
   if (view === 'full') await requireResponsiveVolumes(container.record);
   const running = await openRunning(container, view);
   if (running !== undefined) return running;
   // If the container is still recorded as running, its init process has exited and its monitor is about to exit.
   await container.waitUntil(() => !container.isRunning, AbortSignal.timeout(EXIT_TIMEOUT_MS));
-  const unlock = await acquireLock(container);
+  const unlock = await acquire(container.lock);
   try {
     // The container may have started while this call waited for the lock.
     const started = await openRunning(container, view);
@@ -49,18 +53,32 @@ export async function openRoot(
       unlock();
       return started;
     }
-    if (container.isRemoved) throw engineError('api-no-such-container', { id: container.record.id });
-    const { directory, release } = await mountStopped(context, container, view);
-    return { directory, release: () => release().finally(unlock) };
+    const { record } = container;
+    if (container.isRemoved) throw engineError('api-no-such-container', { id: record.id });
+    if (view === 'full') await mountVolumes(context, record);
+    return {
+      ...stoppedTree(container, view),
+      [Symbol.asyncDispose]: () => context.volumes.unmount(record).finally(unlock),
+    };
   } catch (cause) {
     unlock();
     throw cause;
   }
 }
 
+async function mountVolumes({ volumes }: EngineContext, record: Container['record']): Promise<void> {
+  try {
+    await volumes.mount(record);
+    await requireResponsiveVolumes(record);
+  } catch (cause) {
+    await volumes.unmount(record);
+    throw cause;
+  }
+}
+
 /**
- * Throws if the file system of a mounted plugin volume hangs. Each access would block one of the daemon's few I/O
- * threads, so a child process tries first. It reads the file system's statistics, which the kernel does not cache.
+ * Throws if the file system of a mounted plugin volume hangs. The helper would stall too, but much later and without
+ * naming the volume. The check reads the file system's statistics, which the kernel does not cache.
  */
 async function requireResponsiveVolumes({ mounts }: Container['record']): Promise<void> {
   for (const mount of mounts) {
@@ -73,117 +91,70 @@ async function requireResponsiveVolumes({ mounts }: Container['record']): Promis
   }
 }
 
-/** Acquires the container's lock and resolves with a function that releases it. */
-function acquireLock({ lock }: Container): Promise<() => void> {
-  return new Promise((onAcquired) => {
-    lock.run(() => new Promise<void>((unlock) => onAcquired(unlock)));
-  });
-}
-
-async function openRunning({ record, bundle }: Container, view: View): Promise<ContainerRoot | undefined> {
-  const { state } = record;
+async function openRunning(container: Container, view: View): Promise<ContainerRoot | undefined> {
+  const { state } = container.record;
   if (state.kind !== 'running' || state.startTicks === undefined || state.monitor === undefined) return undefined;
   // The monitor sees only the overlay mount in the bundle. The container's processes also see the mounts on top of it.
   const viewer = view === 'bare' ? state.monitor : { pid: state.pid, startTicks: state.startTicks };
-  const path = view === 'bare' ? join(bundle, 'merged') : '/';
-  const directory = await openRootDirectory(join(`/proc/${viewer.pid}/root`, path)).catch(() => undefined);
-  if (directory === undefined) return undefined;
+  const opening = view === 'bare' ? open(`/proc/${viewer.pid}/ns/mnt`) : open(`/proc/${viewer.pid}/root`, O_PATH);
+  const handle = await opening.catch(() => undefined);
+  if (handle === undefined) return undefined;
   // Verify that the PID was not reused by another process.
-  if (await isAlive(viewer)) return { directory, release: () => directory.close() };
-  await directory.close();
-  return undefined;
-}
-
-async function mountStopped(context: EngineContext, { record, bundle }: Container, view: View): Promise<ContainerRoot> {
-  const layers = record.image.layers.map((_, index) => `l/${index}`).join(':');
-  const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_WAIT_SCRIPT, 'sh', layers];
-  try {
-    // The helper's mount namespace may not receive mounts that are made after it starts.
-    if (view === 'full') {
-      await context.volumes.mount(record);
-      await requireResponsiveVolumes(record);
-    }
-  } catch (cause) {
-    await context.volumes.unmount(record);
-    throw cause;
+  if (!(await isAlive(viewer))) {
+    await handle.close();
+    return undefined;
   }
-  const helper = spawn('unshare', script, { cwd: bundle, stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
-  const exited = waitForExit(helper);
-  const cleanUp = async (): Promise<void> => {
-    helper.kill('SIGKILL');
-    await exited;
-    await context.volumes.unmount(record);
-  };
-  try {
-    const failure = await Promise.race([exited, once(helper.stdout, 'data').then(() => undefined)]);
-    if (failure !== undefined)
-      throw embeddedError('engine-tool-failed', { tool: 'mount', reason: describeExit(failure) });
-    const directory = await openRootDirectory(join(`/proc/${helper.pid}/root`, bundle, 'merged'));
-    try {
-      if (view === 'full')
-        await mountInto(directory, [...record.mounts, ...(await managedFileMounts(bundle))], helper.pid);
-    } catch (cause) {
-      await directory.close();
-      throw cause;
-    }
-    return { directory, release: () => directory.close().finally(cleanUp) };
-  } catch (cause) {
-    await cleanUp();
-    throw cause;
+  return { ...runningTree(container, view), inheritFds: [handle.fd], [Symbol.asyncDispose]: () => handle.close() };
+}
+
+/** The helper inherits the monitor's mount namespace for the bare view, and the container's root directory for the full view. */
+function runningTree(container: Container, view: View): ConfinedTree {
+  if (view === 'bare') {
+    const root: JailMount = {
+      kind: 'bind',
+      source: join(container.bundle, 'merged'),
+      target: JAIL_ROOT,
+      readOnly: true,
+    };
+    return { tree: describeTree(container, JAIL_ROOT, []), jail: { mounts: [root], mountNamespaceFd: FIRST_TASK_FD } };
   }
+  // That directory is the top of the container's mount namespace, so even `..` leads nowhere else.
+  const mounts = mountsOf(container).map(({ target, readOnly }) => ({ target, readOnly }));
+  return { tree: describeTree(container, descriptorPath(FIRST_TASK_FD), mounts), jail: { mounts: [] } };
 }
 
-type MountEntry = Container['record']['mounts'][number] | (MountPaths & { readonly kind: 'bind' });
-
-interface MountPaths {
-  readonly source: string;
-  readonly target: string;
-}
-
-/** The files in a container's `/etc` that the engine manages. */
-export const MANAGED_FILES = ['hosts', 'hostname', 'resolv.conf'];
-
-/** Returns bind mounts for the managed `/etc` files that exist in the bundle. */
-async function managedFileMounts(bundle: string): Promise<readonly MountEntry[]> {
-  const mounts: MountEntry[] = [];
-  for (const name of MANAGED_FILES) {
-    const source = join(bundle, 'files', name);
-    if (await pathExists(source)) mounts.push({ kind: 'bind', source, target: `/etc/${name}` });
+/** The sources of the mounts are beside the root in the jail. The helper looks them up in place of their targets. */
+function stoppedTree(container: Container, view: View): ConfinedTree {
+  const jailMounts = [rootMount(container.record.image.layers.length, JAIL_ROOT)];
+  const treeMounts: TreeMount[] = [];
+  for (const [index, { target, readOnly, bind }] of (view === 'full' ? mountsOf(container) : []).entries()) {
+    const source = `/mount-${index}`;
+    if (bind !== undefined) jailMounts.push({ kind: 'bind', ...bind, target: source, readOnly, optional: true });
+    treeMounts.push({ target, readOnly, ...(bind && { source }) });
   }
-  return mounts;
+  return { tree: describeTree(container, JAIL_ROOT, treeMounts), jail: { mounts: jailMounts }, cwd: container.bundle };
 }
 
-/** Bind-mounts the sources into the root, parents before nested mounts. */
-async function mountInto(
-  root: FileHandle,
-  mounts: readonly MountEntry[],
-  helperPid: number | undefined,
-): Promise<void> {
-  const pathDepth = (target: string): number => target.split('/').length;
-  for (const mount of mounts.toSorted((a, b) => pathDepth(a.target) - pathDepth(b.target))) {
-    // Skip missing sources, so that files can still be copied out after a mount source was deleted.
-    if (mount.kind === 'tmpfs' || !(await pathExists(mount.source))) continue;
-    const target = await openMountPoint(root, mount);
-    try {
-      const mountPoint = externalPathAt(target.directory, target.name);
-      const command = ['mount', '--no-canonicalize', '--rbind', mount.source, mountPoint];
-      const { code, stderr } = await runCommand('nsenter', [`--mount=/proc/${helperPid}/ns/mnt`, ...command]);
-      if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'mount', reason: stderr.trim() });
-    } finally {
-      await target.directory.close();
-    }
-  }
+function describeTree({ record }: Container, root: string, mounts: readonly TreeMount[]): ConfinedTree['tree'] {
+  return { name: record.name, root, readOnly: record.create.HostConfig?.ReadonlyRootfs === true, mounts };
 }
 
-/** Opens a mount point. Creates it if it is missing, as runc does at startup. */
-async function openMountPoint(
-  root: FileHandle,
-  { source, target }: MountPaths,
-): Promise<{ readonly directory: FileHandle; readonly name: string }> {
-  const path = Buffer.from(target).toString('latin1');
-  if ((await stat(source)).isDirectory()) return { directory: await ensureDirectory(root, path), name: '.' };
-  const directory = await ensureDirectory(root, dirname(path));
-  const name = basename(path);
-  if ((await statAt(directory, name)) === undefined) await writeFile(pathAt(directory, name), '', { flag: 'wx' });
-  return { directory, name };
+interface ContainerMount extends Pick<TreeMount, 'target' | 'readOnly'> {
+  /** Absent for a tmpfs. */
+  readonly bind?: { readonly source: string; readonly recursive: boolean };
+}
+
+/** Returns the managed files and then the user's mounts, which take precedence. */
+function mountsOf({ record, bundle }: Container): ContainerMount[] {
+  const managed = MANAGED_FILES.map((name) => ({
+    target: `/etc/${name}`,
+    readOnly: false,
+    bind: { source: join(bundle, 'files', name), recursive: false },
+  }));
+  const own = record.mounts.map((mount): ContainerMount => {
+    const target = toRawName(mount.target);
+    if (mount.kind === 'tmpfs') return { target, readOnly: false };
+    return { target, readOnly: mount.readOnly, bind: { source: mount.source, recursive: mount.recursive } };
+  });
+  return [...managed, ...own];
 }

@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
@@ -7,6 +7,7 @@ import { abortable } from '../../abortable.ts';
 import { engineError } from '../../errors.ts';
 import type { EngineContext } from '../context.ts';
 import { ignoreMissing, pathExists } from '../host/path-exists.ts';
+import { removeTree } from '../host/remove-tree.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import { parseDigest, shortId } from '../images/digest.ts';
 import type { Images } from '../images/images.ts';
@@ -23,7 +24,6 @@ import { type BuildOptions, parseBuildOptions } from './options.ts';
 const MAX_CONCURRENT_BUILDS = 8;
 const CLEANUP_TIMEOUT_MS = 300_000;
 const CACHE_ID = 'buildah';
-const REMOVE_TREE = { recursive: true, force: true, maxRetries: 3 } as const;
 
 export interface BuildRequest {
   /** The parameters of `POST /build`. */
@@ -75,7 +75,7 @@ export class Builder {
   async recover(): Promise<void> {
     try {
       for (const id of (await ignoreMissing(readdir(this.#work))) ?? []) {
-        await rm(this.#cache, REMOVE_TREE);
+        await removeTree(this.#cache);
         await this.#removeFiles(id);
       }
     } catch (cause) {
@@ -127,8 +127,8 @@ export class Builder {
       // After a crash, this directory makes `recover` finish the removal.
       const marker = join(this.#work, 'prune');
       await mkdir(marker, { recursive: true });
-      await rm(this.#cache, REMOVE_TREE);
-      await rm(marker, REMOVE_TREE);
+      await removeTree(this.#cache);
+      await removeTree(marker);
       return { CachesDeleted: [CACHE_ID], SpaceReclaimed: cache.Size };
     });
   }
@@ -141,10 +141,10 @@ export class Builder {
 
   async #run(build: Build): Promise<string> {
     const { options, directory, signal } = build;
-    const { files, cgroups } = this.#context;
+    const { cgroups } = this.#context;
     for (const path of [directory, this.#cache]) await mkdir(path, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#cache, 'used'), build.id);
-    const dockerfile = await abortable(unpackContext(build.archive, directory, options.dockerfile, files), signal);
+    const dockerfile = await unpackContext(build.archive, directory, options.dockerfile, signal);
     const resolved = await resolveImages(dockerfile, options, (base) => this.#provide(base, build));
     await writeFile(join(directory, 'Dockerfile'), resolved);
     await buildah(
@@ -251,7 +251,7 @@ export class Builder {
 
   async #removeFiles(id: string): Promise<void> {
     await this.#context.cgroups.removeContainer(id);
-    await rm(join(this.#work, id), REMOVE_TREE);
+    await removeTree(join(this.#work, id));
   }
 }
 

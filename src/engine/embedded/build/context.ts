@@ -1,10 +1,9 @@
-import { type FileHandle, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
-import { openRootDirectory, pathAt, resolveInRoot } from '../archive/directory-handle.ts';
-import { unpack } from '../archive/unpack.ts';
-import type { FileWorker } from '../host/file-worker.ts';
+import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
 import { decompress } from '../images/layers/decompress.ts';
+import { readContent, resolveInLayers } from '../rootfs/union.ts';
 import { buildError } from './errors.ts';
 
 const MAX_DOCKERFILE_BYTES = 1024 * 1024;
@@ -18,32 +17,31 @@ export async function unpackContext(
   archive: AsyncIterable<Buffer>,
   directory: string,
   dockerfilePath: string,
-  files: FileWorker,
+  signal: AbortSignal,
 ): Promise<string> {
-  await mkdir(join(directory, 'context'), { recursive: true });
-  const root = await openRootDirectory(join(directory, 'context'));
+  const context = join(directory, 'context');
+  await mkdir(context, { recursive: true });
+  const target: ConfinedTree = {
+    tree: { name: 'the build context', root: '/context', readOnly: false, mounts: [] },
+    jail: { mounts: [{ kind: 'bind', source: context, target: '/context', readOnly: false }] },
+  };
+  const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } } as const;
   try {
-    await unpack(root, '/', decompress(archive), { noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } }, files);
-    const dockerfile = await readInside(root, dockerfilePath);
-    if (dockerfile === undefined) throw buildError('build-dockerfile-missing', { path: dockerfilePath });
-    await writeFile(join(directory, 'ignore'), (await readInside(root, '.dockerignore')) ?? '');
-    return dockerfile.toString();
+    await Array.fromAsync(runArchiveHelper(target, operation, { input: decompress(archive), signal }));
   } catch (cause) {
     if (!(cause instanceof RucheError) || cause.code !== 'container-archive-outside') throw cause;
-    throw buildError('build-failed', { reason: `${cause.params.name} is outside of the build context`, cause });
-  } finally {
-    await root.close();
+    throw buildError('build-failed', { reason: cause.message.replace(/"\/"$/, 'the build context'), cause });
   }
+  const dockerfile = await readInside(context, dockerfilePath);
+  if (dockerfile === undefined) throw buildError('build-dockerfile-missing', { path: dockerfilePath });
+  await writeFile(join(directory, 'ignore'), (await readInside(context, '.dockerignore')) ?? '');
+  return dockerfile.toString();
 }
 
-async function readInside(root: FileHandle, path: string): Promise<Buffer | undefined> {
-  const found = await resolveInRoot(root, Buffer.from(path).toString('latin1'), true);
-  try {
-    if (!found?.stats?.isFile()) return undefined;
-    if (found.stats.size > MAX_DOCKERFILE_BYTES)
-      throw buildError('build-failed', { reason: `${path} is larger than ${formatBytes(MAX_DOCKERFILE_BYTES)}` });
-    return await readFile(pathAt(found.directory, found.name));
-  } finally {
-    await found?.directory.close();
-  }
+async function readInside(context: string, path: string): Promise<Buffer | undefined> {
+  await using entry = await resolveInLayers([context], path);
+  if (!entry?.stats.isFile()) return undefined;
+  if (entry.stats.size > MAX_DOCKERFILE_BYTES)
+    throw buildError('build-failed', { reason: `${path} is larger than ${formatBytes(MAX_DOCKERFILE_BYTES)}` });
+  return await readContent(entry);
 }

@@ -44,8 +44,8 @@ async function resolveVolume(
   const { container, bundle, layers } = owner;
   const { volumes } = context;
   const { name: volumeName, path: source, driver } = await volumes.claim(request, container);
-  const content = request.copy ? await resolveInLayers(layers, request.target) : undefined;
-  if (content?.kind === 'directory')
+  await using content = request.copy ? await resolveInLayers(layers, request.target) : undefined;
+  if (content?.stats.isDirectory())
     await volumes.populate(volumeName, container, { bundle, layerCount: layers.length, path: content.path });
   return {
     kind: 'volume',

@@ -7,6 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
 import { serveRequests } from '../../../os/index.ts';
 import type { FileFailure, FileStep } from './file-worker.ts';
+import { removeTree, tryRemoveSmallTree } from './remove-tree.ts';
 
 /** Syncs that are queued but not started, by directory. A new request for the same directory shares the queued sync. */
 const queuedSyncs = new Map<string, Promise<void>>();
@@ -51,40 +52,12 @@ async function replace({ path, text, syncDirectory }: FileStep & { readonly kind
   if (syncDirectory) await syncAndClose(fs.openSync(dirname(path), 'r'));
 }
 
-function put({ path, content, mode, uid, gid, modifiedAt }: FileStep & { readonly kind: 'put' }): void {
-  const rawPath = Buffer.from(path, 'latin1');
-  if (fs.lstatSync(rawPath, { throwIfNoEntry: false }) !== undefined) fs.unlinkSync(rawPath);
-  const { O_WRONLY, O_CREAT, O_EXCL, O_NOFOLLOW } = fs.constants;
-  const file = fs.openSync(rawPath, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
-  try {
-    fs.writeFileSync(file, content);
-    fs.fchownSync(file, uid, gid);
-    // Set the mode after the owner, because chown clears the setuid and setgid bits.
-    fs.fchmodSync(file, mode);
-    fs.futimesSync(file, modifiedAt, modifiedAt);
-  } finally {
-    fs.closeSync(file);
-  }
-}
-
 function renameIfExists(path: string, to: string): void {
   try {
     fs.renameSync(path, to);
   } catch (cause) {
     if (errorCode(cause) !== 'ENOENT') throw cause;
   }
-}
-
-/** Removes the potentially large writable layer asynchronously. The few small files are removed synchronously. */
-async function removeDirectory(path: string): Promise<void> {
-  const options = { recursive: true, force: true, maxRetries: 3 };
-  const upper = join(path, 'upper');
-  try {
-    if (fs.readdirSync(upper).length > 0) await fs.promises.rm(upper, options);
-  } catch (cause) {
-    if (errorCode(cause) !== 'ENOENT') throw cause;
-  }
-  fs.rmSync(path, options);
 }
 
 async function perform(step: FileStep): Promise<void> {
@@ -97,14 +70,12 @@ async function perform(step: FileStep): Promise<void> {
       return fs.writeFileSync(step.path, step.text, { mode: step.mode });
     case 'replace':
       return replace(step);
-    case 'put':
-      return put(step);
     case 'rename':
       return renameIfExists(step.path, step.to);
     case 'remove-file':
       return fs.rmSync(step.path, { force: true });
     case 'remove-directory':
-      return removeDirectory(step.path);
+      return tryRemoveSmallTree(step.path) ? undefined : removeTree(step.path);
     case 'sync':
       return batchedSync(step.path);
   }

@@ -13,20 +13,6 @@ export type FileStep =
    * completes. Without it, the content survives a daemon crash, but a host crash may restore the old content.
    */
   | { readonly kind: 'replace'; readonly path: string; readonly text: string; readonly syncDirectory: boolean }
-  /**
-   * Writes a file from an archive, replacing any file or link. Fails if the path is a directory. The path is latin1
-   * (one character per byte).
-   */
-  | {
-      readonly kind: 'put';
-      readonly path: string;
-      readonly content: Uint8Array;
-      readonly mode: number;
-      readonly uid: number;
-      readonly gid: number;
-      /** In Unix seconds. */
-      readonly modifiedAt: number;
-    }
   /** Renames a path. Succeeds if the source does not exist. */
   | { readonly kind: 'rename'; readonly path: string; readonly to: string }
   /** Removes a file. Succeeds if it does not exist. */

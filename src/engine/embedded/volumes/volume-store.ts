@@ -1,12 +1,14 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
-import { readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
+import { jailCommand, readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
+import { removeTree } from '../host/remove-tree.ts';
+import { rootMount } from '../rootfs/overlay.ts';
 import { volumeError } from './errors.ts';
 import { decodeVolumeRecord, hasPlugin, needsMount, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 
@@ -19,7 +21,7 @@ const COPY_TIMEOUT_MS = 600_000;
 export interface CopySource {
   readonly bundle: string;
   readonly layerCount: number;
-  /** The path in the image, with symlinks resolved. */
+  /** The path in the image, with symlinks resolved, as a raw name. */
   readonly path: string;
 }
 
@@ -31,8 +33,15 @@ type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) =
 /** Matches the error output of a `cp` that copied all data. */
 const ONLY_ATTRIBUTES_FAILED = /^(cp: (preserving|failed to preserve) .*\n)+$/;
 
-const MOUNT_AND_COPY =
-  'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && exec cp -a -- "merged$2/." "$3"';
+/**
+ * Runs in a jail, and copies a directory to /volume if that is empty. The directory's name comes from the image, so it arrives on standard
+ * input and is never an argument of a program.
+ */
+const COPY_IF_EMPTY = `set -e
+first=$(find /volume -mindepth 1 -print -quit)
+[ -z "$first" ] || exit 0
+cd -P "$(cat)"
+exec cp -a . /volume`;
 
 /**
  * Stores the local driver's volumes on disk, with metadata in `NAME/volume.json` and content in `NAME/_data`.
@@ -61,8 +70,7 @@ export class VolumeStore {
     await mkdir(this.#directory, { recursive: true, mode: 0o711 });
     for (const entry of await readdir(this.#directory, { withFileTypes: true })) {
       const path = join(this.#directory, entry.name);
-      if (entry.name.startsWith(REMOVING_PREFIX))
-        await this.tryCleanup(entry.name, () => rm(path, { recursive: true, force: true }));
+      if (entry.name.startsWith(REMOVING_PREFIX)) await this.tryCleanup(entry.name, () => removeTree(path));
       else if (entry.isDirectory()) await this.#loadOne(entry.name, join(path, 'volume.json'));
     }
   }
@@ -145,13 +153,13 @@ export class VolumeStore {
       const target = this.path(name);
       if ((await readdir(target)).length > 0) return;
       const copy = join(this.#directory, name, '_copy');
-      await rm(copy, { recursive: true, force: true });
+      await removeTree(copy);
       await mkdir(copy);
       try {
-        await this.#copy(name, source, copy);
+        await this.populateAt(name, source, copy);
       } catch (error) {
         // Delete the partial copy so that it does not keep the disk full.
-        await rm(copy, { recursive: true, force: true });
+        await removeTree(copy);
         throw error;
       }
       // Replace the empty directory atomically, so that a crash cannot leave the volume without a data directory.
@@ -161,29 +169,19 @@ export class VolumeStore {
 
   /** Like `populate`, for a volume whose device is mounted. As in Docker, a failed copy may leave partial content. */
   populateMounted(name: string, source: CopySource): Promise<void> {
-    return this.withLock(name, async () => {
-      if ((await readdir(this.path(name))).length === 0) await this.#copy(name, source, this.path(name));
-    });
+    return this.withLock(name, () => this.populateAt(name, source, this.path(name)));
   }
 
-  /** Like `populateMounted`, for a plugin's mount. Only child processes access it, because it may hang. */
+  /** Copies the image's content to `target` if that is empty. Only a jail accesses it, because it may hang or be changed by other nodes. */
   async populateAt(name: string, source: CopySource, target: string): Promise<void> {
-    const { code, stdout, stderr } = await runCommand('find', [
-      `${target}/`,
-      '-mindepth',
-      '1',
-      '-print',
-      '-quit',
-    ]).catch((cause: unknown) => ({ code: 1, stdout: '', stderr: messageOf(cause) }));
-    if (code !== 0) throw volumeError('volume-copy-failed', { name, reason: stderr.trim() });
-    if (stdout === '') await this.#copy(name, source, `${target}/`);
-  }
-
-  async #copy(name: string, source: CopySource, target: string): Promise<void> {
-    const lower = Array.from({ length: source.layerCount }, (_, index) => `l/${index}`).join(':');
-    const unshareArgs = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_COPY];
-    const script = [...unshareArgs, 'sh', lower, source.path, target];
-    const { code, stderr } = await runCommand('unshare', script, { cwd: source.bundle, timeoutMs: COPY_TIMEOUT_MS });
+    const volume = { kind: 'bind', source: target, target: '/volume', readOnly: false, recursive: true } as const;
+    const jail = { mounts: [rootMount(source.layerCount, '/rootfs'), volume] };
+    const { code, stderr } = await runCommand(...jailCommand(jail, ['/bin/sh', '-c', COPY_IF_EMPTY]), {
+      cwd: source.bundle,
+      // The final dot keeps the shell from dropping a newline at the end of the name.
+      input: Buffer.from(`/rootfs${source.path}/.`, 'latin1'),
+      timeoutMs: COPY_TIMEOUT_MS,
+    });
     // The storage behind many plugins has no owners or permissions.
     if (hasPlugin(this.find(name)) && ONLY_ATTRIBUTES_FAILED.test(stderr))
       this.#warn({ volume: name, reason: stderr.split('\n')[0] }, 'copied image content without its file attributes');
@@ -248,11 +246,11 @@ export class VolumeStore {
       if (needsMount(record)) await this.#removeMountPoint(name);
       const trashPath = join(this.#directory, REMOVING_PREFIX + createHash('sha256').update(name).digest('hex'));
       // Delete leftovers from an earlier failed removal of this name.
-      await rm(trashPath, { recursive: true, force: true });
+      await removeTree(trashPath);
       await rename(join(this.#directory, name), trashPath);
       this.#volumes.delete(name);
       await syncDirectory(this.#directory);
-      await rm(trashPath, { recursive: true, force: true });
+      await removeTree(trashPath);
       return true;
     });
   }

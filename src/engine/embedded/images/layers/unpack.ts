@@ -4,7 +4,7 @@ import { chmod, mkdir, stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { messageOf, RucheError } from '../../../../base/index.ts';
-import { describeExit, spawn, waitForExit } from '../../../../os/index.ts';
+import { describeExit, type Jail, jailCommand, spawn, waitForExit } from '../../../../os/index.ts';
 import { invalidArchive } from '../../errors.ts';
 import type { Digest } from '../digest.ts';
 import { imageError } from '../errors.ts';
@@ -33,7 +33,7 @@ export interface UnpackedLayer extends Readonly<LayerInfo> {
 /**
  * Unpacks a layer archive (uncompressed, gzip or zstd) into a new directory.
  *
- * tar receives the sanitized stream from `rewriteLayer`. On failure, the caller must remove the partially unpacked
+ * tar runs in a jail and receives the sanitized stream from `rewriteLayer`. On failure, the caller must remove the partially unpacked
  * directory.
  */
 export async function unpackLayer(archive: string, directory: string, options: UnpackOptions): Promise<UnpackedLayer> {
@@ -98,13 +98,24 @@ interface TarProcess {
 
 function startTar(directory: string, signal: AbortSignal): TarProcess {
   const options = ['--numeric-owner', '--xattrs', '--xattrs-include=*', '--warning=no-timestamp', '-xpf', '-'];
-  // The umask sets the mode of directories that have no archive entry. The environment is replaced so that tar ignores
-  // TAR_OPTIONS.
-  const child = spawn('/bin/sh', ['-c', 'umask 022 && exec tar "$@"', 'tar', '-C', directory, ...options], {
-    stdio: ['pipe', 'ignore', 'pipe'],
+  const jail: Jail = {
+    mounts: [{ kind: 'bind', source: directory, target: '/layer', readOnly: false }],
+    // Only this capability can set the attribute that marks an opaque directory.
+    extraCapabilities: ['sys_admin'],
+  };
+  // A jail requires root, as the engine does. Only unit tests unpack layers as another user.
+  const [file, args] =
+    process.getuid?.() === 0
+      ? jailCommand(jail, ['tar', '-C', '/layer', ...options])
+      : ['tar', ['-C', directory, ...options]];
+  // The environment is replaced so that tar ignores TAR_OPTIONS.
+  const child = spawn(file, args, {
+    stdio: ['pipe', 'pipe', 'pipe'],
     env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C.UTF-8' },
     signal,
   });
+  // Ignoring the output would give the jail a descriptor of the host's /dev/null.
+  child.stdout.resume();
   const exited = waitForExit(child, MAX_TAR_MESSAGE_CHARACTERS).then((status) => {
     if (status.code !== 0) throw tarError(describeExit(status), directory);
   });

@@ -1,7 +1,8 @@
 import { readFileSync, renameSync, rmSync } from 'node:fs';
-import { chmod, mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { chmod, mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, messageOf, type RucheError } from '../../../../base/index.ts';
+import { removeTree } from '../../host/remove-tree.ts';
 import type { Digest } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { imageError } from '../errors.ts';
@@ -180,7 +181,7 @@ export class ContentStore {
       return { ...state, layers: new Map([...state.layers].filter(([diffId]) => !unused.has(diffId))) };
     });
     const trash = [...unusedLayers.map(([, layer]) => this.#detachLayer(layer)), ...this.#detachBlobs()];
-    for (const path of trash) await rm(path, { recursive: true, force: true });
+    for (const path of trash) await removeTree(path);
     return {
       layers: unusedLayers.map(([diffId]) => diffId),
       sizeBytes: unusedLayers.reduce((sum, [, { sizeBytes }]) => sum + sizeBytes, 0),
@@ -204,7 +205,7 @@ export class ContentStore {
     } catch (error) {
       throw explainDiskFull(error, this.root);
     } finally {
-      await rm(directory, { recursive: true, force: true });
+      await removeTree(directory);
     }
   }
 
@@ -278,7 +279,7 @@ export class ContentStore {
   async #sweepLayers(): Promise<void> {
     const referenced = new Set([...this.state.layers.values()].map(({ directory }) => directory));
     for (const name of await readdir(join(this.root, 'l'))) {
-      if (!referenced.has(name)) await rm(join(this.root, 'l', name), { recursive: true, force: true });
+      if (!referenced.has(name)) await removeTree(join(this.root, 'l', name));
     }
   }
 }

@@ -1,6 +1,7 @@
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { execOutput } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
+import { removeTree } from '../../host/remove-tree.ts';
 import { imageError } from '../errors.ts';
 
 /** Flushes the whole file system that contains `directory`. An fsync for each file of an image would take minutes. */
@@ -10,7 +11,7 @@ export async function syncFilesystem(directory: string): Promise<void> {
 
 /** Recreates a directory as empty and accessible only to its owner. */
 export async function emptyDirectory(directory: string): Promise<void> {
-  await rm(directory, { recursive: true, force: true });
+  await removeTree(directory);
   await mkdir(directory, { recursive: true, mode: 0o700 });
 }
 

@@ -1,0 +1,58 @@
+// The requests of the archive helper. Paths in the tree are raw names (see `toRawName`).
+
+/** A mount of the container. */
+export interface TreeMount {
+  readonly target: string;
+  readonly readOnly: boolean;
+  /** The path in the jail to show at the target. It is absent if the root already has the mount. */
+  readonly source?: string;
+}
+
+/** The files that the helper works on. */
+export interface TreeDescription {
+  /** Names the container in errors. */
+  readonly name: string;
+  /** The path of the root directory in the jail. */
+  readonly root: string;
+  readonly readOnly: boolean;
+  readonly mounts: readonly TreeMount[];
+}
+
+/** A parsed path from a client request. */
+export interface RequestedPath {
+  /** The normalized absolute path. */
+  readonly path: string;
+  /** The entry name to use in an archive, as text. */
+  readonly name: string;
+  /** True if the path ends in a slash or a dot. A symlink then refers to the directory that it points to. */
+  readonly isDirectory: boolean;
+}
+
+export type Operation =
+  /** Sends a `FileInfo`. */
+  | { readonly kind: 'stat'; readonly requested: RequestedPath }
+  /** Sends a `FileInfo` and then a tar archive. */
+  | { readonly kind: 'read'; readonly requested: RequestedPath }
+  /** Sends a tar archive of the whole tree, without an entry for the root. */
+  | { readonly kind: 'export' }
+  /** Unpacks the input, an uncompressed tar archive, into a directory. */
+  | {
+      readonly kind: 'write';
+      readonly path: string;
+      readonly noOverwriteDirNonDir: boolean;
+      readonly owner?: { readonly uid: number; readonly gid: number };
+    };
+
+export interface ArchiveRequest {
+  readonly tree: TreeDescription;
+  readonly operation: Operation;
+}
+
+export interface FileInfo {
+  readonly sizeBytes: number;
+  /** The type and permission bits, as in stat(2). */
+  readonly mode: number;
+  readonly modifiedAtMs: number;
+  /** The final target of a symlink, as text. It is empty for other files. */
+  readonly linkTarget: string;
+}

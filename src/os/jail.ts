@@ -1,0 +1,116 @@
+/**
+ * Runs a program so that it can reach only the files that it was given. See docs/decisions/54-confined-file-access.md.
+ */
+import { existsSync } from 'node:fs';
+
+/** A file system in a jail. `target` is a constant of the caller, never a name from a container. */
+export type JailMount =
+  | {
+      readonly kind: 'bind';
+      /** An absolute path on the host. Only the jail's own processes access it, so it may hang. */
+      readonly source: string;
+      /** An absolute path. The target of a regular file must be directly below `/`. */
+      readonly target: string;
+      readonly readOnly: boolean;
+      /** Includes the mounts below the source. They keep their own options, so they may be writable. */
+      readonly recursive?: boolean;
+      /** If the source does not exist, the target does not exist either. By default, the jail fails to start. */
+      readonly optional?: boolean;
+      /** Allows programs and libraries to be loaded from the mount. Never set this for untrusted files. */
+      readonly executable?: boolean;
+    }
+  | {
+      readonly kind: 'overlay';
+      /** The options of overlayfs. Relative paths start at the working directory of the command. */
+      readonly options: string;
+      readonly target: string;
+    };
+
+export interface Jail {
+  readonly mounts: readonly JailMount[];
+  /** Capabilities in addition to those for managing files, as setpriv names them. */
+  readonly extraCapabilities?: readonly string[];
+  /** An inherited descriptor of the mount namespace in which the sources are looked up. It resets the working directory. */
+  readonly mountNamespaceFd?: number;
+}
+
+/** Enough to read and create files of any owner and type. With CAP_DAC_READ_SEARCH or CAP_SYS_CHROOT, a process could escape. */
+const FILE_CAPABILITIES = ['chown', 'dac_override', 'fowner', 'fsetid', 'mknod', 'setfcap'];
+
+/** The host's programs and libraries. */
+const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
+
+/**
+ * Builds the new root on a tmpfs and executes the command in it. The arguments are four for each mount, then `--`, then the command.
+ *
+ * The tmpfs covers /proc/fs, which exists on every host and hides no source. The script writes an fstab, because one run of `mount`
+ * is much faster than one for each file system. Setting options on a bind mount clears its read-only flag, so the script restores
+ * that flag. Linux supports `subset=pid` since version 5.8.
+ */
+const ENTER_JAIL = `set -e
+root=/proc/fs
+mount -n -t tmpfs -o mode=755,nosuid,nodev --make-unbindable jail $root
+while [ "$1" != -- ]; do
+  kind=$1 source=$2 target=$root$3 entry=$4
+  shift 4
+  if [ "$kind" = optional ] && [ ! -e "$source" ]; then continue; fi
+  if [ "$kind" = overlay ] || [ -d "$source" ]; then entry=$entry,X-mount.mkdir; else : >"$target"; fi
+  if [ "$kind" != overlay ] && [ ! -w "$source" ]; then entry=$entry,ro; fi
+  printf '%s\\n' "$entry" >>$root/fstab
+done
+shift
+mount -n --no-canonicalize --internal-only --all --fstab $root/fstab
+options=X-mount.mkdir,ro,nosuid,nodev,noexec
+mount -n -t proc -o $options,subset=pid proc $root/proc 2>/dev/null || mount -n -t proc -o $options proc $root/proc
+: >$root/fstab
+umask 022
+exec chroot $root "$@"`;
+
+/** Escapes a field of fstab(5). */
+function escapeField(text: string): string {
+  return text.replaceAll(/[\s\\#]/g, (character) =>
+    [...Buffer.from(character)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`).join(''),
+  );
+}
+
+function mountArguments(mount: JailMount): string[] {
+  const target = escapeField(`/proc/fs${mount.target}`);
+  if (mount.kind === 'overlay')
+    return ['overlay', '', mount.target, `overlay ${target} overlay ${mount.options},nosuid,nodev,noexec`];
+  const options = [
+    mount.recursive ? 'rbind' : 'bind',
+    'nosuid,nodev',
+    ...(mount.executable ? [] : ['noexec']),
+    ...(mount.readOnly ? ['ro'] : []),
+  ];
+  const entry = `${escapeField(mount.source)} ${target} none ${options.join(',')}`;
+  return [mount.optional ? 'optional' : 'bind', mount.source, mount.target, entry];
+}
+
+/** Returns a read-only mount of trusted programs or libraries. */
+export function programMount(source: string, target = source): JailMount {
+  return { kind: 'bind', source, target, readOnly: true, executable: true };
+}
+
+/**
+ * Returns the command line that runs `command` in a jail. Pass it to `exec` or `spawn`, as root.
+ *
+ * The program has its own mount, PID, network and IPC namespaces. Its root directory contains the jail's mounts, a read-only view of the
+ * host's programs and libraries, and a `/proc` with only its own processes. It has no device files and cannot gain privileges. It dies,
+ * with all its children, when the spawned process is killed or this process exits.
+ */
+export function jailCommand(jail: Jail, command: readonly string[]): [file: string, args: string[]] {
+  const systemMounts = SYSTEM_DIRECTORIES.filter((path) => existsSync(path)).map((path) => programMount(path));
+  const capabilities = [...FILE_CAPABILITIES, ...(jail.extraCapabilities ?? [])].map((name) => `+${name}`).join(',');
+  const { mountNamespaceFd } = jail;
+  return [
+    'setpriv',
+    [
+      '--pdeathsig=KILL',
+      ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
+      ...['unshare', '--mount', '--propagation=slave', '--pid', '--kill-child', '--net', '--ipc'],
+      ...['/bin/sh', '-c', ENTER_JAIL, 'sh', ...[...systemMounts, ...jail.mounts].flatMap(mountArguments), '--'],
+      ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
+    ],
+  ];
+}
