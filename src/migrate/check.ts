@@ -1,6 +1,7 @@
 import type { Static, TSchema } from 'typebox';
 import { RucheError } from '../base/index.ts';
 import {
+  acceptContainerLabels,
   acceptNetworkSpec,
   acceptServiceSpec,
   checkEffective,
@@ -86,7 +87,8 @@ function* checkNetwork(network: NetworkSpec): Generator<Remark> {
 function* checkService({ spec, isUpdating, hasFinished }: SourceService): Generator<Remark> {
   const unsupported = findUnsupportedField(JSON.parse(JSON.stringify(spec), (_, value) => value ?? undefined));
   if (unsupported !== undefined) yield ['error', `Ruche does not support ${unsupported}.`];
-  else yield* validate(serviceSpecSchema, spec, (decoded) => acceptServiceSpec(decoded, API_MINOR));
+  else
+    yield* validate(serviceSpecSchema, spec, (decoded) => acceptContainerLabels(acceptServiceSpec(decoded, API_MINOR)));
   if (isUpdating) yield ['note', 'Its update is unfinished. After the import, all tasks have the newest spec.'];
   if (isJob(spec)) yield ['note', 'A job runs when it is created, so it is imported only with --run-jobs.'];
   else if (hasFinished) yield ['note', 'It has finished and would run again, so it is imported only with --run-jobs.'];

@@ -1,4 +1,11 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
+import type { LabelScope } from './labels/registry.ts';
+
+const whereToSetLabels: Readonly<Record<LabelScope, string>> = {
+  service: 'on the service with --label, or under deploy.labels in a stack file',
+  container: 'on the container with --container-label, or under labels in a stack file',
+  cluster: 'in the swarm spec',
+};
 
 type VersionMismatch = { level: number; since?: string | undefined; version: string };
 
@@ -183,9 +190,9 @@ export const modelError = defineErrors({
     () =>
       'label ruche.network.forwarding requires the NET_ADMIN capability: add it with --cap-add, or under cap_add in a stack file',
   ),
-  'label-on-container': invalidArgument(
-    ({ label }: { label: string }) =>
-      `label ${label} has no effect on a container: set it on the service with --label, or under deploy.labels in a stack file`,
+  'label-wrong-scope': invalidArgument(
+    ({ label, found, expected }: { label: string; found: LabelScope; expected: LabelScope }) =>
+      `label ${label} has no effect on a ${found}: set it ${whereToSetLabels[expected]}`,
   ),
   'label-value-invalid': invalidArgument(
     ({ label, value, expected }: { label: string; value: string; expected: string }) =>

@@ -59,7 +59,6 @@ export {
 export { presentSwarm } from './cluster/kind.ts';
 export {
   certificateExpiryMs,
-  clusterLabels,
   defaultSwarmSpec,
   entriesForSlowFollowers,
   evictionPauseMs,
@@ -109,6 +108,11 @@ export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
+export { labelPrivileges } from './labels/check.ts';
+export { acceptContainerLabels, classifyContainerLabels, containerLabelValue } from './labels/container.ts';
+export { labelGroups, labelInGroup, labelValue } from './labels/lookup.ts';
+export { type LabelRule, type LabelScope, labelRegistry } from './labels/registry.ts';
+export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
 export {
   checkDnsName,
@@ -226,14 +230,6 @@ export type {
 export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { isEquivalentSpec } from './service/equivalence.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
-export {
-  type BalancingAlgorithm,
-  balancingAlgorithms,
-  type LabelRule,
-  type MeshMode,
-  meshModes,
-  serviceLabels,
-} from './service/labels.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
 export {
   isShippingLogDriver,

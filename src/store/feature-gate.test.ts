@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { cluster, clusterObject, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { HOLD_LABEL, kinds, LEVEL_0_2, LEVEL_0_3 } from '../model/index.ts';
+import { registerLabel } from '../../test/support/labels.ts';
+import { cluster, clusterObject, nodeObject, put, serviceObject, write } from '../../test/support/store/fixtures.ts';
+import { HOLD_LABEL, kinds, LEVEL_0_2, LEVEL_0_3, type ServiceSpec } from '../model/index.ts';
 import { checkFeatureLevel, requireFeature, type Store, type Transaction } from './index.ts';
 
 /** Creates a cluster with one node for each of `nodeLevels`, which are the newest levels that the nodes support. */
@@ -52,4 +53,19 @@ test.each([
 ])('says what to do for the node levels %j and the hold %s', (levels, hold, remedy) => {
   const store = clusterAt(LEVEL_0_2, levels, { [HOLD_LABEL]: hold });
   expect(() => requireFeature(store, { name: 'the feature', level: LEVEL_0_3 })).toThrow(remedy);
+});
+
+test('rejects newer labels, except for a container label that Ruche 0.2 stored', () => {
+  for (const scope of ['service', 'container', 'cluster'] as const) registerLabel(`ruche.${scope}`, { scope });
+  const store = clusterAt(LEVEL_0_2, [1]);
+  const check = (change: Transaction['changes'][number]) => () =>
+    checkFeatureLevel(store, { preconditions: [], changes: [change] });
+  const checkService = (spec: ServiceSpec) => check(put('service', serviceObject({ spec })));
+  const stored = { Labels: { 'ruche.container': 'true' } };
+  const enabled = { ...stored, EnabledLabels: ['ruche.container'] };
+  expect(checkService({ Labels: { 'ruche.lb': 'random' }, TaskTemplate: { ContainerSpec: stored } })).not.toThrow();
+  expect(checkService({ TaskTemplate: { ContainerSpec: enabled } })).toThrow('the label ruche.container is not');
+  expect(checkService({ Labels: { 'ruche.service': 'true' } })).toThrow('the label ruche.service is not');
+  const object = clusterObject({ Labels: { 'ruche.cluster': 'true' } });
+  expect(check({ kind: 'put', table: 'cluster', object })).toThrow('the label ruche.cluster is not');
 });

@@ -1,17 +1,45 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { clusterLabels, type LabelRule, serviceLabels } from '../../src/model/index.ts';
+import { type LabelRule, labelInGroup, labelRegistry, releaseOfLevel } from '../../src/model/index.ts';
 
-test('docs/reference/labels.md matches the registered Ruche labels', () => {
-  const page = readFileSync(new URL('../../docs/reference/labels.md', import.meta.url), 'utf8');
-  const rows = page.split('\n').filter((line) => line.startsWith('| `ruche.'));
-  const rules: ReadonlyArray<readonly [string, LabelRule]> = Object.entries({
-    ...serviceLabels,
-    ...clusterLabels,
-  });
-  const expected = rules.map(
-    ([label, rule]) =>
-      `| \`${label}\` | ${rule.choices?.join(', ') ?? rule.type} | ${rule.default} | ${rule.description} |`,
+const PAGE = new URL('../../docs/reference/labels.md', import.meta.url).pathname;
+
+function describePrivilege(name: string, { scope, privilege }: LabelRule): string {
+  if (scope === 'cluster') return 'the admin role';
+  if (privilege === 'none') return 'none';
+  if (privilege === 'label') return `\`label:${name}\``;
+  return typeof privilege === 'string' ? `\`${privilege}\`` : `\`${privilege.name}:VALUE\``;
+}
+
+function row([name, rule]: readonly [string, LabelRule]): string {
+  const names = rule.hasGroups ? [name, labelInGroup(name, 'NAME')] : [name];
+  const cells = [
+    names.map((each) => `\`${each}\``).join(', '),
+    rule.type.name,
+    rule.default ?? rule.defaultText ?? 'none',
+    describePrivilege(name, rule),
+    releaseOfLevel[rule.level],
+    rule.description,
+  ];
+  return `| ${cells.join(' | ')} |`;
+}
+
+function table(scope: string): string {
+  const rows = Object.entries<LabelRule>(labelRegistry)
+    .filter(([, rule]) => rule.scope === scope)
+    .map(row);
+  if (rows.length === 0) return `This version defines no ${scope} labels.`;
+  return ['| Label | Value | Default | Privilege | Since | Description |', '|---|---|---|---|---|---|', ...rows].join(
+    '\n',
   );
-  expect(rows).toEqual(expected);
+}
+
+test('the label reference matches the registry (regenerate it with --update)', async () => {
+  let page = readFileSync(PAGE, 'utf8');
+  for (const scope of ['service', 'container', 'cluster']) {
+    const section = new RegExp(`(?<=<!-- ${scope}:start -->).*(?=<!-- ${scope}:end -->)`, 's');
+    expect(page).toMatch(section);
+    page = page.replace(section, () => `\n\n${table(scope)}\n\n`);
+  }
+  await expect(page).toMatchFileSnapshot(PAGE);
 });

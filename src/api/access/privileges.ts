@@ -4,11 +4,13 @@
  */
 import {
   type ContainerSpec,
+  classifyContainerLabels,
   configReferences,
   DEFAULT_DATA_PATH_PORT,
   isClusterWide,
   isPredefinedNetwork,
   LOG_ATTRIBUTE_OPTIONS,
+  labelPrivileges,
   type Mount,
   MTU_OPTION,
   type NetworkSpec,
@@ -35,15 +37,13 @@ const reviewedFields = {
   task: words('ContainerSpec Resources RestartPolicy Placement Networks LogDriver ForceUpdate'),
   container: words(`Image Labels Command Args Hostname Env Dir User Groups Privileges Init StopSignal TTY OpenStdin
     ReadOnly Mounts StopGracePeriod Healthcheck Hosts DNSConfig Secrets Configs Sysctls CapabilityAdd CapabilityDrop
-    Ulimits OomScoreAdj`),
+    Ulimits OomScoreAdj EnabledLabels`),
   mount: words('Type Source Target ReadOnly BindOptions VolumeOptions TmpfsOptions'),
   volume: words('NoCopy Labels Subpath DriverConfig'),
   network: words('Name Labels CheckDuplicate Driver Scope EnableIPv4 EnableIPv6 IPAM Internal Attachable Options'),
   payload: words('Name Labels Data Templating'),
 };
 
-const safeLabels = words(`ruche.dns.publish-unhealthy ruche.drain.order ruche.drain.timeout ruche.lb ruche.mesh
-  ruche.unreachable.timeout ruche.update.deadline ruche.volume.affinity ruche.volume.nodes`);
 const safeLogDrivers = words('default json-file local none');
 /** The options of collectors are not safe, because the daemon connects to their addresses and reads their files as root. */
 const safeLogOptions = words(`max-size max-file compress cache-max-size cache-max-file cache-compress mode
@@ -57,16 +57,22 @@ const WELL_KNOWN_PORTS = [2375, 2376, 2377, 9323, 10_053];
  * Yields the requirements of a service spec in its stored form. Its networks may be names or IDs.
  *
  * @param isStored A stored spec refers to objects by ID, so those that have been removed require nothing.
+ * @param current The stored spec that `spec` is, or replaces. The container labels that it ignores require nothing.
  */
-export function* serviceRequirements(view: View, spec: ServiceSpec, isStored = false): Generator<Requirement> {
+export function* serviceRequirements(
+  view: View,
+  spec: ServiceSpec,
+  isStored = false,
+  current?: ServiceSpec,
+): Generator<Requirement> {
   const stack = stackOf({ Spec: spec });
   const { TaskTemplate: task = {} } = spec;
   const { ContainerSpec: container = {} } = task;
   yield* unreviewed(spec, reviewedFields.service);
   yield* unreviewed(task, reviewedFields.task);
   yield* unreviewed(container, reviewedFields.container);
-  for (const label of Object.keys({ ...spec.Labels, ...container.Labels }))
-    if (label.startsWith('ruche.') && !safeLabels.has(label)) yield `label:${label}`;
+  for (const labels of [spec.Labels ?? {}, classifyContainerLabels(spec, current).effective])
+    for (const [label, value] of Object.entries(labels)) yield* labelPrivileges(label, value);
   if ((container.Labels?.[STACK_LABEL] ?? stack) !== stack) yield `label:${STACK_LABEL}`;
   for (const name of container.CapabilityAdd ?? []) yield `capability:${name.toUpperCase().replace(/^CAP_/, '')}`;
   if (weakensSecurity(container)) yield 'security-options';

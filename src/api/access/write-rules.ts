@@ -64,8 +64,9 @@ function checkNew(context: RuleContext, Spec: Named, requirements: Iterable<Requ
     throw denied(`the name of ${what} must start with ${prefix}`);
 }
 
+/** Checks a spec that is already stored. */
 function checkService(context: RuleContext, what: string, spec: ServiceSpec): undefined {
-  check(context, what, spec, serviceRequirements(context.view(), spec));
+  check(context, what, spec, serviceRequirements(context.view(), spec, false, spec));
 }
 
 function findStored<T extends 'service' | 'secret' | 'config'>(context: RuleContext, table: T) {
@@ -93,7 +94,7 @@ export const updateService: Rule = async (context) => {
   const submitted = await submittedService(context);
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
-  checkService(context, 'the service', submitted);
+  check(context, 'the service', submitted, serviceRequirements(context.view(), submitted, false, stored.Spec));
   if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
     checkService(context, 'the previous spec of the service', stored.PreviousSpec);
   else {
@@ -107,7 +108,7 @@ export const updateService: Rule = async (context) => {
 function checkAutomaticRollback(context: RuleContext, { PreviousSpec }: Service, submitted: ServiceSpec): void {
   if (PreviousSpec === undefined || updatePolicy(submitted).failureAction !== 'rollback') return;
   const what = 'the failure action rollback can restore the previous spec (use pause for this update), which';
-  check(context, what, PreviousSpec, serviceRequirements(context.view(), PreviousSpec, true));
+  check(context, what, PreviousSpec, serviceRequirements(context.view(), PreviousSpec, true, PreviousSpec));
 }
 
 /** An update keeps the stored registry credentials, which may be someone else's. They must not go to another registry. */

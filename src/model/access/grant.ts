@@ -25,8 +25,10 @@ const plainPrivileges = [
   'nodes',
 ] as const;
 
+export type ValuedPrivilegeName = (typeof valuedPrivileges)[number];
+
 /** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */
-export type Privilege = `${(typeof valuedPrivileges)[number]}:${string}` | (typeof plainPrivileges)[number];
+export type Privilege = `${ValuedPrivilegeName}:${string}` | (typeof plainPrivileges)[number];
 
 /** The label with which `docker stack deploy` marks the objects of a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';

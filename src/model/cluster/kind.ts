@@ -1,12 +1,14 @@
 import { type ApiObject, toApiObject } from '../json/api-form.ts';
 import { always, bool, list, string, struct, uint32 } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
+import { labelFeatures } from '../labels/check.ts';
 import { metaFields } from '../meta.ts';
 import { type Cluster, DEFAULT_DATA_PATH_PORT, DEFAULT_SUBNET_SIZE, swarmSpecSchema } from './cluster.ts';
 import { LEVEL_0_2 } from './feature-level.ts';
 
 export const clusterKind: Kind<Cluster> = {
   level: LEVEL_0_2,
+  features: (cluster) => labelFeatures(cluster.Spec.Labels, 'cluster'),
   nameOf: (cluster) => cluster.Spec.Name,
   indexes: {},
   present: (cluster, apiMinor) => toApiObject(clusterApiSchema, clusterView(cluster), apiMinor),

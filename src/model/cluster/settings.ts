@@ -1,5 +1,5 @@
-import { nanosToMs, parseDuration } from '../duration.ts';
-import { checkLabels, type LabelRule } from '../service/labels.ts';
+import { nanosToMs } from '../duration.ts';
+import { labelValue } from '../labels/lookup.ts';
 import type { SwarmSpec } from './cluster.ts';
 
 /** Swarm's default is 5 s. Ruche uses 1 s to detect a failed node within 3 s instead of 15 s. */
@@ -55,23 +55,7 @@ export const defaultSwarmSpec: SwarmSpec = {
   CAConfig: { NodeCertExpiry: 7_776_000_000_000_000 },
 };
 
-/** Cluster settings that Swarm does not have. They are set as labels on the swarm spec. */
-export const clusterLabels = {
-  'ruche.eviction.pause': {
-    type: 'duration',
-    default: '30s',
-    description:
-      'Sets how long Ruche waits before rescheduling tasks when more than a third of the nodes, and at least three, become unreachable together. A value of 0s reschedules them immediately.',
-  },
-} as const satisfies Readonly<Record<string, LabelRule>>;
-
-/** Throws if the spec has an unknown `ruche.` label or an invalid value for a known one. */
-export function checkClusterLabels(spec: SwarmSpec): void {
-  checkLabels(spec.Labels ?? {}, clusterLabels);
-}
-
 /** Returns how long rescheduling is paused when many nodes are lost together, in milliseconds. 0 disables the pause. */
 export function evictionPauseMs(spec: SwarmSpec): number {
-  const label = 'ruche.eviction.pause';
-  return nanosToMs(parseDuration(spec.Labels?.[label] ?? clusterLabels[label].default) ?? 0);
+  return labelValue(spec, 'ruche.eviction.pause');
 }

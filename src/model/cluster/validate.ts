@@ -2,6 +2,7 @@ import { RucheError } from '../../base/index.ts';
 import { formatDuration } from '../duration.ts';
 import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
+import { checkLabels } from '../labels/check.ts';
 import { parsePrefix } from '../network/address.ts';
 import { specialRangeConflict } from '../network/special-ranges.ts';
 import { isAvailability } from '../node/validate.ts';
@@ -13,7 +14,7 @@ import {
   type SwarmSpec,
   swarmSpecSchema,
 } from './cluster.ts';
-import { checkClusterLabels, defaultSwarmSpec } from './settings.ts';
+import { defaultSwarmSpec } from './settings.ts';
 
 const MIN_CERTIFICATE_EXPIRY_NS = 3_600_000_000_000;
 /** 100 ms. With a shorter period, a slow disk can cause three missed heartbeats, which marks the node as down. */
@@ -72,7 +73,7 @@ export function acceptSwarmSpec(requested: SwarmSpec, apiMinor?: number): SwarmS
   checkExternalAuthorities(requested);
   checkSettings(requested);
   checkRaftTicks(requested);
-  checkClusterLabels(requested);
+  checkLabels(requested.Labels, 'cluster');
   return canonicalSwarmSpec(requested, apiMinor);
 }
 
@@ -124,7 +125,7 @@ export function checkInitRequest(request: SwarmInitRequest): void {
   checkSwarmName(spec);
   checkTaskDefaults(spec);
   checkRaftTicks(spec);
-  checkClusterLabels(spec);
+  checkLabels(spec.Labels, 'cluster');
   const port = request.DataPathPort ?? 0;
   if (port !== 0 && (port < 1024 || port > 49_151)) throw modelError('data-path-port-invalid', { port });
   const { DefaultAddrPool: pools = [], SubnetSize = 0 } = request;

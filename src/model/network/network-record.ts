@@ -1,5 +1,5 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
-import type { BalancingAlgorithm, MeshMode } from '../service/labels.ts';
+import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { NetworkSettings, TunnelKey } from './network.ts';
 
 /** The data path MTU in bytes that is assumed for a node that does not report one. */

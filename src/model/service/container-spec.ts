@@ -141,7 +141,13 @@ export const containerSpecSchema = struct('ContainerSpec', {
   ),
   OomScoreAdj: since(46, int64()),
 });
-export type ContainerSpec = Static<typeof containerSpecSchema>;
+export type ContainerSpec = Static<typeof containerSpecSchema> & {
+  /**
+   * The `ruche.` labels that take effect; see `acceptContainerLabels`. The field is not in the schema, so clients can
+   * neither set nor see it. It is part of the spec so that it follows rollbacks and reaches the agent.
+   */
+  readonly EnabledLabels?: readonly string[];
+};
 
 export const genericResourceSchema = struct('GenericResource', {
   NamedResourceSpec: struct('NamedGenericResource', { Kind: string(), Value: string() }),

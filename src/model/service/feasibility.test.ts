@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { acceptContainerLabels } from '../labels/container.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 import type { TaskSpec } from './service-spec.ts';
 import { acceptServiceSpec } from './validate.ts';
@@ -66,10 +67,12 @@ test.each<[string, TaskSpec]>([
 
 test('rejects a service label that is set only on the container, where it would have no effect', () => {
   const Labels = { 'ruche.volume.affinity': 'require' };
-  expect(() => accept(container({ Labels }))).toThrow('deploy.labels');
+  expect(() => acceptContainerLabels(accept(container({ Labels })))).toThrow('deploy.labels');
   const TaskTemplate = container({ Image: 'a', Labels });
-  expect(() => acceptServiceSpec({ Name: 'web', Labels, TaskTemplate }, 51)).not.toThrow();
+  expect(() => acceptContainerLabels(acceptServiceSpec({ Name: 'web', Labels, TaskTemplate }, 51))).not.toThrow();
   const relaxed = { 'ruche.volume.affinity': 'prefer' };
-  expect(() => acceptServiceSpec({ Name: 'web', Labels: relaxed, TaskTemplate }, 51)).not.toThrow();
-  expect(() => accept(container({ Labels: { 'traefik.enable': 'true' } }))).not.toThrow();
+  expect(() =>
+    acceptContainerLabels(acceptServiceSpec({ Name: 'web', Labels: relaxed, TaskTemplate }, 51)),
+  ).not.toThrow();
+  expect(() => acceptContainerLabels(accept(container({ Labels: { 'traefik.enable': 'true' } })))).not.toThrow();
 });

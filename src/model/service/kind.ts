@@ -2,6 +2,8 @@ import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
+import { labelFeatures } from '../labels/check.ts';
+import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
@@ -17,6 +19,10 @@ import {
 
 export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort'> = {
   level: LEVEL_0_2,
+  features: (service) => [
+    ...labelFeatures(service.Spec.Labels, 'service'),
+    ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
+  ],
   nameOf: (service) => service.Spec.Name,
   indexes: {
     // The IDs of the objects that the current spec references.

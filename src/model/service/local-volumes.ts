@@ -1,5 +1,6 @@
+import { labelValue } from '../labels/lookup.ts';
+import type { VolumeAffinity } from '../labels/value-types.ts';
 import type { Mount } from './container-spec.ts';
-import { labelValue, type VolumeAffinity, volumeAffinities } from './labels.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
 /** File system types of the `local` volume driver whose data is not stored on the node's disks. */
@@ -27,8 +28,7 @@ function isLocalVolume({ Type, Source = '', ReadOnly, VolumeOptions }: Mount): b
 
 /** Returns how strongly the service's tasks are tied to the nodes that have their local volumes. */
 export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
-  const requested = labelValue(spec, 'ruche.volume.affinity');
-  return volumeAffinities.find((affinity) => affinity === requested) ?? 'prefer';
+  return labelValue(spec, 'ruche.volume.affinity');
 }
 
 /** Returns a phrase such as `volume data` or `volumes data, logs`. */

@@ -1,6 +1,7 @@
-import { msToNanos, nanosToMs, parseDuration } from '../duration.ts';
+import { msToNanos, nanosToMs } from '../duration.ts';
+import { labelValue } from '../labels/lookup.ts';
+import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
-import { type BalancingAlgorithm, balancingAlgorithms, labelValue, type MeshMode, parseMeshModes } from './labels.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
 /** Swarm's defaults for the blocks and fields that a spec omits. */
@@ -86,33 +87,30 @@ export interface DrainRules {
 
 /** Returns how tasks move off a drained node. The order follows the update config unless a label overrides it. */
 export function drainPolicy(spec: ServiceSpec): DrainRules {
-  const order = labelValue(spec, 'ruche.drain.order');
   return {
-    order: order === 'stop-first' || order === 'start-first' ? order : updatePolicy(spec).order,
-    timeoutMs: nanosToMs(parseDuration(labelValue(spec, 'ruche.drain.timeout')) ?? 0),
+    order: labelValue(spec, 'ruche.drain.order') ?? updatePolicy(spec).order,
+    timeoutMs: labelValue(spec, 'ruche.drain.timeout'),
   };
 }
 
 export function balancingAlgorithmOf(spec: ServiceSpec): BalancingAlgorithm {
-  const requested = labelValue(spec, 'ruche.lb');
-  return balancingAlgorithms.find((algorithm) => algorithm === requested) ?? 'round-robin';
+  return labelValue(spec, 'ruche.lb');
 }
 
 /** Returns the routing mesh mode for one of the service's published ports. */
 export function meshModeOf(spec: ServiceSpec, published: number): MeshMode {
-  const modes = parseMeshModes(labelValue(spec, 'ruche.mesh'));
-  return modes?.get(published) ?? modes?.get(0) ?? 'keep';
+  const modes = labelValue(spec, 'ruche.mesh');
+  return modes.get(published) ?? modes.get(0) ?? 'keep';
 }
 
 /** Returns how long a task may remain on a node that is down before it is replaced. */
 export function unreachableTimeoutMs(spec: ServiceSpec): number {
-  return nanosToMs(parseDuration(labelValue(spec, 'ruche.unreachable.timeout')) ?? 0);
+  return labelValue(spec, 'ruche.unreachable.timeout');
 }
 
 /** Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. */
 export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
-  const deadline = parseDuration(labelValue(spec, 'ruche.update.deadline'));
-  return deadline === undefined ? undefined : nanosToMs(deadline);
+  return labelValue(spec, 'ruche.update.deadline');
 }
 
 /** Returns the time between the stop signal and SIGKILL. 0 kills the container immediately. */
@@ -205,12 +203,12 @@ function rolloutWithDefaults(config: UpdateConfig | undefined, monitor: number):
 
 /** Whether the service's tasks have DNS records while they are starting. */
 export function publishesUnhealthyTasks(spec: ServiceSpec): boolean {
-  return labelValue(spec, 'ruche.dns.publish-unhealthy') === 'true';
+  return labelValue(spec, 'ruche.dns.publish-unhealthy');
 }
 
 /** Whether the service's tasks may send packets from addresses other than their own. */
 export function forwardsPackets(spec: ServiceSpec): boolean {
-  return labelValue(spec, 'ruche.network.forwarding') === 'true';
+  return labelValue(spec, 'ruche.network.forwarding');
 }
 
 /** Like `hasNetAdmin`, for a container's host configuration. A Docker Engine reports empty lists as null. */

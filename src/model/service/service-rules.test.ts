@@ -20,7 +20,6 @@ import {
   type TaskTemplate,
   templateDifference,
 } from '../index.ts';
-import { checkLabels } from './labels.ts';
 
 const service = (overrides: ServiceSpec = {}): ServiceSpec => ({
   Name: 'web',
@@ -183,27 +182,6 @@ describe('an existing task', () => {
     ['a changed endpoint spec', template(old.Spec, { EndpointSpec: { Mode: 'dnsrr' } })],
   ])('is replaced after %s', (_name, changed) => {
     expect(canKeep(old, changed, node)).toBe(false);
-  });
-});
-
-describe('ruche.* labels', () => {
-  const rules = { 'ruche.weight': { type: 'integer', default: '1', description: 'share' } } as const;
-
-  test('are rejected with a suggestion when they are unknown', () => {
-    expect(() => checkLabels({ 'ruche.wieght': '1' }, rules)).toThrow('did you mean "ruche.weight"?');
-    expect(() => checkLabels({ 'ruche.drain.oder': 'x' })).toThrow('did you mean "ruche.drain.order"?');
-  });
-
-  test('must have values of the right type, while other labels are not checked', () => {
-    expect(() => checkLabels({ 'ruche.weight': '3', 'traefik.x': '' }, rules)).not.toThrow();
-    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('must be an integer');
-    expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow(
-      'must be one of stop-first, start-first, not "start-last"',
-    );
-    expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('must be a duration such as 1m30s');
-    expect(() => checkLabels({ 'ruche.drain.timeout': '0' })).not.toThrow();
-    for (const zero of ['0', '0s'])
-      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('must be a positive duration');
   });
 });
 

@@ -15,7 +15,13 @@ import {
   uint64,
   writableSince,
 } from '../json/schema.ts';
-import { containerSpecSchema, genericResourceSchema, resourcesSchema, restartPolicySchema } from './container-spec.ts';
+import {
+  type ContainerSpec,
+  containerSpecSchema,
+  genericResourceSchema,
+  resourcesSchema,
+  restartPolicySchema,
+} from './container-spec.ts';
 
 const networkAttachmentSchema = struct('NetworkAttachmentConfig', {
   Target: string(),
@@ -51,7 +57,9 @@ export const taskSpecSchema = struct('TaskSpec', {
   ForceUpdate: always(uint64()),
   Runtime: stringEnum('swarm.RuntimeType', 'container', 'plugin', 'attachment'),
 });
-export type TaskSpec = Static<typeof taskSpecSchema>;
+export type TaskSpec = Omit<Static<typeof taskSpecSchema>, 'ContainerSpec'> & {
+  readonly ContainerSpec?: ContainerSpec;
+};
 
 const updateConfigSchema = struct('UpdateConfig', {
   Parallelism: always(uint64()),
@@ -102,6 +110,6 @@ export const serviceSpecSchema = struct('ServiceSpec', {
   Networks: list(networkAttachmentSchema),
   EndpointSpec: endpointSpecSchema,
 });
-export type ServiceSpec = Static<typeof serviceSpecSchema>;
+export type ServiceSpec = Omit<Static<typeof serviceSpecSchema>, 'TaskTemplate'> & { readonly TaskTemplate?: TaskSpec };
 export type { GenericResource } from './container-spec.ts';
 export { genericResourceSchema };

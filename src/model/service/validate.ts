@@ -1,13 +1,13 @@
 import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
+import { checkLabels } from '../labels/check.ts';
 import { checkDnsName } from '../names.ts';
 import { parseConstraints } from '../node/constraint.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
 import { checkFeasible } from './feasibility.ts';
-import { checkContainerLabels, checkLabels } from './labels.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -29,7 +29,7 @@ const MAX_COUNT = 2n ** 63n - 1n;
 /**
  * Validates a named service spec from a client and returns it in its stored form. The checks have the same order and
  * messages as Swarm's. The caller must run the checks that involve other objects: name and port conflicts, secrets and
- * networks.
+ * networks. It must also call `acceptContainerLabels`, which depends on the stored spec.
  */
 export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number): ServiceSpec {
   // Drop the fields that are newer than the client's API version before validating.
@@ -49,8 +49,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     if (spec.UpdateConfig !== undefined) throw modelError('job-update-config');
   } else checkUpdate(spec.UpdateConfig);
   checkEndpoint(spec.EndpointSpec);
-  checkLabels(spec.Labels ?? {});
-  checkContainerLabels(spec);
+  checkLabels(spec.Labels, 'service');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))
     throw modelError('forwarding-needs-net-admin');
   checkFeasible(spec);

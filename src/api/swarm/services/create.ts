@@ -1,5 +1,6 @@
 import { serviceAddressWarnings } from '../../../control/index.ts';
 import {
+  acceptContainerLabels,
   acceptServiceSpec,
   clockOffsetMs,
   newId,
@@ -27,7 +28,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
   const credentials = registryCredentials(exchange);
   const Name = requested.Name || randomName(ports.random);
   requireManager(ports.swarm);
-  const accepted = acceptServiceSpec({ ...requested, Name }, exchange.apiMinor);
+  const accepted = acceptContainerLabels(acceptServiceSpec({ ...requested, Name }, exchange.apiMinor));
   let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });

@@ -1,6 +1,8 @@
 import { keepDeclaredSites, rollBackSpec, serviceAddressWarnings, updateSpec } from '../../../control/index.ts';
 import {
+  acceptContainerLabels,
   acceptServiceSpec,
+  classifyContainerLabels,
   clockOffsetMs,
   isEquivalentSpec,
   type PullCredentials,
@@ -105,6 +107,7 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   };
   const warnings = [
     ...updateWarnings(service.Spec, spec, isRollback ? 'rollback' : 'update'),
+    ...ignoredLabelWarnings(spec),
     ...driverWarnings(view, spec, service.Spec),
     ...serviceAddressWarnings(view, spec, service.Spec),
   ];
@@ -113,6 +116,14 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
       'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node',
     );
   return { transaction, warnings };
+}
+
+/** These warnings are repeated on every update, because the client may have sent the label in order to use it. */
+function ignoredLabelWarnings(spec: ServiceSpec): readonly string[] {
+  return classifyContainerLabels(spec, spec).ignored.map(
+    (label) =>
+      `the container label ${label} has no effect, because it was stored when Ruche ignored it: remove it with --container-label-rm, and add it again if you need it`,
+  );
 }
 
 /** Returns the client's registry credentials if it sent any, and otherwise those that `registryAuthFrom` selects. */
@@ -132,7 +143,7 @@ function nextCredentials(service: Service, request: UpdateRequest): PullCredenti
 function checkedSpec(service: Service, { name, spec }: UpdateRequest): ServiceSpec {
   if (name !== service.Spec.Name) throw apiError('service-rename');
   if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw apiError('service-mode-change');
-  return spec;
+  return acceptContainerLabels(spec, service.Spec);
 }
 
 function previousSpec(service: Service): ServiceSpec {

@@ -1,0 +1,51 @@
+import type { Privilege } from '../access/grant.ts';
+import type { Feature } from '../cluster/feature-level.ts';
+import { modelError } from '../errors.ts';
+import { nearestName } from '../names.ts';
+import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
+import { type LabelScope, labelRegistry } from './registry.ts';
+
+/** Only this many characters of an unknown label are compared with the known ones, which bounds the work. */
+const MAX_COMPARED_LENGTH = 100;
+
+/** Throws if a `ruche.` label is unknown, belongs to another scope, or has an invalid value. */
+export function checkLabels(labels: Labels | undefined, scope: LabelScope): void {
+  for (const [label, value] of Object.entries(labels ?? {})) {
+    const rule = findLabel(label)?.rule;
+    if (rule?.scope === scope) {
+      if (rule.type.parse(value) === undefined)
+        throw modelError('label-value-invalid', { label, value, expected: rule.type.expected });
+    } else if (isReservedLabel(label)) {
+      if (rule !== undefined) throw modelError('label-wrong-scope', { label, found: scope, expected: rule.scope });
+      throw modelError('label-unknown', { label, nearest: nearestLabel(label, scope) });
+    }
+  }
+}
+
+function nearestLabel(label: string, scope: LabelScope): string | undefined {
+  const candidates = Object.entries(labelRegistry)
+    .filter(([name, rule]) => rule.scope === scope && isReservedLabel(name))
+    .map(([name]) => name);
+  return nearestName(label.slice(0, MAX_COMPARED_LENGTH), candidates);
+}
+
+/** Yields the registered labels of a scope with their feature levels. */
+export function* labelFeatures(labels: Labels | undefined, scope: LabelScope): Generator<Feature> {
+  for (const label of Object.keys(labels ?? {})) {
+    const rule = findLabel(label)?.rule;
+    if (rule?.scope === scope) yield { name: `the label ${label}`, level: rule.level };
+  }
+}
+
+/** Returns the privileges that an operator needs in order to set a label. The label need not be known or valid. */
+export function labelPrivileges(label: string, value: string): readonly Privilege[] {
+  if (!isReservedLabel(label)) return [];
+  const match = findLabel(label);
+  if (match === undefined) return [`label:${label}`];
+  const { privilege } = match.rule;
+  if (privilege === 'none') return [];
+  // The privilege omits the group name, so that one grant covers all groups.
+  if (privilege === 'label') return [`label:${match.name}`];
+  if (typeof privilege === 'string') return [privilege];
+  return privilege.valuesOf(value).map((covered) => `${privilege.name}:${covered}` as const);
+}

@@ -1,0 +1,163 @@
+import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
+import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2 } from '../cluster/feature-level.ts';
+import {
+  balancingAlgorithms,
+  booleanType,
+  choiceType,
+  durationType,
+  type LabelType,
+  meshType,
+  positiveDurationType,
+  textType,
+  volumeAffinities,
+} from './value-types.ts';
+
+/**
+ * Where a label is set. A `service` label is a policy, and changing it replaces no task. A `container` label is part of
+ * the task template. A `cluster` label is part of the swarm spec.
+ */
+export type LabelScope = 'service' | 'container' | 'cluster';
+
+/** A privilege that depends on the label's value, as `port:443` would. */
+export interface ValuePrivilege {
+  readonly name: ValuedPrivilegeName;
+  /** Returns the values that the privilege must cover. Authorization precedes validation, so `text` may be invalid. */
+  readonly valuesOf: (text: string) => readonly string[];
+}
+
+export interface LabelRule {
+  readonly scope: LabelScope;
+  readonly type: LabelType<unknown>;
+  readonly level: FeatureLevel;
+  /**
+   * What an operator needs in order to set the label. `label` stands for `label:NAME`, which is documented as harmless,
+   * so a label that can lead to root needs another privilege. Only administrators can set cluster labels.
+   */
+  readonly privilege: 'none' | 'label' | Privilege | ValuePrivilege;
+  /** Allows a group name before the last part of the label: `ruche.a.b` then also defines `ruche.a.NAME.b`. */
+  readonly hasGroups?: true;
+  /** The value that applies when the label is absent. */
+  readonly default?: string;
+  /** Describes the behavior without the label, if no value expresses it. */
+  readonly defaultText?: string;
+  /** The text for the label reference, docs/reference/labels.md. */
+  readonly description: string;
+}
+
+/** Every label that Ruche reads from a spec. Add one only once it is implemented; see docs/checklists/new-label.md. */
+export const labelRegistry = {
+  'ruche.api.role': {
+    scope: 'service',
+    type: choiceType(['viewer']),
+    level: LEVEL_0_2,
+    privilege: 'label',
+    description:
+      'Gives the tasks a read-only API socket for service discovery at /var/run/docker.sock, on managers and workers. Adding or removing this label replaces the tasks.',
+  },
+  'ruche.dns.publish-unhealthy': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: 'false',
+    description:
+      'Lists tasks in DNS while they are starting, before their first successful health check, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
+  },
+  'ruche.drain.order': {
+    scope: 'service',
+    type: choiceType(['stop-first', 'start-first']),
+    level: LEVEL_0_2,
+    privilege: 'none',
+    defaultText: "the service's update order",
+    description:
+      'Controls whether a task on a drained node stops before its replacement starts (stop-first) or after its replacement is running (start-first).',
+  },
+  'ruche.drain.timeout': {
+    scope: 'service',
+    type: durationType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: '10m',
+    description:
+      'Sets how long a task on a drained node waits for its replacement to start running. After this time, the task is stopped anyway.',
+  },
+  'ruche.lb': {
+    scope: 'service',
+    type: choiceType(balancingAlgorithms),
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: 'round-robin',
+    description:
+      'Selects the load-balancing algorithm. With round-robin, tasks receive connections in rotation. With random, each connection goes to a random task. With source, a client always reaches the same task as long as the set of tasks does not change.',
+  },
+  'ruche.mesh': {
+    scope: 'service',
+    type: meshType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: 'keep',
+    description:
+      "Controls how the routing mesh forwards connections on published ports. With keep, tasks see the client's IP address. With snat, they see the address of the node that received the connection, as in Swarm. With local, each node forwards only to its own tasks.",
+  },
+  'ruche.network.forwarding': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_2,
+    privilege: 'label',
+    default: 'false',
+    description:
+      "Lets the service's tasks forward the packets of others on their networks, as a VPN gateway does. They can then send from any source address. The service must have the NET_ADMIN capability.",
+  },
+  'ruche.unreachable.timeout': {
+    scope: 'service',
+    type: durationType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: '0s',
+    description:
+      'Sets how long Ruche waits before replacing a task on a node that is down. If the node returns within this time, the task keeps running.',
+  },
+  'ruche.update.deadline': {
+    scope: 'service',
+    type: positiveDurationType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    description:
+      'Sets how long a new task may take from creation to running during an update. A task that takes longer counts as an update failure.',
+  },
+  'ruche.volume.affinity': {
+    scope: 'service',
+    type: choiceType(volumeAffinities),
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: 'prefer',
+    description:
+      'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
+  },
+  'ruche.volume.nodes': {
+    scope: 'service',
+    type: textType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    description:
+      'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
+  },
+  'ruche.eviction.pause': {
+    scope: 'cluster',
+    type: durationType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: '30s',
+    description:
+      'Sets how long Ruche waits before rescheduling tasks when more than a third of the nodes, and at least three, become unreachable together. A value of 0s reschedules them immediately.',
+  },
+  [HOLD_LABEL]: {
+    scope: 'cluster',
+    type: booleanType,
+    level: LEVEL_0_2,
+    privilege: 'none',
+    default: 'false',
+    description:
+      'Keeps the feature level from rising, so that an upgrade can be undone. The command ruche cluster hold sets it.',
+  },
+} as const satisfies Readonly<Record<string, LabelRule>>;

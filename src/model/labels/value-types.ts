@@ -1,0 +1,78 @@
+import { nanosToMs, parseDuration } from '../duration.ts';
+
+/** The syntax of a label's value. Validation and reading both use `parse`, so they cannot disagree. */
+export interface LabelType<T> {
+  /** The text for the "Value" column of the label reference. */
+  readonly name: string;
+  /** Completes the error message "label NAME must be …". */
+  readonly expected: string;
+  /** Returns `undefined` if the text is invalid. */
+  readonly parse: (text: string) => T | undefined;
+}
+
+export const booleanType: LabelType<boolean> = {
+  name: 'boolean',
+  expected: 'true or false',
+  parse: (text) => (text === 'true' || text === 'false' ? text === 'true' : undefined),
+};
+
+/** Accepts any text. Use a stricter type for a value that reaches a program, a path or a configuration file. */
+export const textType: LabelType<string> = { name: 'text', expected: 'a string', parse: (text) => text };
+
+/** A duration in Go's syntax. The parsed value is in milliseconds. */
+export const durationType: LabelType<number> = {
+  name: 'duration',
+  expected: 'a duration such as 1m30s',
+  parse: (text) => {
+    const nanoseconds = parseDuration(text);
+    return nanoseconds === undefined ? undefined : nanosToMs(nanoseconds);
+  },
+};
+
+export const positiveDurationType: LabelType<number> = {
+  name: 'duration',
+  expected: 'a positive duration such as 1m30s',
+  parse: (text) => (parseDuration(text) === 0 ? undefined : durationType.parse(text)),
+};
+
+export function choiceType<const T extends string>(choices: readonly T[]): LabelType<T> {
+  const name = choices.join(', ');
+  return { name, expected: `one of ${name}`, parse: (text) => choices.find((choice) => choice === text) };
+}
+
+/** The algorithms for load-balancing connections across a service's tasks. */
+export const balancingAlgorithms = ['round-robin', 'random', 'source'] as const;
+export type BalancingAlgorithm = (typeof balancingAlgorithms)[number];
+
+/**
+ * How the routing mesh forwards connections on a published port. `keep` balances across all tasks and preserves the
+ * client's address. `snat` does the same but uses the receiving node's address, as Swarm does. `local` only forwards to
+ * tasks on the receiving node.
+ */
+export const meshModes = ['keep', 'snat', 'local'] as const;
+export type MeshMode = (typeof meshModes)[number];
+
+/** How strongly a task is tied to the node that has its local volumes. */
+export const volumeAffinities = ['prefer', 'require', 'none'] as const;
+export type VolumeAffinity = (typeof volumeAffinities)[number];
+
+/** The mesh mode of each published port. The key 0 holds the default for all other ports. */
+export type MeshModes = ReadonlyMap<number, MeshMode>;
+
+/** Parses `snat`, `8080=local` or `snat,8080=local`. Returns `undefined` if the value is invalid. */
+function parseMeshModes(text: string): MeshModes | undefined {
+  const modes = new Map<number, MeshMode>();
+  for (const part of text.split(',')) {
+    const [, port = '0', modeName] = /^(?:([1-9]\d{0,4})=)?([a-z]+)$/.exec(part.trim()) ?? [];
+    const mode = meshModes.find((candidate) => candidate === modeName);
+    if (mode === undefined || Number(port) > 65_535 || modes.has(Number(port))) return undefined;
+    modes.set(Number(port), mode);
+  }
+  return modes;
+}
+
+export const meshType: LabelType<MeshModes> = {
+  name: meshModes.join(', '),
+  expected: 'keep, snat or local, optionally per published port as in snat,8080=local',
+  parse: parseMeshModes,
+};
