@@ -2,9 +2,10 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { succeed } from '../../support/command.ts';
+import { run, succeed } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
+import { buildArchive, inChunks, member, readMembers } from '../../support/engine/embedded/images/archive.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
 
 describe('docker cp on the embedded engine', () => testCopy('embedded'));
@@ -91,6 +92,55 @@ function testCopy(kind: EngineKind): void {
       await rm(hostPath('lost'), { recursive: true });
       expect(await archiveEntries('left:/bin/busybox')).toEqual(['busybox']);
     });
+
+  if (kind === 'embedded') {
+    test("docker cp -a gives files to the image's user", async () => {
+      const input = buildArchive([member('tmp/'), { name: 'etc/passwd', body: 'app:x:7:8::/:/bin/sh\n' }]);
+      await daemon.dockerOk(['import', '-c', 'USER app', '-', 'with-user'], { input });
+      await dockerOk('create', '--name', 'owned', 'with-user', 'true');
+      await dockerOk('cp', '-a', hostPath('tree/a'), 'owned:/tmp/a');
+      expect(await succeed('sh', ['-c', `docker -H unix://${daemon.socket} cp owned:/tmp/a - | tar -tv`])).toContain(
+        ' 7/8 ',
+      );
+    });
+
+    test('keeps the capabilities of programs', async () => {
+      const capability = Buffer.from('0100000280'.padEnd(40, '0'), 'hex').toString('latin1');
+      const xattrs = new Map([['security.capability', capability]]);
+      const input = buildArchive([{ name: 'ping', mode: 0o755, body: 'x', xattrs }]);
+      await daemon.dockerOk(['import', '-', 'capable'], { input });
+      await dockerOk('create', '--name', 'capable', 'capable', 'true');
+      await dockerOk('export', '-o', hostPath('capable.tar'), 'capable');
+      const [ping] = await readMembers(inChunks(await readFile(hostPath('capable.tar'))));
+      expect(ping?.header.xattrs).toEqual(xattrs);
+    });
+
+    test('fails instead of inventing the content of a file that cannot be read', async () => {
+      await runSleeper('kernel', '--network', 'none');
+      for (const path of ['/sys/class/net/lo/speed', '/proc/version'])
+        expect(await dockerStderr('cp', `kernel:${path}`, hostPath('unread'))).toContain('kernel file system');
+    });
+
+    test('fails if a file shrinks after the response has begun', async () => {
+      await runSleeper('shrinks');
+      await execScript('shrinks', 'head -c 50000000 /dev/zero >/large');
+      const client = `docker -H unix://${daemon.socket}`;
+      const reader = `head -c 1 && ${client} exec shrinks sh -c ': >/large' && cat`;
+      const script = `set -o pipefail; ${client} cp shrinks:/large - | (${reader}) >/dev/null`;
+      expect(await run('bash', ['-c', script])).toMatchObject({
+        status: 1,
+        stderr: expect.stringContaining('unexpected EOF'),
+      });
+    });
+
+    test('fails on a truncated archive and keeps the existing file', async () => {
+      await runSleeper('cut');
+      await execScript('cut', 'echo old >/tmp/file');
+      const input = buildArchive([{ name: 'file', body: 'x'.repeat(5000) }]).subarray(0, 3072);
+      expect((await daemon.docker(['cp', '-', 'cut:/tmp'], { input })).stderr).toContain('unexpected EOF');
+      expect(await execScript('cut', 'ls -A /tmp; cat /tmp/file')).toBe('file\nold');
+    });
+  }
 
   test("docker export includes the container's files but not its volumes, whether it is running or stopped", async () => {
     await runSleeper('given', '-v', '/data');

@@ -1,0 +1,304 @@
+import { lstat, mkdir, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import {
+  buildArchive,
+  dockerSaveArchive,
+  inChunks,
+  type Member,
+  member,
+  readMembers,
+} from '../../support/engine/embedded/images/archive.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+
+const RUNS = process.env.SOAK ? 100 : 10;
+/** Every file in the host's directory contains this word, which is also a user in its passwd file. */
+const MARKER = 'hostmarker';
+const HOST_FILES = ['a', 'passwd', 'group', 'hosts', 'run', 'b/a', 'b/passwd'];
+
+const host = await mkdtemp(join(tmpdir(), 'ruche-e2e-host-'));
+let fixture: DaemonFixture;
+let busyboxLayer: Buffer;
+let initialState: unknown;
+
+beforeAll(async () => {
+  await mkdir(join(host, 'b'));
+  for (const name of HOST_FILES) {
+    await writeFile(join(host, name), `#!/bin/sh\necho >${host}/ran\n${MARKER}:x:4242:4242::/${MARKER}:/bin/sh\n`, {
+      mode: 0o755,
+    });
+    // The kernel updates an access time that is older than the modification time, so this reveals a read.
+    await utimes(join(host, name), 1000, 2000);
+  }
+  initialState = await hostState();
+  fixture = await createDaemonFixture('embedded');
+  await docker('create', '--name', 'base', 'busybox');
+  busyboxLayer = (await call('GET', '/containers/base/export')).body;
+});
+afterEach(async () => {
+  await fixture.daemon.clean();
+  expect(await hostState()).toEqual(initialState);
+});
+afterAll(async () => {
+  await fixture?.dispose();
+  await rm(host, { recursive: true });
+});
+
+const docker = (...args: string[]) => fixture.daemon.dockerOk(args);
+const archivePath = (container: string, path: string) =>
+  `/containers/${container}/archive?path=${encodeURIComponent(path)}`;
+
+/** Returns what changes if a file in the host's directory is read, written, linked, created, removed or run. */
+async function hostState() {
+  const names = ['.', ...(await readdir(host, { recursive: true })).sort()];
+  return await Promise.all(
+    names.map(async (name) => {
+      const stats = await lstat(join(host, name));
+      return { name, changedAt: stats.ctimeMs, readAt: stats.isFile() ? stats.atimeMs : 0 };
+    }),
+  );
+}
+
+/** Sends an API request, and checks that the response reveals nothing. `isOk` is false for an error or an incomplete response. */
+async function call(method: string, path: string, content?: Buffer | object): Promise<{ isOk: boolean; body: Buffer }> {
+  const isJson = content !== undefined && !Buffer.isBuffer(content);
+  const headers = { 'content-type': isJson ? 'application/json' : 'application/x-tar' };
+  const chunks: Buffer[] = [];
+  const isOk = await new Promise<boolean>((resolve) => {
+    const outgoing = request({ socketPath: fixture.daemon.socket, method, path, headers, agent: false }, (response) => {
+      response.on('data', (chunk: Buffer) => chunks.push(chunk));
+      response.on('close', () => resolve(response.complete && (response.statusCode ?? 500) < 300));
+    });
+    outgoing.on('error', () => resolve(false));
+    outgoing.end(isJson ? JSON.stringify(content) : content);
+  });
+  const body = Buffer.concat(chunks);
+  expect(body.includes(`${MARKER}:x`), `${method} ${path} returned a file of the host`).toBe(false);
+  return { isOk, body };
+}
+
+/** GNU tar decodes these escapes in its arguments. */
+const escaped = (path: string) => path.replaceAll('/', '\\057');
+const plainName = fc.constantFrom('a', 'b', 'etc', 'passwd', 'group', 'hosts');
+const oddName = fc.constantFrom(
+  escaped(`${host}/a`),
+  escaped(host),
+  '-C',
+  '--to-command=sh',
+  '$(run)',
+  'a\nb',
+  '*',
+  ' ',
+  '\xff',
+);
+const name = fc.oneof({ arbitrary: plainName, weight: 4 }, oddName);
+const linkTarget = fc.oneof(
+  fc
+    .tuple(
+      fc.constantFrom(
+        '',
+        '../../../../../../../../../..',
+        '/..',
+        '/proc/self/root',
+        '/proc/1/root',
+        '/proc/self/fd/4/../../..',
+      ),
+      fc.constantFrom('', '/a', '/b', '/passwd', '/run', '/new'),
+    )
+    .map(([prefix, suffix]) => prefix + host + suffix),
+  fc.constantFrom('/', '..', '.', 'a', '/etc', '/b/a', '/usr/bin/mount'),
+);
+
+/** Returns the members of a directory. Their names are unique, so that most archives are valid. */
+function directoryContents(depth: number): fc.Arbitrary<Member[]> {
+  const leaf = fc.oneof(
+    { arbitrary: linkTarget.map((linkName): Member[] => [{ name: '', kind: 'symlink', linkName }]), weight: 3 },
+    fc.constantFrom<Member[]>(
+      [{ name: '', mode: 0o4755, body: `#!/bin/sh\necho >${host}/ran\n` }],
+      [{ name: '', kind: 'fifo' }],
+      [{ name: '', kind: 'characterDevice', deviceMajor: 1, deviceMinor: 5 }],
+      [{ name: '', kind: 'characterDevice' }],
+    ),
+  );
+  const directory = () =>
+    fc
+      .tuple(directoryContents(depth - 1), fc.nat(5))
+      .map(([members, opacity]): Member[] => [
+        { name: '', kind: 'directory', mode: 0o755 },
+        ...(opacity === 0 ? [{ name: '/.wh..wh..opq' }] : []),
+        ...members.map((each) => ({ ...each, name: `/${each.name}` })),
+      ]);
+  const entry = fc.tuple(name, depth === 0 ? leaf : fc.oneof(leaf, directory()));
+  return fc
+    .uniqueArray(entry, { minLength: 2, maxLength: 5, selector: ([entryName]) => entryName })
+    .map((entries) =>
+      entries.flatMap(([prefix, members]) => members.map((each) => ({ ...each, name: prefix + each.name }))),
+    );
+}
+
+/** A tree with a hard link to one of its files or symlinks. */
+const tree = directoryContents(2).map((members): Member[] => {
+  const target = members.find(({ kind, name }) => kind === 'symlink' || (kind === undefined && !name.includes('.wh.')));
+  return target === undefined ? members : [...members, { name: 'hard', kind: 'hardLink', linkName: target.name }];
+});
+/** Members that try to leave the destination, directly or through the symlinks of earlier members. */
+const escapes = fc.array(
+  fc.oneof(
+    fc.tuple(plainName, plainName).map(([parent, child]) => member(`${parent}/${child}`)),
+    fc.tuple(plainName, plainName).map(([parent, child]) => member(`stolen => ${parent}/${child}`)),
+    fc.constantFrom(member(`../../../../../..${host}/a`), member(`${host}/a`), member(`stolen => ${host}/a`)),
+  ),
+  { maxLength: 2 },
+);
+const upload = fc.tuple(tree, escapes).map(([members, extra]) => buildArchive([...members, ...extra]));
+
+const scenario = fc.record({
+  layers: fc.array(tree, { minLength: 1, maxLength: 3 }),
+  uploads: fc.array(upload, { minLength: 3, maxLength: 3 }),
+  /** These choose among the paths in the layers. */
+  choices: fc.infiniteStream(fc.nat()),
+});
+
+/** Keeps swapping directories for symlinks to the host. */
+const SWAP_FOREVER = `while :; do for path in /a /b /etc/a /a/a /a/b /volume/a /volume/b; do
+  mv $path $path.old; ln -s ${host} $path; rm $path; mv $path.old $path || mkdir $path; done 2>/dev/null; done`;
+
+test('no operation on hostile images, volumes and containers reads, changes or runs a file of the host', {
+  timeout: RUNS * 60_000,
+}, async () => {
+  const succeeded = new Set<string>();
+  const attempt = async (label: string, ...args: Parameters<typeof call>) => {
+    const response = await call(...args);
+    if (response.isOk) succeeded.add(label);
+    expect(await hostState(), `after ${args[0]} ${args[1]}`).toEqual(initialState);
+    return response;
+  };
+  const property = fc.asyncProperty(scenario, async ({ layers, uploads, choices }) => {
+    const choose = <T>(values: readonly T[]) => values[choices.next().value % values.length] as T;
+    const paths = layers.flat().map((each) => `/${each.name.replace('/.wh..wh..opq', '')}`);
+    const somePath = () => choose(paths) + choose(['', '', '', '/', '/.', '/a', '/passwd']);
+    const accessFiles = async (container: string, state: string) => {
+      for (const path of [somePath(), somePath(), '/volume']) {
+        await attempt(`stat ${state}`, 'HEAD', archivePath(container, path));
+        await attempt(`read ${state}`, 'GET', archivePath(container, path));
+        await attempt(`write ${state}`, 'PUT', archivePath(container, path), choose(uploads));
+      }
+      await attempt(`read ${state}`, 'GET', archivePath(container, '/'));
+      await attempt(`export ${state}`, 'GET', `/containers/${container}/export`);
+      await attempt('size', 'GET', `/containers/${container}/json?size=1`);
+    };
+    const create = (container: string, config: object) =>
+      attempt('create', 'POST', `/containers/create?name=${container}`, {
+        Image: 'hostile',
+        Cmd: ['/bin/sh', '-c', SWAP_FOREVER],
+        ...config,
+      });
+    const volume = (Target: string, Source?: string) => ({ Type: 'volume', Target, Source });
+
+    const { archive } = dockerSaveArchive(
+      ['hostile:latest'],
+      [busyboxLayer, ...layers.map((members) => buildArchive(members))],
+    );
+    await attempt('load', 'POST', '/images/load', archive);
+    await attempt('import', 'POST', '/images/create?fromSrc=-&repo=imported', choose(uploads));
+    const dockerfile = { name: 'Dockerfile', body: 'FROM scratch\nCOPY . /\n' };
+    const buildContext = buildArchive([dockerfile, ...choose(layers), member(`.dockerignore -> ${host}/a`)]);
+    await attempt(
+      'build',
+      'POST',
+      `/build?networkmode=none&dockerfile=${choose(['Dockerfile', 'Dockerfile', 'a', 'a/a'])}`,
+      buildContext,
+    );
+    expect((await create('user', { User: MARKER })).isOk, 'the user was found on the host').toBe(false);
+
+    // This container often cannot start, because its mount points and its working directory are hostile.
+    const Mounts = [
+      volume(choose(paths)),
+      { Type: 'tmpfs', Target: `${choose(paths)}/b`, TmpfsOptions: { Mode: 0o777 } },
+    ];
+    await create('mounts', { WorkingDir: somePath(), HostConfig: { NetworkMode: 'none', Mounts } });
+    await accessFiles('mounts', 'created');
+    await attempt('start', 'POST', '/containers/mounts/start');
+
+    await create('swapper', { HostConfig: { NetworkMode: 'none', Mounts: [volume('/volume', 'shared')] } });
+    await create('neighbor', { HostConfig: { Mounts: [volume('/volume', 'shared'), volume('/volume/a/b')] } });
+    if ((await attempt('start', 'POST', '/containers/swapper/start')).isOk) {
+      await accessFiles('swapper', 'running');
+      await accessFiles('neighbor', 'created');
+      const exec = await fixture.daemon.docker(['exec', '-u', MARKER, 'swapper', '/bin/true']);
+      expect(exec.status, 'the user was found on the host').not.toBe(0);
+      await attempt('kill', 'POST', '/containers/swapper/kill');
+      await accessFiles('swapper', 'stopped');
+    }
+
+    for (const container of (await docker('ps', '-aq')).split('\n').filter(Boolean))
+      await docker('rm', '-fv', container);
+    await call('DELETE', '/volumes/shared');
+    for (const image of ['hostile', 'imported']) await attempt('remove image', 'DELETE', `/images/${image}`);
+    expect(await docker('volume', 'ls', '-q')).toBe('');
+  });
+  // A run takes seconds, and a changed marker stays changed, so shrinking is of no use.
+  await fc.assert(property, {
+    numRuns: RUNS,
+    endOnFailure: true,
+    ...(process.env.SEED && { seed: Number(process.env.SEED) }),
+  });
+  const fileOperations = ['stat', 'read', 'write', 'export'].flatMap((operation) =>
+    ['created', 'running', 'stopped'].map((state) => `${operation} ${state}`),
+  );
+  expect([...succeeded]).toEqual(expect.arrayContaining([...fileOperations, 'size', 'remove image']));
+});
+
+test('a file name with backslash escapes names only that file', async () => {
+  const path = `/tmp/${escaped(`${host}/a`)}`;
+  await docker('run', '-d', '--name', 'box', 'busybox', 'sleep', '999');
+  await docker('exec', 'box', 'sh', '-c', 'echo own >"$0"', path);
+  const { body } = await call('GET', archivePath('box', path));
+  expect(await readMembers(inChunks(body))).toMatchObject([{ body: 'own\n' }]);
+});
+
+test("copying from a stopped container does not put its /etc/hosts in place of the host's programs", async () => {
+  const script = `printf '#!/bin/sh\\necho >${host}/ran' >/etc/hosts; chmod 755 /etc/hosts
+    mv /etc /old; mkdir /etc; ln -s /usr/bin/mount /etc/hosts`;
+  await docker('run', '--name', 'box', 'busybox', 'sh', '-ec', script);
+  expect((await call('GET', archivePath('box', '/tmp'))).isOk).toBe(true);
+});
+
+test('a symlink in a lower layer does not make the engine read the users of the host', async () => {
+  const layers = [[member(`etc -> ${host}`)], [member('etc/'), member('etc/other')]].map(buildArchive);
+  await call('POST', '/images/load', dockerSaveArchive(['layered:latest'], layers).archive);
+  const { stderr } = await fixture.daemon.docker(['create', '-u', MARKER, 'layered', 'true']);
+  expect(stderr).toContain('unable to find user');
+});
+
+test('a new volume receives the directory that the image has at its target, whatever that is called', async () => {
+  const directory = `${escaped(host)}\n`;
+  const layer = buildArchive([
+    { name: `${directory}/own`, body: 'own' },
+    member(`data -> /`),
+    { name: 'link', kind: 'symlink', linkName: directory },
+  ]);
+  await call('POST', '/images/load', dockerSaveArchive(['odd:latest'], [busyboxLayer, layer]).archive);
+  await docker('create', '-v', 'filled:/data/link', 'odd', 'true');
+  expect(await docker('run', '--rm', '-v', 'filled:/volume', 'busybox', 'ls', '/volume')).toBe('own');
+});
+
+test('a symlink as the target does not make a read-only mount of a stopped container writable', async () => {
+  const layer = buildArchive([member('real/'), member('data -> /real')]);
+  await call('POST', '/images/load', dockerSaveArchive(['linked:latest'], [layer]).archive);
+  await docker('create', '--name', 'box', '-v', `${host}:/data:ro`, 'linked', 'true');
+  const { body } = await call('PUT', archivePath('box', '/real'), buildArchive([member('new')]));
+  expect(body.toString()).toContain('read-only');
+});
+
+test('a container and a volume with trees deeper than PATH_MAX can be removed', async () => {
+  const name = 'x'.repeat(200);
+  const script = `for base in /tmp /volume; do cd $base; mkdir ${name}
+    for i in $(seq 30); do mkdir next; mv ${name} next; mv next ${name}; done; done`;
+  await docker('run', '--name', 'deep', '-v', 'deep:/volume', 'busybox', 'sh', '-ec', script);
+  await docker('rm', 'deep');
+  await docker('volume', 'rm', 'deep');
+});
