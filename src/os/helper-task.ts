@@ -145,7 +145,8 @@ function sendInput(destination: Writable, request: unknown, input: TaskOptions['
       failure.abort(cause);
     }
   }
-  // A write fails only if the helper has stopped reading, and the helper reports why.
+  // The connection fails only if the helper has stopped reading, and the helper reports why. That can happen after the last write.
+  destination.on('error', () => destination.destroy());
   pipeline(chunks(), destination).catch(() => undefined);
   return failure.signal;
 }
