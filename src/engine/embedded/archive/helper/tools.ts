@@ -46,6 +46,11 @@ export async function* runTool(
 
 /** Converts a system error to one that names the file as the container knows it. Returns other errors unchanged. */
 export function fileError(cause: unknown, path: string): unknown {
+  if (cause instanceof RucheError && cause.code === 'engine-tool-failed' && cause.params.tool === 'mknod') {
+    // mknod names the temporary file.
+    const reason = cause.message.replace(/.*: /s, '');
+    return embeddedError('container-file-failed', { path: displayName(path), reason, cause });
+  }
   if (cause instanceof RucheError || !(cause instanceof Error && 'errno' in cause)) return cause;
   const code = systemErrorCode(cause);
   if (code === 'EROFS') return embeddedError('container-path-read-only', { what: 'the file system', cause });
