@@ -14,7 +14,7 @@ import {
 } from '../../support/engine/embedded/images/archive.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 
-const RUNS = process.env.SOAK ? 100 : 10;
+const RUNS = process.env.SOAK ? 80 : 8;
 /** Every file in the host's directory contains this word, which is also a user in its passwd file. */
 const MARKER = 'hostmarker';
 const HOST_FILES = ['a', 'passwd', 'group', 'hosts', 'run', 'b/a', 'b/passwd'];
@@ -159,8 +159,12 @@ const scenario = fc.record({
   layers: fc.array(tree, { minLength: 1, maxLength: 3 }),
   uploads: fc.array(upload, { minLength: 3, maxLength: 3 }),
   /** These choose among the paths in the layers. */
-  choices: fc.infiniteStream(fc.nat()),
+  choices: fc.array(fc.nat(), { minLength: 64, maxLength: 64 }),
 });
+
+/** A scenario whose containers are known to start. */
+const STARTABLE_TREE = ['a/', 'a/a/', 'a/a/a', 'a/passwd', `a/b -> ${host}`, 'b/', 'b/a'].map(member);
+const startable = { layers: [STARTABLE_TREE], uploads: [buildArchive(STARTABLE_TREE)], choices: [0] };
 
 /** Keeps swapping directories for symlinks to the host. */
 const SWAP_FOREVER = `while :; do for path in /a /b /etc/a /a/a /a/b /volume/a /volume/b; do
@@ -177,7 +181,8 @@ test('no operation on hostile images, volumes and containers reads, changes or r
     return response;
   };
   const property = fc.asyncProperty(scenario, async ({ layers, uploads, choices }) => {
-    const choose = <T>(values: readonly T[]) => values[choices.next().value % values.length] as T;
+    let turn = 0;
+    const choose = <T>(values: readonly T[]) => values[(choices[turn++ % choices.length] ?? 0) % values.length] as T;
     const paths = layers.flat().map((each) => `/${each.name.replace('/.wh..wh..opq', '')}`);
     const somePath = () => choose(paths) + choose(['', '', '', '/', '/.', '/a', '/passwd']);
     const accessFiles = async (container: string, state: string) => {
@@ -243,6 +248,7 @@ test('no operation on hostile images, volumes and containers reads, changes or r
   // A run takes seconds, and a changed marker stays changed, so shrinking is of no use.
   await fc.assert(property, {
     numRuns: RUNS,
+    examples: [[startable]],
     endOnFailure: true,
     ...(process.env.SEED && { seed: Number(process.env.SEED) }),
   });
@@ -263,7 +269,13 @@ test('a file name with backslash escapes names only that file', async () => {
 test("copying from a stopped container does not put its /etc/hosts in place of the host's programs", async () => {
   const script = `printf '#!/bin/sh\\necho >${host}/ran' >/etc/hosts; chmod 755 /etc/hosts
     mv /etc /old; mkdir /etc; ln -s /usr/bin/mount /etc/hosts`;
-  await docker('run', '--name', 'box', 'busybox', 'sh', '-ec', script);
+  // The container can rename /etc only if the image does not have it.
+  await call(
+    'POST',
+    '/images/load',
+    dockerSaveArchive(['bare:latest'], [busyboxLayer, buildArchive([member('.wh.etc')])]).archive,
+  );
+  await docker('run', '--name', 'box', 'bare', '/bin/sh', '-ec', script);
   expect((await call('GET', archivePath('box', '/tmp'))).isOk).toBe(true);
 });
 

@@ -1,6 +1,6 @@
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { ArchiveRequest, Operation } from '../../../src/engine/embedded/archive/helper/protocol.ts';
@@ -57,7 +57,12 @@ describe('a helper task', () => {
       runTask('archive', request, { what: 'copying', jail, env, stallTimeoutMs: 60_000, ...options }),
     );
   };
-  const helpers = () => findByArguments((args) => args[0] === '/node' && args.includes('ruche-archive'));
+  /** Returns the PIDs of this test's helpers. The daemons of other tests run helpers too. */
+  const helpers = async () => {
+    const pids = await findByArguments((args) => args[0] === '/node' && args.includes('ruche-archive'));
+    const mounts = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/mountinfo`, 'utf8').catch(() => '')));
+    return pids.filter((_pid, index) => mounts[index]?.includes(basename(directory)));
+  };
 
   /** Sends one file, and calls `interfere` once the helper has written it. */
   async function* inputThen(interfere: () => Promise<unknown>): AsyncGenerator<Buffer> {
