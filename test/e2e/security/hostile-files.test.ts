@@ -155,8 +155,19 @@ const escapes = fc.array(
 );
 const upload = fc.tuple(tree, escapes).map(([members, extra]) => buildArchive([...members, ...extra]));
 
+/** The engine looks into /etc by itself, so most layers get one of these in addition to its random files. */
+const etcDirectory = fc.constantFrom(
+  [`etc -> ${host}`],
+  ['etc/'],
+  ['etc/', `etc/passwd -> ${host}/passwd`, `etc/group -> ${host}/group`, `etc/resolv.conf -> ${host}/a`],
+  ['etc/', 'etc/hosts -> /usr/bin/mount', 'etc/hostname -> /usr/bin/tar'],
+);
+const layer = fc
+  .tuple(tree, etcDirectory)
+  .map(([members, etc]) => [...members.filter(({ name }) => !/^(etc\b|hard$)/.test(name)), ...etc.map(member)]);
+
 const scenario = fc.record({
-  layers: fc.array(tree, { minLength: 1, maxLength: 3 }),
+  layers: fc.array(fc.oneof(tree, { arbitrary: layer, weight: 3 }), { minLength: 2, maxLength: 4 }),
   uploads: fc.array(upload, { minLength: 3, maxLength: 3 }),
   /** These choose among the paths in the layers. */
   choices: fc.array(fc.nat(), { minLength: 64, maxLength: 64 }),
@@ -166,8 +177,9 @@ const scenario = fc.record({
 const STARTABLE_TREE = ['a/', 'a/a/', 'a/a/a', 'a/passwd', `a/b -> ${host}`, 'b/', 'b/a'].map(member);
 const startable = { layers: [STARTABLE_TREE], uploads: [buildArchive(STARTABLE_TREE)], choices: [0] };
 
-/** Keeps swapping directories for symlinks to the host. */
-const SWAP_FOREVER = `while :; do for path in /a /b /etc/a /a/a /a/b /volume/a /volume/b; do
+/** Turns the files that the engine manages into scripts, and keeps swapping directories for symlinks to the host. */
+const SWAP_FOREVER = `for path in /etc/hosts /etc/hostname; do printf '#!/bin/sh\\necho >${host}/ran' >$path; chmod 755 $path; done
+while :; do for path in /a /b /etc/a /a/a /a/b /volume/a /volume/b; do
   mv $path $path.old; ln -s ${host} $path; rm $path; mv $path.old $path || mkdir $path; done 2>/dev/null; done`;
 
 test('no operation on hostile images, volumes and containers reads, changes or runs a file of the host', {
@@ -184,6 +196,7 @@ test('no operation on hostile images, volumes and containers reads, changes or r
     let turn = 0;
     const choose = <T>(values: readonly T[]) => values[(choices[turn++ % choices.length] ?? 0) % values.length] as T;
     const paths = layers.flat().map((each) => `/${each.name.replace('/.wh..wh..opq', '')}`);
+    const oddPaths = paths.filter((path) => /\/[-\\][^/]*$/.test(path)).slice(-3);
     const somePath = () => choose(paths) + choose(['', '', '', '/', '/.', '/a', '/passwd']);
     const accessFiles = async (container: string, state: string) => {
       for (const path of [somePath(), somePath(), '/volume']) {
@@ -191,7 +204,7 @@ test('no operation on hostile images, volumes and containers reads, changes or r
         await attempt(`read ${state}`, 'GET', archivePath(container, path));
         await attempt(`write ${state}`, 'PUT', archivePath(container, path), choose(uploads));
       }
-      await attempt(`read ${state}`, 'GET', archivePath(container, '/'));
+      for (const path of ['/', ...oddPaths]) await attempt(`read ${state}`, 'GET', archivePath(container, path));
       await attempt(`export ${state}`, 'GET', `/containers/${container}/export`);
       await attempt('size', 'GET', `/containers/${container}/json?size=1`);
     };
