@@ -104,6 +104,13 @@ function testCopy(kind: EngineKind): void {
       );
     });
 
+    test('does not replace a mounted file whose directory the container has renamed', async () => {
+      await runSleeper('moved', '-v', `${hostPath('tree/a')}:/conf/a:ro`);
+      await execScript('moved', 'mv /conf /other');
+      expect(await dockerStderr('cp', hostPath('tree/sub/b'), 'moved:/other/a')).toContain('device or resource busy');
+      expect(await execScript('moved', 'cat /other/a')).toBe('one');
+    });
+
     test('keeps the capabilities of programs', async () => {
       const capability = Buffer.from('0100000280'.padEnd(40, '0'), 'hex').toString('latin1');
       const xattrs = new Map([['security.capability', capability]]);

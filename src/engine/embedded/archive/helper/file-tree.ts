@@ -5,6 +5,7 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  readFileSync,
   readlinkSync,
   statfsSync,
 } from 'node:fs';
@@ -50,6 +51,11 @@ export class Entry implements Disposable {
   childPath(name: string): string {
     if (name === '.') return this.path;
     return this.path === '/' ? `/${name}` : `${this.path}/${name}`;
+  }
+
+  /** Identifies the mount that the file is on. Unlike the device number, it tells bind mounts of one file system apart. */
+  mountId(): string | undefined {
+    return /^mnt_id:\s*(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${this.fd}`, 'latin1'))?.[1];
   }
 
   [Symbol.dispose](): void {

@@ -72,6 +72,9 @@ class Extractor implements Disposable {
     const wasDirectory = existing?.stats.isDirectory() === true;
     if (existing !== undefined && wasDirectory !== isDirectory && this.#options.noOverwriteDirNonDir)
       throw embeddedError('container-archive-type-mismatch', { name: displayName(name), isDirectory: wasDirectory });
+    // `check` knows mounts by their paths, which a running container can change with a rename or with chroot.
+    if (existing !== undefined && !(wasDirectory && isDirectory) && existing.mountId() !== directory.mountId())
+      throw embeddedError('container-path-mounted', { path: displayName(existing.path) });
     if (isDirectory) {
       if (existing !== undefined && !wasDirectory) fs.unlinkSync(pathAt(directory.fd, name));
       if (!wasDirectory) makeDirectory(directory, name);
