@@ -16,7 +16,7 @@ import { ContainerLocator } from './remote/locator.ts';
 import { withRemoteTasks } from './remote/routes.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
-import { explainNoLeader } from './swarm/manager-access.ts';
+import { explainNoLeader } from './swarm/no-leader.ts';
 
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;

@@ -3,6 +3,7 @@ import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
+  ManagerProbe,
   Node,
   NodeId,
   NodeNetworkAttachment,
@@ -37,8 +38,8 @@ export interface ManagerPort {
   watch(listener: (commit: Commit) => void): Cancel;
   /** Returns the current leader as seen by this node. */
   leader(): NodeId | undefined;
-  /** Probes the other managers and returns those that do not respond. */
-  unreachableManagers(signal: AbortSignal): Promise<readonly Node[]>;
+  /** Calls each of the other managers, and returns whether it responds and has a leader. */
+  probeManagers(signal: AbortSignal): Promise<readonly ManagerProbe[]>;
   /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
   /** Returns the end of the Raft log and, on the leader, the index up to which each follower has it. */

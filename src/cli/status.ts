@@ -47,11 +47,10 @@ export function formatStatus(
     ? `can tolerate ${plural(Quorum.FailuresTolerated, 'failure')}`
     : `${Quorum.Required} required`;
   const sections = [
-    section(
-      'Cluster',
-      paint(HEALTH[Health].color, Health),
-      Quorum.Available ? [] : [['There is no leader. Tasks keep running, but the state below may be out of date.']],
-    ),
+    [
+      section('Cluster', paint(HEALTH[Health].color, Health), []),
+      ...alignColumns(Quorum.Available ? [] : noLeaderRows(Quorum)).map((row) => `  ${row}`),
+    ].join('\n'),
     section(
       'Managers',
       `${reachable} of ${Quorum.Managers.length} reachable, ${tolerance}`,
@@ -100,4 +99,10 @@ export function formatStatus(
   const [first] = Services.Unconverged;
   if (first !== undefined && Quorum.Available) sections.push(`For details, run: ruche explain ${first.Service.Name}`);
   return sections.join('\n\n');
+}
+
+/** Returns one row for each sentence. A daemon of version 0.2.0 reports no problem. */
+function noLeaderRows({ Problem = 'There is no leader.' }: ClusterStatus['Quorum']): string[][] {
+  const sentences = [...Problem.split(/(?<=\.) /), 'Tasks keep running, but the state below may be out of date.'];
+  return sentences.map((sentence) => [sentence]);
 }

@@ -18,6 +18,7 @@ import {
   type KindName,
   kindNames,
   kinds,
+  type ManagerProbe,
   type Node,
   type NodeId,
   type NodeState,
@@ -53,7 +54,7 @@ import { UptimeClock } from './uptime-clock.ts';
 import { AddressWarnings, warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolumeAffinity } from './warnings.ts';
 
 /** How long an error response waits to learn which managers are online. */
-const PROBE_TIMEOUT_MS = 500;
+const PROBE_TIMEOUT_MS = 1_500;
 
 /** How long `waitForOtherManagers` waits for one that does not respond. */
 const REPLICATION_TIMEOUT_MS = 3_000;
@@ -371,18 +372,20 @@ export class Manager {
     return this.#raftLog.onLeadership(listener);
   }
 
-  /** Probes the other managers and returns those that do not respond. Unlike their stored status, this needs no leader. */
-  async unreachableManagers(signal: AbortSignal): Promise<readonly Node[]> {
-    const others = [...this.#store.list('node')].filter(
-      ({ ID, ManagerStatus }) => ManagerStatus !== undefined && ID !== this.#nodeId,
-    );
-    const probes = await Promise.allSettled(
-      others.map(({ ID }) => this.#probeManager(ID, 0, { timeoutMs: PROBE_TIMEOUT_MS, signal })),
-    );
-    // A manager that reports that it has no leader is online.
-    const isOnline = (probe: PromiseSettledResult<unknown> | undefined) =>
-      probe?.status !== 'rejected' || (probe.reason instanceof RucheError && probe.reason.code === 'no-leader');
-    return others.filter((_node, index) => !isOnline(probes[index]));
+  /** Probes the other managers. Unlike their stored status, the result needs no leader. */
+  async probeManagers(signal: AbortSignal): Promise<readonly ManagerProbe[]> {
+    const others = [...this.#store.find('node', 'has', 'managerStatus')].filter(({ ID }) => ID !== this.#nodeId);
+    const probe = async (node: Node): Promise<ManagerProbe> => {
+      try {
+        await this.#probeManager(node.ID, 0, { timeoutMs: PROBE_TIMEOUT_MS, signal });
+        return { node, state: 'has-leader' };
+      } catch (error) {
+        const hasResponded =
+          error instanceof RucheError && (error.code === 'no-leader' || error.code === 'manager-starting');
+        return { node, state: hasResponded ? 'no-leader' : 'unreachable' };
+      }
+    };
+    return await Promise.all(others.map(probe));
   }
 
   /** Waits until the other reachable managers have applied everything that this one has, or time out. Never rejects. */

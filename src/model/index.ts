@@ -193,7 +193,7 @@ export {
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { describeDiskPressure, diskPressureOf } from './node/disk-pressure.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
-export type { DiskPressure } from './node/node.ts';
+export type { DiskPressure, ManagerProbe } from './node/node.ts';
 export {
   type DataPath,
   type Node,

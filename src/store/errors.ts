@@ -1,5 +1,9 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
+/** Docker's wording, which clients match. */
+export const NO_LEADER_MESSAGE =
+  "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";
+
 export const storeError = defineErrors({
   'transaction-too-large': {
     kind: 'invalid',
@@ -38,11 +42,7 @@ export const storeError = defineErrors({
     kind: 'internal',
     rpc: 'Unknown',
     retryable: true,
-    message: ({ unreachable }: { unreachable?: string }) =>
-      "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online." +
-      (unreachable === undefined
-        ? ''
-        : ` This node cannot reach these managers: ${unreachable}. Start them or restore the network. If they are lost for good, run "docker swarm init --force-new-cluster" on this node.`),
+    message: ({ message }: { message?: string }) => message ?? NO_LEADER_MESSAGE,
   },
   'concurrent-update': {
     kind: 'unavailable',

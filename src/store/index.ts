@@ -34,7 +34,7 @@ export {
 } from './codec/entry.ts';
 export { checkEntry } from './codec/entry-check.ts';
 export { snapshotSlices } from './codec/snapshot.ts';
-export { storeError } from './errors.ts';
+export { NO_LEADER_MESSAGE, storeError } from './errors.ts';
 export { checkFeatureLevel, requireFeature } from './feature-gate.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';

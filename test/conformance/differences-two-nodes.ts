@@ -6,6 +6,12 @@ const group = 'two-nodes';
 export const twoNodesDifferences: readonly Difference[] = [
   {
     group,
+    calls: ['two managers: leave without force'],
+    expectedMismatches: [/^message: .* got ".*To leave safely, run `docker node demote` for this node first\./],
+    reason: 'improvement: a manager that has a quorum does not suggest --force-new-cluster',
+  },
+  {
+    group,
     calls: ['node inspect: ambiguous hostname'],
     expectedMismatches: [/^message: .* got "node \S+ is ambiguous \(2 matches found\): use one of these IDs: /],
     reason: "improvement: Docker's message is followed by the IDs of the matching nodes",

@@ -13,11 +13,7 @@ const RECENT_ITEMS = 5;
 const verdicts = {
   healthy: ['good', 'The cluster is healthy', 'The managers have a quorum, and no service is missing tasks.'],
   degraded: ['warn', 'The cluster is degraded', 'It accepts changes, but some nodes or services need attention.'],
-  unavailable: [
-    'bad',
-    'The cluster has no quorum',
-    'Tasks keep running, but nothing can change until most managers are back.',
-  ],
+  unavailable: ['bad', 'This manager has no leader', 'Tasks keep running, but this manager cannot make changes.'],
 } as const;
 
 export function Overview() {
@@ -64,6 +60,7 @@ export function Overview() {
           Open the map
         </Link>
       </section>
+      {Quorum.Problem && <Notice tone="warn">{Quorum.Problem}</Notice>}
       {Warnings.map(({ Message }) => (
         <Notice key={Message} tone="warn">
           {sentence(Message)}

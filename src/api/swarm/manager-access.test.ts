@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Outcome, Transaction } from '../../store/index.ts';
-import { storeError } from '../../store/index.ts';
 import type { ManagerPort, SwarmControl, SwarmMembership } from '../ports.ts';
-import { commit, explainNoLeader, requireManager } from './manager-access.ts';
+import { commit, requireManager } from './manager-access.ts';
 
 const swarm = (membership: SwarmMembership, manager?: Partial<ManagerPort>) =>
   ({ membership: () => membership, manager: () => manager }) as unknown as SwarmControl; // Stubs only the methods under test.
@@ -77,19 +76,4 @@ describe('commit', () => {
     );
     expect(attempts()).toBe(10);
   });
-});
-
-test('names the unreachable managers in a no-leader error, and leaves other errors unchanged', async () => {
-  const missing = [{ ID: 'id2', Description: { Hostname: 'node2' }, ManagerStatus: { Addr: '192.0.2.2:2377' } }];
-  const swarm = { manager: () => ({ unreachableManagers: async () => missing }) } as never;
-  const { signal } = new AbortController();
-  const noLeader = storeError('no-leader');
-  expect(await explainNoLeader(swarm, noLeader, signal)).toMatchObject({
-    code: 'no-leader',
-    message: expect.stringContaining(
-      `${noLeader.message} This node cannot reach these managers: node2 (192.0.2.2:2377).`,
-    ),
-  });
-  const other = new Error('other');
-  expect(await explainNoLeader(swarm, other, signal)).toBe(other);
 });

@@ -1,4 +1,4 @@
-import { formatList, type Instant, RucheError } from '../../base/index.ts';
+import { type Instant, RucheError } from '../../base/index.ts';
 import { modelError } from '../../model/index.ts';
 import { type Outcome, storeError, type Transaction, type View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
@@ -77,14 +77,4 @@ export async function commit(
     if (outcome.failed.kind === 'version') throw apiError('update-out-of-sequence');
   }
   throw storeError('concurrent-update', { object: objectLabel });
-}
-
-/** Adds the managers that do not respond to a `no-leader` error. Returns any other error unchanged. */
-export async function explainNoLeader(swarm: SwarmControl, error: unknown, signal: AbortSignal): Promise<unknown> {
-  if (!(error instanceof RucheError && error.code === 'no-leader')) return error;
-  const missing = (await swarm.manager()?.unreachableManagers(signal)) ?? [];
-  const names = missing.map(
-    ({ ID, Description, ManagerStatus }) => `${Description?.Hostname ?? ID} (${ManagerStatus?.Addr})`,
-  );
-  return names.length === 0 ? error : storeError('no-leader', { unreachable: formatList(names.sort()) });
 }

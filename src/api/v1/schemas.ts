@@ -184,6 +184,7 @@ export const statusSchema = named('ClusterStatus', {
   FeatureLevel: optional(integer("The cluster's feature level. Ruche 0.2, whose level is 1, does not report it.")),
   Quorum: Type.Object({
     Available: flag("If false, the rest of the response is this manager's last known state."),
+    Problem: optional(text('Why this manager has no leader, and what to do.')),
     Required: integer('The number of managers that form a majority.'),
     FailuresTolerated: integer('The number of further managers that can fail.'),
     Managers: list(

@@ -1,12 +1,20 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatList, type Instant } from '../../base/index.ts';
 import { addressWarning } from '../../control/index.ts';
-import { isFeatureLevelHeld, isJob, type Node, nameOf, restartPolicy, type Service } from '../../model/index.ts';
+import {
+  isFeatureLevelHeld,
+  isJob,
+  type ManagerProbe,
+  nameOf,
+  restartPolicy,
+  type Service,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts, ManagerPort } from '../ports.ts';
 import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
+import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import type { Operation } from './openapi.ts';
@@ -35,7 +43,7 @@ export async function clusterStatus(
   hasQuorum: boolean,
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
-  const Quorum = quorumStatus(manager, hasQuorum ? undefined : await manager.unreachableManagers(signal));
+  const Quorum = quorumStatus(manager, hasQuorum ? undefined : await manager.probeManagers(signal));
   const { Services, Rollouts } = await serviceStatuses(manager);
   const view = manager.view();
   const nodes = Array.from(view.list('node'), summarizeNode);
@@ -68,9 +76,10 @@ function byName(a: { readonly Name: string }, b: { readonly Name: string }): num
   return Number(a.Name > b.Name) - Number(a.Name < b.Name);
 }
 
-/** @param unresponsive The result of probing the managers, if there is no leader to record their reachability. */
-function quorumStatus(manager: ManagerPort, unresponsive: readonly Node[] | undefined): ClusterStatus['Quorum'] {
-  const Available = unresponsive === undefined;
+/** @param probes The result of probing the managers, if there is no leader to record their reachability. */
+function quorumStatus(manager: ManagerPort, probes: readonly ManagerProbe[] | undefined): ClusterStatus['Quorum'] {
+  const Available = probes === undefined;
+  const unresponsive = probes?.filter(({ state }) => state === 'unreachable').map(({ node }) => node);
   const log = manager.stats?.().log;
   const Managers = Array.from(manager.view().find('node', 'has', 'managerStatus'), (node) => {
     const follower = log?.others.find(({ id }) => id === node.ID);
@@ -85,7 +94,13 @@ function quorumStatus(manager: ManagerPort, unresponsive: readonly Node[] | unde
   }).sort(byName);
   const Required = Math.floor(Managers.length / 2) + 1;
   const spare = Managers.filter(({ Reachable }) => Reachable).length - Required;
-  return { Available, Required, FailuresTolerated: Available ? Math.max(0, spare) : 0, Managers };
+  return {
+    Available,
+    Required,
+    FailuresTolerated: Available ? Math.max(0, spare) : 0,
+    Managers,
+    ...(probes && { Problem: describeNoLeader(probes) }),
+  };
 }
 
 async function serviceStatuses(manager: ManagerPort): Promise<Pick<ClusterStatus, 'Services' | 'Rollouts'>> {

@@ -139,7 +139,7 @@ export class TopSession {
     }
     if (outage !== undefined) return { text: `The data is out of date. Reconnecting: ${outage}`, style: 'red' };
     if (leader === undefined)
-      return { text: 'The cluster has no leader, so the data may be out of date.', style: 'red' };
+      return { text: 'This manager has no leader, so the data may be out of date.', style: 'red' };
     return this.#message ?? { text: (view.kind === 'log' ? view.problem : this.#usageProblem) ?? '', style: 'yellow' };
   }
 

@@ -45,7 +45,7 @@ function managerProblem({ manager, isCurrent }: ReadinessInput): Problem {
   if (manager === undefined)
     return 'this node has the manager role, but its manager has not started; see the daemon log for details';
   if (manager.leader() === undefined)
-    return 'the cluster has no leader; this manager cannot reach a quorum, or an election is in progress';
+    return 'this manager has no leader; it cannot reach the leader or a quorum, or an election is in progress';
   return isCurrent ? undefined : 'this manager has not caught up with the Raft log yet';
 }
 

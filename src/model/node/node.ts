@@ -157,3 +157,9 @@ export interface Node extends Meta {
   };
   readonly Internal: NodeInternal;
 }
+
+/** What one manager learned by calling another directly. */
+export interface ManagerProbe {
+  readonly node: Node;
+  readonly state: 'has-leader' | 'no-leader' | 'unreachable';
+}

@@ -108,7 +108,7 @@ export class RoleReconciler<Component extends RunningComponent> {
       });
     if (this.#isLogLost) {
       const advice =
-        'promote this node again once it is a worker; if the swarm has lost quorum, see "docker swarm init --force-new-cluster"';
+        'promote this node again once it is a worker; if it stays a manager, run "ruche status" on another manager';
       context.log.error(
         { directory: directory.logDirectory, advice },
         'the Raft log is missing; this manager will become a worker',

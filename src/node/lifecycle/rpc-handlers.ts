@@ -14,6 +14,7 @@ import {
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
+import { storeError } from '../../store/index.ts';
 import { handleResign, isManagerNow } from './role-requests.ts';
 import { serveTaskLogs } from './task-logs.ts';
 
@@ -48,6 +49,8 @@ export function registerManagerHandlers(
   peers.handleCall(networksSync, async (change) => {
     const local = manager();
     if (local === undefined) throw replicationError('manager-starting');
+    // Index 0 is a probe. The dispatcher would keep answering it for several seconds after the leader is lost.
+    if (change.index === 0 && local.leader() === undefined) throw storeError('no-leader');
     return { index: await local.dispatcher.drainer.waitForAcks(change) };
   });
   const attachments = (caller: NodeId | undefined) => {

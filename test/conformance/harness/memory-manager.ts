@@ -52,7 +52,7 @@ export class MemoryManager implements ManagerPort {
     return this.#self;
   }
 
-  async unreachableManagers(): Promise<readonly never[]> {
+  async probeManagers(): Promise<readonly never[]> {
     return [];
   }
 

@@ -33,7 +33,7 @@ test.each([
   [['reachable'], 'as a manager. Removing the last manager erases all current state'],
   [['reachable', 'reachable'], 'as a manager. Removing this node leaves 1 managers out of 2.'],
   [['reachable', 'reachable', 'unreachable'], 'as a manager. Removing this node leaves 1 managers out of 3.'],
-  [['reachable', 'reachable', 'reachable'], 'as a manager. The only way to restore'],
+  [['reachable', 'reachable', 'reachable'], 'as a manager. To leave safely'],
 ])('explains the consequences of leaving when the managers are %j', async (managers, text) => {
   await expect(tryLeave('manager', managers)).rejects.toMatchObject({
     kind: 'unavailable',
