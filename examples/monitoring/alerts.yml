@@ -57,7 +57,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is low on disk space and accepts no new tasks.'
+          summary: '{{ $labels.instance }} is low on disk space.'
+      - alert: NodeCondition
+        expr: max by (node, condition) (ruche_node_condition{condition!="disk-pressure"})
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} has the condition {{ $labels.condition }}. Run "ruche status" for the fix.'
       - alert: FrequentElections
         expr: changes(ruche_raft_term[10m]) > 3
         labels: { severity: warning }

@@ -26,6 +26,7 @@ import { SessionLoop } from './session/session-loop.ts';
 import { StatusOutbox } from './session/status-outbox.ts';
 import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
+import type { StartProgress } from './task/start-progress.ts';
 import { StepRunner } from './task/step-runner.ts';
 import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
@@ -88,6 +89,8 @@ export interface Agent {
   readonly sessionProblem: string | undefined;
   /** Sends a changed node description before the next poll. Call it when the result of `extendDescription` changes. */
   checkDescription(): void;
+  /** Tells whether the node has stopped making progress with starting its tasks. */
+  readonly starts: Pick<StartProgress, 'problem' | 'reset'>;
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
   /** Lists the running containers of the node's tasks, without contacting the engine. */
   runningContainers(): readonly TaskContainer[];
@@ -127,6 +130,7 @@ class NodeAgent implements Agent {
   #isLeaving = false;
   #sessions: SessionLoop | undefined;
   #description: NodeDescription | undefined;
+  #engineDescription: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
     const { bootId, clock, engine, files, log, network = noNetwork, nodeId, random } = options;
@@ -259,6 +263,10 @@ class NodeAgent implements Agent {
     this.#sessions?.checkDescription();
   }
 
+  get starts(): StartProgress {
+    return this.#taskManager.starts;
+  }
+
   get sessionProblem(): string | undefined {
     return this.#sessions === undefined ? 'the agent has not started' : this.#sessions.problem;
   }
@@ -342,21 +350,25 @@ class NodeAgent implements Agent {
     }
   }
 
-  /** Falls back to the last description, so that an engine outage does not end the session. */
+  /** Falls back to the engine's last description, so that the session outlasts an engine outage and can report it. */
   async #describeWithFallback(signal: AbortSignal): Promise<NodeDescription> {
     try {
       return await this.#describe(signal);
     } catch (error) {
-      if (this.#description === undefined || signal.aborted) throw error;
-      return this.#description;
+      if (this.#engineDescription === undefined || signal.aborted) throw error;
+      return this.#extend(this.#engineDescription);
     }
   }
 
   async #describe(signal: AbortSignal): Promise<NodeDescription> {
-    const { clock, extendDescription, engine } = this.#options;
+    const { clock, engine } = this.#options;
     const limit = { what: 'describing the node', timeoutMs: DESCRIBE_TIMEOUT_MS, signal };
-    const engineDescription = await withDeadline(clock, limit, (inner) => engine.describe(inner));
-    this.#description = { ...engineDescription, ...extendDescription?.(engineDescription) };
+    this.#engineDescription = await withDeadline(clock, limit, (inner) => engine.describe(inner));
+    return this.#extend(this.#engineDescription);
+  }
+
+  #extend(engineDescription: NodeDescription): NodeDescription {
+    this.#description = { ...engineDescription, ...this.#options.extendDescription?.(engineDescription) };
     return this.#description;
   }
 }

@@ -8,6 +8,7 @@ import type {
   PortConfig,
   TaskId,
   TunnelKey,
+  UnreachablePeers,
 } from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
 import type { DnsMode } from './container/dns-config.ts';
@@ -95,6 +96,11 @@ export interface NetworkStatus {
   portConflicts(): readonly string[];
   /** Sets the listener for changes to `portConflicts`, replacing the previous listener. */
   onPortConflictsChanged(listener: () => void): void;
+  /** Why the last attempt to configure the node's networks failed, or `undefined` if it succeeded. */
+  setupProblem(): string | undefined;
+  /** Rejects if the node needs netd and it does not work. */
+  checkNetd(): Promise<void>;
+  unreachablePeers(): UnreachablePeers | undefined;
 }
 
 /** The networking that a container runtime provides to the agent. */
@@ -121,6 +127,9 @@ export const noNetwork: AgentNetwork = {
     tunnelKeys: () => undefined,
     portConflicts: () => [],
     onPortConflictsChanged: () => undefined,
+    setupProblem: () => undefined,
+    checkNetd: () => Promise.resolve(),
+    unreachablePeers: () => undefined,
   },
 };
 

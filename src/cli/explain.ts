@@ -56,7 +56,8 @@ export async function fetchExplanation(daemon: DaemonAddress, name: string): Pro
 
 export function formatExplanation(explanation: FullExplanation, showsAll = false): string {
   const { Problems, OmittedProblems, Nodes } = explanation;
-  const relevance = (node: NodePlacement) => (node.Volumes || node.Avoided ? 2 : Number(node.Fits));
+  const relevance = (node: NodePlacement) =>
+    node.Volumes || node.Avoided || node.Reasons.some(({ Filter }) => Filter === 'condition') ? 2 : Number(node.Fits);
   const listed = showsAll ? Nodes : Nodes.toSorted((a, b) => relevance(b) - relevance(a)).slice(0, MAX_NODES);
   const fitting = Nodes.filter(({ Fits }) => Fits).length;
   const omitted = listed.length < Nodes.length ? `\nand ${Nodes.length - listed.length} more (use --all)` : '';

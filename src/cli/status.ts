@@ -63,12 +63,7 @@ export function formatStatus(
     section(
       'Nodes',
       `${Nodes.Ready} of ${Nodes.Total} ready`,
-      Nodes.Attention.map((node) => [
-        node.Name || node.ID,
-        node.State,
-        node.Availability,
-        node.DiskPressure && node.State === 'ready' ? 'disk pressure' : node.Message,
-      ]),
+      Nodes.Attention.map((node) => [node.Name || node.ID, node.State, node.Availability, describeNode(node)]),
     ),
     section(
       'Services',
@@ -96,6 +91,10 @@ export function formatStatus(
         Warnings.map(({ Message }) => [Message]),
       ),
     );
+  const fixes = new Map(
+    Nodes.Attention.flatMap(({ Conditions = [] }) => Conditions.map(({ Label, Fix }) => [Label, Fix])),
+  );
+  if (fixes.size > 0) sections.push(section('Fixes', plural(fixes.size, 'condition'), [...fixes]));
   const [first] = Services.Unconverged;
   if (first !== undefined && Quorum.Available) sections.push(`For details, run: ruche explain ${first.Service.Name}`);
   return sections.join('\n\n');
@@ -105,4 +104,15 @@ export function formatStatus(
 function noLeaderRows({ Problem = 'There is no leader.' }: ClusterStatus['Quorum']): string[][] {
   const sentences = [...Problem.split(/(?<=\.) /), 'Tasks keep running, but the state below may be out of date.'];
   return sentences.map((sentence) => [sentence]);
+}
+
+/** A daemon of version 0.2.0 reports only disk pressure. */
+function describeNode({
+  Conditions = [],
+  DiskPressure,
+  State,
+  Message,
+}: ClusterStatus['Nodes']['Attention'][number]): string {
+  if (Conditions.length > 0) return Conditions.map(({ Label, Message }) => `${Label}: ${Message}`).join('; ');
+  return DiskPressure && State === 'ready' ? 'disk pressure' : Message;
 }

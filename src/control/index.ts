@@ -50,12 +50,20 @@ export { revertedChanges } from './runtime/reverted-changes.ts';
 export { runSteps } from './runtime/steps.ts';
 export { putIfUnchanged } from './runtime/writes.ts';
 export {
+  conditionsAgainst,
   explainNode,
   explainVolumes,
   type NodeExplanation,
   previewDrain,
   type VolumeExplanation,
 } from './scheduler/index.ts';
-export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
+export {
+  type AttachmentRequest,
+  attach,
+  describeAttachment,
+  detach,
+  requireAttachable,
+  toleratedConditions,
+} from './tasks/index.ts';
 export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';
 export { keepDeclaredSites } from './volumes/index.ts';

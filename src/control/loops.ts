@@ -1,5 +1,6 @@
 import { allocateLoop } from './allocator/index.ts';
-import { diskPressureLoop, enforceLoop } from './enforcer/index.ts';
+import { isolationLoop, stuckTaskLoop } from './conditions/index.ts';
+import { enforceLoop } from './enforcer/index.ts';
 import { evictionPauseLoop } from './eviction-pause/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
 import { globalLoop } from './global/index.ts';
@@ -32,7 +33,8 @@ export function serviceLoops(): readonly Loop[] {
     evictionPauseLoop(),
     volumeLocationLoop(),
     enforceLoop(),
-    diskPressureLoop(),
+    isolationLoop(),
+    stuckTaskLoop(),
     orphanLoop(),
     restartLoop(),
     replicateLoop(),

@@ -190,10 +190,23 @@ export {
   scopeProblem,
   segmentCount,
 } from './network/validate.ts';
+export {
+  type ConditionType,
+  conditionsOf,
+  conditionTraits,
+  conditionTypes,
+  describeConditions,
+  fixConditions,
+  isConditionMessage,
+  labelConditions,
+  MAX_CONDITION_MESSAGE,
+  MAX_UNREACHABLE_PEERS,
+  type NodeCondition,
+  unreachablePeersOf,
+} from './node/conditions.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
-export { describeDiskPressure, diskPressureOf } from './node/disk-pressure.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
-export type { DiskPressure, ManagerProbe } from './node/node.ts';
+export type { DiskPressure, ManagerProbe, UnreachablePeers } from './node/node.ts';
 export {
   type DataPath,
   type Node,
@@ -300,6 +313,7 @@ export {
   creationTime,
   endedOnItsOwn,
   interruptionMessages,
+  MOVED_MESSAGE,
   NO_SERVICE,
   NODE_ID_LABEL,
   newVolumeNotice,

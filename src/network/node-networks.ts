@@ -9,6 +9,7 @@ import {
   portKey,
   type TaskId,
   type TaskInNetwork,
+  type UnreachablePeers,
 } from '../model/index.ts';
 import { networkError } from './errors.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
@@ -68,6 +69,16 @@ export class NodeNetworks {
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because another process is using them. */
   get portConflicts(): readonly string[] {
     return this.#reconciler.portConflicts;
+  }
+
+  /** Why the last pass of the reconciler failed, or `undefined` if it succeeded. */
+  get setupProblem(): string | undefined {
+    return this.#reconciler.problem;
+  }
+
+  /** Returns the nodes that do not respond on the data path, or `undefined` if there is nothing to report. */
+  unreachablePeers(): UnreachablePeers | undefined {
+    return this.#reconciler.unreachablePeers();
   }
 
   /** Sets the listener for changes of `portConflicts`. Replaces any earlier listener. */

@@ -1,5 +1,11 @@
-import { type Clock, messageOf } from '../base/index.ts';
-import type { NetworkId, TaskId } from '../model/index.ts';
+import { type Clock, messageOf, RucheError } from '../base/index.ts';
+import {
+  MAX_UNREACHABLE_PEERS,
+  type NetworkId,
+  type NodeId,
+  type TaskId,
+  type UnreachablePeers,
+} from '../model/index.ts';
 import { networkError } from './errors.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { HostLock } from './kernel/host-lock.ts';
@@ -75,6 +81,7 @@ export class NetworkReconciler {
   /** What was last logged, so that retries do not repeat it. `NetworkKernel` replaces the set when it retries. */
   #loggedExclusions: ReadonlySet<string> = new Set();
   #loggedError: string | undefined;
+  #problem: string | undefined;
 
   /** @param onPortConflicts Called when `portConflicts` has changed. */
   constructor(options: ReconcilerOptions, state: NetworkState, onPortConflicts: () => void) {
@@ -110,6 +117,25 @@ export class NetworkReconciler {
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because another process is using them. */
   get portConflicts(): readonly string[] {
     return this.#ingressPorts.conflicts;
+  }
+
+  /** Why the last pass failed, or `undefined` if it succeeded. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  /**
+   * Returns the peers to report to the managers. While some peer responds, it omits those without serving tasks. They are
+   * usually down, and reporting them would cost a Raft write for every node in the cluster.
+   */
+  unreachablePeers(): UnreachablePeers | undefined {
+    const { unreachable, reachesNone: ReachesNone } = this.#peers;
+    if (unreachable.size === 0) return undefined;
+    const serving = new Set<NodeId>();
+    for (const record of this.#state.records.values())
+      if (record.Kind === 'task' && record.IsServing) serving.add(record.NodeID);
+    const reported = [...unreachable].filter((id) => ReachesNone || serving.has(id));
+    return reported.length === 0 ? undefined : { Nodes: reported.sort().slice(0, MAX_UNREACHABLE_PEERS), ReachesNone };
   }
 
   /** Reports that the managers' records have changed. Nothing is applied before the first call. */
@@ -183,12 +209,16 @@ export class NetworkReconciler {
         for (const { resolve } of joined) resolve();
       });
       this.#loggedError = undefined;
+      this.#problem = undefined;
       if (this.#awaitingResync.length > 0 && !this.#loop.isClosed) this.#resyncNextBatch();
       return true;
     } catch (cause) {
       const error = messageOf(cause);
       if (error !== this.#loggedError) log.warn({ error }, 'failed to reconcile networks');
       this.#loggedError = error;
+      // Several daemons may share a host on purpose, and each can then run tasks without networks.
+      const isHostShared = cause instanceof RucheError && cause.code === 'host-network-locked';
+      this.#problem = isHostShared ? undefined : error;
       this.#joins.reject(pending, cause);
       return false;
     }

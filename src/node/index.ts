@@ -6,6 +6,8 @@
 export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
 export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
 export { type BackupReport, BackupSchedule } from './backup/schedule.ts';
+export { engineCheck, startsCheck } from './conditions/checks.ts';
+export { ConditionMonitor } from './conditions/monitor.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';
 export { nodeError } from './errors.ts';
 export { CertificateRenewer } from './identity/certificate-renewer.ts';

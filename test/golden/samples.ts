@@ -103,6 +103,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       BootID: 'boot',
       SessionOwner: nodeId,
       HasLeft: true,
+      IsIsolated: true,
       DownSince: NOW,
       MarkedDown: { By: nodeId, LostCount: 1 },
       Certificates: [{ Fingerprint: 'ab', ValidFrom: NOW, ValidUntil: NOW + 1 }],

@@ -28,11 +28,12 @@ export function taskState({ nodeById }: Cluster, task: TaskSummary): State {
   return { tone: task.State === 'running' ? 'good' : task.State === 'pending' ? 'warn' : 'busy', label };
 }
 
-export function nodeState({ State, Availability, DiskPressure, Reachability }: NodeSummary): State {
+export function nodeState({ State, Availability, Conditions, Reachability }: NodeSummary): State {
   if (State !== 'ready') return { tone: State === 'down' ? 'bad' : 'warn', label: sentence(State) };
   if (Reachability === 'unreachable') return { tone: 'warn', label: 'Unreachable' };
   if (Availability !== 'active') return { tone: 'idle', label: Availability === 'drain' ? 'Drained' : 'Paused' };
-  return DiskPressure ? { tone: 'warn', label: 'Low disk' } : { tone: 'good', label: 'Ready' };
+  const [condition] = Conditions;
+  return condition ? { tone: 'warn', label: sentence(condition.Label) } : { tone: 'good', label: 'Ready' };
 }
 
 export const roleOf = ({ leader }: Cluster, { ID, Role }: NodeSummary) => (ID === leader ? 'Leader' : sentence(Role));

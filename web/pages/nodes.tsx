@@ -102,6 +102,11 @@ export function NodePage({ id }: { id: string }) {
       }
     >
       {node.State !== 'ready' && node.Message && <Notice tone="warn">{sentence(node.Message)}</Notice>}
+      {node.Conditions.map(({ Type, Label, Message, Fix }) => (
+        <Notice key={Type} tone="warn">
+          {`${sentence(Label)}: ${Message}. ${Fix}`}
+        </Notice>
+      ))}
       <div className="stats facts">
         <Stat label="Tasks" value={active.length} />
         <Stat label="CPU reserved" value={reserved('NanoCPUs', cores)} />

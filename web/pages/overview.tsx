@@ -32,7 +32,10 @@ export function Overview() {
       ID: node.ID,
       link: <NodeLink id={node.ID} />,
       state: nodeState(node),
-      reason: node.Message || (node.Availability === 'active' ? '' : 'It accepts no tasks until it is activated.'),
+      reason:
+        node.Conditions.map(({ Message, Fix }) => `${sentence(Message)}. ${Fix}`).join(' ') ||
+        node.Message ||
+        (node.Availability === 'active' ? '' : 'It accepts no tasks until it is activated.'),
     })),
     ...Services.Unconverged.map(({ Service, Problem }) => ({
       ID: Service.ID,

@@ -27,8 +27,9 @@ import { TaskManagerState } from '../state/task-manager-state.ts';
 import { AbortGroup } from './abort-group.ts';
 import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
-import type { StepKind, TaskEffect, TaskEvent } from './events.ts';
-import { isToBeRemoved } from './observe.ts';
+import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
+import { isToBeRemoved, shouldRun } from './observe.ts';
+import { StartProgress } from './start-progress.ts';
 import { advance, newTask, nextDeadline, taskPolicy } from './state-machine.ts';
 import type { StepRunner, StepTarget } from './step-runner.ts';
 
@@ -69,6 +70,7 @@ export class TaskManager {
   readonly #assignments: AssignmentCache;
   /** The part of the task manager's state that is persisted. */
   readonly state: StateSource;
+  readonly starts: StartProgress;
   #savedBootId: string;
   #hasSession = false;
   /**
@@ -83,6 +85,7 @@ export class TaskManager {
 
   constructor(options: TaskManagerOptions) {
     this.#options = options;
+    this.starts = new StartProgress(options.clock);
     this.#durability = new Durability(options.clock, options.save);
     const common = { ...options, stopping: this.#stopping };
     this.#cleanup = new TaskCleanup(common);
@@ -333,6 +336,7 @@ export class TaskManager {
     const { machine, effects } = advance(before, event, clock.now(), wallTime(clock));
     entry.machine = machine;
     for (const effect of effects) this.#perform(entry, effect);
+    if (!isWaitingToStart(entry.machine)) this.starts.forget(entry.task.ID);
     if (before.status.State !== machine.status.State)
       this.#options.log.info(
         { taskId: entry.task.ID, from: before.status.State, to: machine.status.State, reason: machine.status.Err },
@@ -374,12 +378,18 @@ export class TaskManager {
     const isReady = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
     const work =
       isReady === undefined ? runner.run(step, subject, signal) : isReady.then(() => runner.run(step, subject, signal));
+    const isStartStep = step === 'create' || step === 'start';
+    if (isStartStep) this.starts.begin(task.ID, step, template);
     work.then(
-      (container) => this.#dispatch(entry, { kind: 'done', token, container }),
+      (container) => {
+        if (isStartStep) this.starts.succeed(task.ID, step);
+        this.#dispatch(entry, { kind: 'done', token, container });
+      },
       (error: unknown) => {
         if (error instanceof AssertionFailed || !(error instanceof RucheError))
           log.error({ taskId: task.ID, step, reason: messageOf(error), error }, 'task step failed unexpectedly');
         const temporary = isRetryable(error);
+        if (isStartStep) this.starts.fail(task.ID, messageOf(error));
         this.#dispatch(entry, { kind: 'failed', token, text: messageOf(error), temporary });
       },
     );
@@ -430,4 +440,11 @@ export class TaskManager {
     const isFinished = (id: TaskId) => isTerminal(this.#entries.get(id)?.machine.status.State ?? 'new');
     this.#cleanup.sweep(isKnown, isFinished);
   }
+}
+
+/** Reports whether a task needs its container to be created or started now. */
+function isWaitingToStart(machine: TaskMachine): boolean {
+  const { status, container } = machine;
+  if (!shouldRun(machine)) return false;
+  return status.State === 'preparing' || (status.State === 'starting' && container?.phase === 'created');
 }

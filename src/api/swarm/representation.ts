@@ -1,5 +1,13 @@
 import { missingIngressAddress } from '../../control/index.ts';
-import { describeDiskPressure, diskPressureOf, type Node, present, type Task } from '../../model/index.ts';
+import {
+  conditionsOf,
+  describeConditions,
+  fixConditions,
+  labelConditions,
+  type Node,
+  present,
+  type Task,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ManagerPort } from '../ports.ts';
 import { statusWithPortConflicts } from './port-conflicts.ts';
@@ -13,11 +21,11 @@ export function toApiTask(view: View, task: Task, apiMinor: number): ApiObject {
   return present('task', task, apiMinor, { template, networkOf: (id) => view.get('network', id) });
 }
 
-/** Converts a node, adding the leader flag, any problems with published ports, and disk pressure. */
+/** Converts a node, adding the leader flag, any problems with published ports, and its conditions. */
 export function toApiNode(manager: ManagerPort, stored: Node, apiMinor: number): ApiObject {
   const Message = stored.Status.State === 'ready' ? missingIngressAddress(manager.view(), stored) : undefined;
   const Status = Message === undefined ? statusWithPortConflicts(stored) : { ...stored.Status, Message };
-  const node = withDiskPressure({ ...stored, Status });
+  const node = withConditions({ ...stored, Status });
   if (node.ManagerStatus === undefined) return present('node', node, apiMinor);
   const { Leader: _, ...status } = node.ManagerStatus;
   const ManagerStatus = manager.leader() === node.ID ? { Leader: true, ...status } : status;
@@ -25,15 +33,16 @@ export function toApiNode(manager: ManagerPort, stored: Node, apiMinor: number):
 }
 
 /**
- * Reports disk pressure in the status message, and after the engine version. `docker node ls` does not print the
+ * Reports conditions in the status message, and after the engine version. `docker node ls` does not print the
  * message, and scripts compare its other columns with fixed values.
  */
-function withDiskPressure(node: Node): Node {
+function withConditions(node: Node): Node {
   const { Description, Status } = node;
-  const pressure = diskPressureOf(node);
-  if (pressure === undefined || Status.State !== 'ready') return node;
-  const EngineVersion = `${Description?.Engine?.EngineVersion ?? ''} (disk pressure)`;
-  const Message = [describeDiskPressure(pressure), Status.Message].filter(Boolean).join('; ');
+  const conditions = conditionsOf(node);
+  if (conditions.length === 0) return node;
+  const EngineVersion = `${Description?.Engine?.EngineVersion ?? ''} (${labelConditions(conditions)})`;
+  const causes = [describeConditions(conditions), Status.Message].filter(Boolean).join('; ');
+  const Message = `${causes}. ${fixConditions(conditions)}`;
   return {
     ...node,
     Description: { ...Description, Engine: { ...Description?.Engine, EngineVersion } },

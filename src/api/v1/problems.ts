@@ -1,8 +1,10 @@
 import { formatMs, type Instant } from '../../base/index.ts';
-import { WAITING_MESSAGE } from '../../control/index.ts';
+import { conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
+  describeConditions,
+  fixConditions,
   isJob,
   isTerminal,
   nameOf,
@@ -152,6 +154,15 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
     );
   if (Message.startsWith('the health check failed') && (State === 'starting' || Err.includes('unhealthy container')))
     return { Reason: 'health', Message };
+  const conditions = node === undefined || isTerminal(State) ? [] : conditionsAgainst(view, node, task);
+  if (node !== undefined && conditions.length > 0 && !Message.includes('health')) {
+    const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
+    return {
+      Reason: 'start',
+      Message: Err === '' || State === 'pending' ? text : `${text}: ${Err}`,
+      Hint: fixConditions(conditions),
+    };
+  }
   if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
   if (Message === WAITING_MESSAGE) return { Reason: 'network', Message: Err };
   if (State === 'pending') return { Reason: 'placement', Message: Err };

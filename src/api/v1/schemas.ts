@@ -3,7 +3,7 @@
  * This file depends only on TypeBox and the model, so a browser application can import its types.
  */
 import * as Type from 'typebox';
-import { type TaskState, taskStateOrder, type UpdateState } from '../../model/index.ts';
+import { conditionTypes, type TaskState, taskStateOrder, type UpdateState } from '../../model/index.ts';
 
 const described = (description?: string) => (description === undefined ? {} : { description });
 const text = (description?: string) => Type.String(described(description));
@@ -25,6 +25,13 @@ const resources = named('Resources', { NanoCPUs: integer(), MemoryBytes: integer
 
 export const errorSchema = named('Error', { message: text() });
 
+const nodeCondition = named('NodeCondition', {
+  Type: oneOf(...conditionTypes),
+  Label: text('A short name for people.'),
+  Message: text('The cause.'),
+  Fix: text('What to do.'),
+});
+
 const nodeSummary = named('NodeSummary', {
   Kind: oneOf('node'),
   ID: text(),
@@ -38,6 +45,7 @@ const nodeSummary = named('NodeSummary', {
   Labels: labels,
   Resources: resources,
   DiskPressure: flag(),
+  Conditions: list(nodeCondition, 'What the node cannot do although it is ready.'),
   Reachability: optional(oneOf('unknown', 'unreachable', 'reachable')),
 });
 export type NodeSummary = Type.Static<typeof nodeSummary>;
@@ -201,7 +209,7 @@ export const statusSchema = named('ClusterStatus', {
   Nodes: Type.Object({
     Total: integer(),
     Ready: integer(),
-    Attention: list(nodeSummary, 'The nodes that are not ready, not active or low on disk space.'),
+    Attention: list(nodeSummary, 'The nodes that are not ready, are not active or have a condition.'),
   }),
   Services: Type.Object({
     Total: integer(),

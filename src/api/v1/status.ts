@@ -1,13 +1,17 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatList, type Instant } from '../../base/index.ts';
-import { addressWarning } from '../../control/index.ts';
+import { addressWarning, toleratedConditions } from '../../control/index.ts';
 import {
+  conditionsOf,
+  conditionTraits,
   isFeatureLevelHeld,
   isJob,
   type ManagerProbe,
+  type Node,
   nameOf,
   restartPolicy,
   type Service,
+  unreachablePeersOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { json } from '../http/response.ts';
@@ -48,12 +52,14 @@ export async function clusterStatus(
   const view = manager.view();
   const nodes = Array.from(view.list('node'), summarizeNode);
   const Attention = nodes.filter(
-    (node) => node.State !== 'ready' || node.Availability !== 'active' || node.DiskPressure,
+    (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
   );
+  const brokenPaths = describeBrokenPaths(view);
   const isDegraded =
+    brokenPaths.length > 0 ||
     Quorum.Managers.some(({ Reachable }) => !Reachable) ||
     // A drained node is out of service on purpose.
-    Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.DiskPressure)) ||
+    Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.Conditions.length > 0)) ||
     Services.Unconverged.length > 0 ||
     Rollouts.some(({ Rollout }) => Rollout?.State.endsWith('paused'));
   return {
@@ -68,7 +74,10 @@ export async function clusterStatus(
     },
     Services,
     Rollouts,
-    Warnings: warnings(view, Quorum.Managers.length, manager.storeNow()),
+    Warnings: [
+      ...brokenPaths.map((Message) => ({ Message })),
+      ...warnings(view, Quorum.Managers.length, manager.storeNow()),
+    ],
   };
 }
 
@@ -154,6 +163,11 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
     messages.push('a root CA rotation is waiting for nodes to renew their certificates');
   if (cluster !== undefined && isFeatureLevelHeld(cluster))
     messages.push('the feature level is held, so an upgrade enables no new features: run "ruche cluster release"');
+  const tolerated = toleratedConditions(view).map((type) => conditionTraits[type].label);
+  if (tolerated.length > 0)
+    messages.push(
+      `most nodes have conditions, so tasks that fit on no healthy node are placed despite ${formatList(tolerated)}`,
+    );
   const versions = new Set<string>();
   const conflicts: string[] = [];
   for (const { Description, Status } of view.list('node')) {
@@ -169,4 +183,21 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
     return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };
   });
   return [...messages.map((Message) => ({ Message })), ...networks];
+}
+
+/** Describes the pairs of ready nodes that cannot reach each other, unless a condition of either node explains it. */
+function describeBrokenPaths(view: View): string[] {
+  const isUnexplained = (node: Node | undefined): node is Node =>
+    node?.Status.State === 'ready' && !conditionsOf(node).some(({ Type }) => Type === 'data-path-unreachable');
+  const pairs = new Set<string>();
+  for (const node of view.find('node', 'has', 'unreachablePeers')) {
+    if (!isUnexplained(node)) continue;
+    for (const id of unreachablePeersOf(node)?.Nodes ?? []) {
+      const peer = view.get('node', id);
+      if (isUnexplained(peer)) pairs.add([nameOf('node', node), nameOf('node', peer)].sort().join(' <-> '));
+    }
+  }
+  if (pairs.size === 0) return [];
+  const { label, fix } = conditionTraits['data-path-unreachable'];
+  return [`${label}: ${formatList([...pairs].sort())}. ${fix}`];
 }

@@ -4,7 +4,8 @@ import { mayRunGlobal } from '../../control/restart/index.ts';
 import { isDirty, isKnownToRun, isLive } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
-  diskPressureOf,
+  conditionsOf,
+  conditionTraits,
   NO_SERVICE,
   type Node,
   nameOf,
@@ -54,7 +55,11 @@ export function summarizeNode(node: Node): NodeSummary {
     Addr: node.Status.Addr ?? '',
     Labels: node.Spec.Labels ?? {},
     Resources: { NanoCPUs: Number(NanoCPUs), MemoryBytes: Number(MemoryBytes) },
-    DiskPressure: diskPressureOf(node) !== undefined,
+    DiskPressure: node.Description?.Internal?.DiskPressure !== undefined,
+    Conditions: conditionsOf(node).map(({ Type, Message }) => {
+      const { label, fix } = conditionTraits[Type];
+      return { Type, Label: label, Message, Fix: fix };
+    }),
     ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
   };
 }

@@ -4,5 +4,4 @@
  * nodes.
  */
 
-export { diskPressureLoop } from './disk-pressure.ts';
 export { enforceLoop } from './loop.ts';

@@ -15,7 +15,7 @@ export function globalLoop(): Loop {
 /**
  * Reconciles a global service on a node that changed.
  *
- * A node that missed a rolling update while it was paused, down or under disk pressure is updated immediately. This is
+ * A node that missed a rolling update while it was paused, was down or had a condition is updated immediately. This is
  * skipped while an update is in progress, because the update handles the node, and after an update has failed.
  */
 function decideOnChangedNode(
@@ -27,7 +27,7 @@ function decideOnChangedNode(
 ): readonly Transaction[] {
   const decided = decideOnNode(view, service, node, tasks, context);
   const live = tasks.filter(isLive);
-  if (decided.length > 0 || isUpdateUnfinished(service) || !mayUpdateGlobal(service, node)) return decided;
+  if (decided.length > 0 || isUpdateUnfinished(service) || !mayUpdateGlobal(view, service, node)) return decided;
   const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
   const occupants = result === undefined ? live : [result];
   if (occupants.length === 0 || !occupants.every((task) => isDirty(view, service, task))) return [];

@@ -1,5 +1,4 @@
 import {
-  diskPressureOf,
   endedOnItsOwn,
   isJob,
   isTerminal,
@@ -8,6 +7,7 @@ import {
   restartPolicy,
   type Service,
   type Task,
+  type TaskStatus,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
@@ -15,6 +15,8 @@ import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import { unchanged } from '../runtime/writes.ts';
 import {
+  blockingConditions,
+  cachedToleratedConditions,
   canMigrateStartFirst,
   checkStartDelay,
   constraintsOf,
@@ -34,6 +36,7 @@ import {
   tasksInSlot,
   taskUnchanged,
   withDesiredState,
+  withObservedStatus,
   withPrecondition,
 } from '../tasks/index.ts';
 import { decideCanceledMigration, decideMigration, hasSuccessor } from './migration.ts';
@@ -109,6 +112,29 @@ function replace(view: View, service: Service, task: Task, node: Node | undefine
 }
 
 /**
+ * Shuts down a task that its node has not started, and replaces it. The task has not failed, so the restart policy does
+ * not apply, and a rolling update monitors the replacement instead. The replacement does not wait for the node, which
+ * may be unable to report that the task has stopped.
+ */
+export function replaceUnstarted(
+  view: View,
+  service: Service,
+  task: Task,
+  status: Pick<TaskStatus, 'Message' | 'Err'>,
+  context: LoopContext,
+): Transaction {
+  const stopped = withObservedStatus(task, { ...status, State: 'shutdown' }, context);
+  const startDelay = inheritStartDelay(startDelayFor(view, stopped, context.now, 0), task, context);
+  const replacement = hasSuccessor(view, task)
+    ? []
+    : [createTask(service, { slotRef: slotRefOf(task), startDelay }, context)];
+  return {
+    preconditions: [taskUnchanged(task), specUnchanged(service)],
+    changes: [put(withDesiredState(stopped, 'shutdown')), ...replacement],
+  };
+}
+
+/**
  * Returns a minimum delay for a slot whose task was rejected twice in a row. Without a restart delay, the slot would
  * otherwise fill the Raft log as fast as its node can reject tasks.
  */
@@ -149,11 +175,15 @@ export function isEligibleForGlobal(service: Service, node: Node): boolean {
 }
 
 /**
- * Returns whether an outdated task of a global service may be replaced on this node. Under disk pressure, the
+ * Returns whether an outdated task of a global service may be replaced on this node. On a node with a condition, the
  * replacement would stay pending and block the update of the other nodes.
  */
-export function mayUpdateGlobal(service: Service, node: Node | undefined): boolean {
-  return node !== undefined && diskPressureOf(node) === undefined && mayRunGlobal(service, node);
+export function mayUpdateGlobal(view: View, service: Service, node: Node | undefined): boolean {
+  if (node === undefined || !mayRunGlobal(service, node)) return false;
+  const usesDataPath =
+    (service.Spec.TaskTemplate?.Networks?.length ?? 0) > 0 || (service.Endpoint?.VirtualIPs?.length ?? 0) > 0;
+  if (blockingConditions(node, { usesDataPath }).length === 0) return true;
+  return blockingConditions(node, { usesDataPath, tolerated: cachedToleratedConditions(view) }).length === 0;
 }
 
 /** Returns whether a global service may start a new task on this node. */

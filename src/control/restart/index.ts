@@ -5,6 +5,6 @@
  * - A task gets at most one replacement, created in the transaction that shuts it down.
  * - All state that a decision needs, such as attempts and deadlines, is in the store.
  */
-export { isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal } from './decide.ts';
+export { isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, taskSpec } from './policy.ts';

@@ -4,7 +4,9 @@ import { type ClusterInput, cluster } from '../../../test/support/store/fixtures
 import { AssertionFailed } from '../../base/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { allocateLoop } from '../allocator/index.ts';
-import { diskPressureLoop, enforceLoop } from '../enforcer/index.ts';
+import { isolationLoop, stuckTaskLoop } from '../conditions/index.ts';
+import { STUCK_TASK_MS } from '../conditions/stuck-tasks.ts';
+import { enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';
 import { globalJobLoop, replicatedJobLoop } from '../jobs/index.ts';
 import { serviceLoops } from '../loops.ts';
@@ -72,14 +74,6 @@ const onNode = (state: 'ready' | 'down', overrides: object): ClusterInput => ({
 
 const cases: Readonly<Record<string, Case>> = {
   enforce: { loop: enforceLoop, input: onNode('ready', {}), bad: 'bad', good: 'on good' },
-  'disk-pressure': {
-    loop: diskPressureLoop,
-    input: twoTasks({ state: 'preparing', node: 'node1', status: { Err: 'no space left on device' } }, [
-      { description: { Internal: { DiskPressure: { Path: '/', Resource: 'space' } } } },
-    ]),
-    bad: 'bad',
-    good: 'good',
-  },
   volumes: {
     loop: volumeLocationLoop,
     input: {
@@ -161,6 +155,8 @@ test('the cases cover every service loop', () => {
       .map(({ name }) => name)
       // The eviction pause loop has no per-object decisions.
       .filter((name) => name !== 'eviction-pause')
+      // These loops do not act in their first pass, so they have their own tests below.
+      .filter((name) => name !== 'stuck-tasks' && name !== 'isolation')
       .sort(),
   );
 });
@@ -198,6 +194,25 @@ test('the allocator keeps allocating while one address owner cannot be read', ()
   expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
   expect(runPasses(loop, store, NOW + QUARANTINE_MS).reports).toEqual([]);
   expect(loop.nextDeadline()).toBeUndefined();
+});
+
+test('stuck tasks are still moved while one of them cannot be read', () => {
+  const description = { Internal: { DiskPressure: { Path: '/', Resource: 'space' as const } } };
+  const input = twoTasks({ state: 'preparing', node: 'node1' }, [{ description }, {}]);
+  const view = broken(cluster(input), { loop: stuckTaskLoop, input, bad: 'bad', good: 'good' });
+  const loop = stuckTaskLoop();
+  runSteps(loop.start(view));
+  expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'stuck-tasks', key: 'bad' }]);
+  expect(runPasses(loop, view, NOW + STUCK_TASK_MS).decided).toContain('"good"');
+});
+
+test('the isolation loop quarantines only the node that cannot be read', () => {
+  const description = { Internal: { UnreachablePeers: { Nodes: ['a', 'b'], ReachesNone: true } } };
+  const input = onNode('ready', { description });
+  const view = broken(cluster(input), { loop: isolationLoop, input, bad: 'bad', good: 'good' });
+  const loop = isolationLoop();
+  runSteps(loop.start(view));
+  expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'isolation', key: 'bad' }]);
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {

@@ -1,11 +1,11 @@
 import { type NodeId, restartPolicy, type ServiceId, type Task, volumeAffinityOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { slotRefOf } from '../tasks/index.ts';
+import { cachedToleratedConditions, slotRefOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
 import { createEntry } from './node-set.ts';
 import { rejectionReasons } from './reasons.ts';
-import { type Request, ServiceStates } from './request.ts';
+import { type Request, ServiceStates, withTolerated } from './request.ts';
 
 /** What a drain would do to one task. */
 export interface DrainOutcome {
@@ -53,9 +53,10 @@ function move(
   const preferred = candidates.toSorted(
     (a, b) => request.service.activeOn(a) - request.service.activeOn(b) || a.activeTasks - b.activeTasks,
   );
+  const lastResort = withTolerated(request, cachedToleratedConditions(view));
   let fewest: readonly string[] | undefined;
   for (const candidate of preferred) {
-    const reasons = rejectionReasons(candidate, request);
+    const reasons = rejectionReasons(candidate, lastResort);
     if (reasons.length === 0) {
       const generic = request.requirements.generic.flatMap(
         ({ kind, amount }) => candidate.generic.choose(kind, amount) ?? [],

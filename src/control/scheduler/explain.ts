@@ -1,12 +1,21 @@
 import type { Instant } from '../../base/index.ts';
-import { describeVolumes, type Node, type NodeId, type ServiceId, type Task } from '../../model/index.ts';
+import {
+  conditionsOf,
+  describeVolumes,
+  type Node,
+  type NodeCondition,
+  type NodeId,
+  type ServiceId,
+  type Task,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isLive, newestOf } from '../tasks/index.ts';
+import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
-import { requestKey, ServiceStates } from './request.ts';
+import { requestKey, ServiceStates, withTolerated } from './request.ts';
+import { networkRequirements } from './requirements.ts';
 
 /** The result of evaluating a node for one more task of a spec. */
 export interface NodeExplanation {
@@ -51,8 +60,24 @@ export function explainNode(
   };
 }
 
-/** Reports whether a node could take a task if it ran only those of its tasks that `remains` selects. */
-export function fitsOnNode(view: View, node: Node, task: Task, remains: (other: Task) => boolean): boolean {
+/** Returns the conditions of a node that matter to a task. */
+export function conditionsAgainst(view: View, node: Node, task: Task): readonly NodeCondition[] {
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  return template === undefined ? [] : blockingConditions(node, networkRequirements(view, template));
+}
+
+/**
+ * Reports whether a node could take a task if it ran only those of its tasks that `remains` selects.
+ *
+ * @param tolerated The conditions to accept. By default, these are the ones that the scheduler accepts as a last resort.
+ */
+export function fitsOnNode(
+  view: View,
+  node: Node,
+  task: Task,
+  remains: (other: Task) => boolean,
+  tolerated = conditionsOf(node).length === 0 ? [] : cachedToleratedConditions(view),
+): boolean {
   const candidate = new Candidate(node);
   const services = new ServiceStates();
   for (const other of view.tasksOfNode(node.ID)) {
@@ -60,7 +85,7 @@ export function fitsOnNode(view: View, node: Node, task: Task, remains: (other: 
     if (entry !== undefined) candidate.reserve(entry);
   }
   const request = services.requestForTask(view, task);
-  return request !== undefined && rejectionReasons(candidate, request).length === 0;
+  return request !== undefined && rejectionReasons(candidate, withTolerated(request, tolerated)).length === 0;
 }
 
 /** A statement about the local volumes of a slot, and the node that it refers to. That node may have been removed. */

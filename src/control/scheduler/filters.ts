@@ -1,5 +1,6 @@
 import { formatList } from '../../base/index.ts';
-import { diskPressureOf, matchesConstraints } from '../../model/index.ts';
+import { conditionTraits, matchesConstraints } from '../../model/index.ts';
+import { blockingConditions } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import type { Request } from './request.ts';
@@ -7,7 +8,7 @@ import { canonicalArchitecture } from './requirements.ts';
 
 export type FilterName =
   | 'ready'
-  | 'disk'
+  | 'condition'
   | 'resource'
   | 'plugin'
   | 'encryption'
@@ -28,7 +29,7 @@ interface FilterOf<DependsOnTasks, Input> {
   /** Whether the result depends on the node's tasks, so that freed resources may change it. */
   readonly dependsOnTasks: DependsOnTasks;
   readonly passes: (candidate: Candidate, request: Input) => boolean;
-  readonly explain: (nodes: number) => string;
+  readonly explain: (nodes: number, rejected: readonly Candidate[], request: Request) => string;
   /** Names the cause and the fix where Swarm's message does not. It must not change while the same nodes are rejected. */
   readonly advise?: (rejected: readonly Candidate[], request: Request) => string;
 }
@@ -54,10 +55,14 @@ export const filters: readonly Filter[] = [
       nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
   },
   {
-    name: 'disk',
+    name: 'condition',
     dependsOnTasks: false,
-    passes: ({ node }) => diskPressureOf(node) === undefined,
-    explain: onNodes('disk pressure'),
+    passes: ({ node }, { requirements }) => blockingConditions(node, requirements).length === 0,
+    explain: (nodes, rejected, { requirements }) => {
+      const conditions = rejected.flatMap(({ node }) => blockingConditions(node, requirements));
+      const labels = new Set(conditions.map(({ Type }) => conditionTraits[Type].label));
+      return onNodes([...labels].sort().join(' or '))(nodes);
+    },
   },
   { name: 'resource', dependsOnTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
   {
@@ -196,7 +201,7 @@ export function explain(
     if (tally !== undefined) tally.nodes.push(candidate);
   }
   const failed = tallies.filter(({ nodes }) => nodes.length > 0).sort((a, b) => b.nodes.length - a.nodes.length);
-  const texts = failed.map(({ filter, nodes }) => filter.explain(nodes.length));
+  const texts = failed.map(({ filter, nodes }) => filter.explain(nodes.length, nodes, request));
   const advice = failed.flatMap(({ filter, nodes }) => filter.advise?.(nodes, request) ?? []);
   // The hint goes in the error, not in the status message, because `docker service ps` shows only the error.
   const hint =

@@ -4,5 +4,12 @@
  * preempts a task.
  */
 export { previewDrain } from './drain-preview.ts';
-export { explainNode, explainVolumes, fitsOnNode, type NodeExplanation, type VolumeExplanation } from './explain.ts';
+export {
+  conditionsAgainst,
+  explainNode,
+  explainVolumes,
+  fitsOnNode,
+  type NodeExplanation,
+  type VolumeExplanation,
+} from './explain.ts';
 export { scheduleLoop } from './loop.ts';

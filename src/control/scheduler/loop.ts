@@ -1,11 +1,11 @@
-import type { NodeId, Task, TaskId } from '../../model/index.ts';
+import type { ConditionType, NodeId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
-import { isAssigned, isLive, replaceTask, slotKeyOf, withObservedStatus } from '../tasks/index.ts';
+import { isAssigned, isLive, replaceTask, slotKeyOf, toleratedConditions, withObservedStatus } from '../tasks/index.ts';
 import { findDeclaredSite, findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
@@ -54,6 +54,8 @@ class Scheduler implements Loop {
   readonly #quarantinedNodes = new Deadlines<NodeId>();
   readonly #quarantinedTasks = new Deadlines<TaskId>();
   readonly #dirtyTasks = new Set<TaskId>();
+  /** The tolerated conditions, and the epoch of the node set for which they were computed. */
+  #tolerated: { readonly epoch: number; readonly types: readonly ConditionType[] } = { epoch: -1, types: [] };
 
   start(view: View): Steps {
     this.#queue.clear();
@@ -101,6 +103,7 @@ class Scheduler implements Loop {
       return out;
     }
     this.#syncNodes(view, context, changes);
+    this.#syncTolerated(view);
     this.#retry(changes);
     const assignments = new Assignments();
     const pass = {
@@ -110,6 +113,7 @@ class Scheduler implements Loop {
       pendingReleases: this.#pendingReleases,
       assignments,
       context,
+      tolerated: this.#tolerated.types,
     };
     this.#volumeQueue.decide(context, out, assignments, (group) => this.#scheduleWithVolumes(pass, group));
     if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
@@ -226,6 +230,16 @@ class Scheduler implements Loop {
       }
     }
     this.#dirtyNodes.clear();
+  }
+
+  /** A change to one node can make a condition tolerated, which ends the waits for all other nodes that have it. */
+  #syncTolerated(view: View): void {
+    const { epoch } = this.#nodeSet;
+    if (epoch === this.#tolerated.epoch) return;
+    const before = this.#tolerated.types;
+    this.#tolerated = { epoch, types: toleratedConditions(view) };
+    if (this.#tolerated.types.every((type) => before.includes(type))) return;
+    for (const { ID } of view.find('node', 'has', 'conditions')) this.#wakeForNode(ID);
   }
 
   /** Quarantines an object, so that a bug triggered by it does not block scheduling. */

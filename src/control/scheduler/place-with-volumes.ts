@@ -16,6 +16,7 @@ import {
   stayPending,
   withChooser,
 } from './place.ts';
+import { withTolerated } from './request.ts';
 import { describeVolumePlan, hostnameOf, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
 /** Schedules a task whose slot may have local volumes on some node, or records what the task waits for. */
@@ -26,7 +27,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
   const plan = planVolumeAffinity(view, {
     service,
     task,
-    request: group.request,
+    request: withTolerated(group.request, pass.tolerated),
     candidateOf: (id) => nodeSet.candidate(id),
     now: context.now,
   });
@@ -76,10 +77,10 @@ function placeAnywhere(
   conditions: readonly Precondition[],
   moved?: VolumeNotice,
 ): Decision {
-  const { nodeSet, context } = pass;
+  const { context } = pass;
   const candidate = withChooser(pass, group, (chooser) => chooser.best());
   if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
-  group.blocked = explainBlocked(nodeSet, group, group.request, false);
+  group.blocked = explainBlocked(pass, group, false);
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
   const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
   return { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) };

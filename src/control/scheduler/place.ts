@@ -1,4 +1,4 @@
-import type { Task } from '../../model/index.ts';
+import type { ConditionType, Task } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
@@ -6,13 +6,13 @@ import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklis
 import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
 import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
-import type { Chooser, ChooserCache } from './chooser.ts';
+import { type Chooser, type ChooserCache, ServiceChooser } from './chooser.ts';
 import { explain, hasCapacity, isEligible } from './filters.ts';
 import type { Group } from './group.ts';
 import { NodeQueue } from './node-queue.ts';
 import type { NodeSet } from './node-set.ts';
 import type { PendingReleases } from './pending-releases.ts';
-import { type Request, requestKey } from './request.ts';
+import { type Request, requestKey, withTolerated } from './request.ts';
 
 export const PLACED_MESSAGE = 'scheduler assigned task to node';
 const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node';
@@ -25,6 +25,8 @@ export interface SchedulingPass {
   readonly pendingReleases: PendingReleases;
   readonly assignments: Assignments;
   readonly context: LoopContext;
+  /** The node conditions that a task accepts if no healthy node can take it. */
+  readonly tolerated: readonly ConditionType[];
 }
 
 /** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
@@ -47,7 +49,7 @@ function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decis
     }
     const candidate = chooser.best();
     if (candidate === undefined) {
-      group.blocked = explainBlocked(nodeSet, group, request, placed > 0);
+      group.blocked = explainBlocked(pass, group, placed > 0);
       const Err = noSuitableNode(group.blocked.text) + group.blocked.advice;
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
@@ -77,7 +79,8 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
     group.blocked = { dependsOnTasks: false, text: '', advice: '', epoch, changeSequence };
     return settled;
   }
-  if (isEligible(candidate, request) && hasCapacity(candidate, request)) {
+  const lastResort = withTolerated(request, pass.tolerated);
+  if (isEligible(candidate, lastResort) && hasCapacity(candidate, request)) {
     group.dequeue();
     const conditions = pendingReleases.preconditions(candidate, request);
     if (request.requirements.generic.length > 0 || conditions.length > 0)
@@ -85,13 +88,31 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
     assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
     return settled;
   }
-  const { text, advice, dependsOnTasks } = explain([candidate], request);
+  const { text, advice, dependsOnTasks } = explain([candidate], lastResort);
   group.blocked = { dependsOnTasks, text, advice, epoch, changeSequence };
   return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text + advice }, { transactions: [], placed: 0 });
 }
 
-/** Calls `place` with a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
+/** Calls `place` with a group's node chooser. It offers nodes with tolerated conditions once the healthy ones are full. */
 export function withChooser<T>(pass: SchedulingPass, group: Group, place: (chooser: Chooser) => T): T {
+  const { nodeSet, tolerated, context } = pass;
+  if (tolerated.length === 0) return withHealthyChooser(pass, group, place);
+  return withHealthyChooser(pass, group, (healthy) => {
+    let lastResort: Chooser | undefined;
+    return place({
+      best() {
+        const candidate = lastResort === undefined ? healthy.best() : undefined;
+        if (candidate !== undefined) return candidate;
+        lastResort ??= new ServiceChooser(nodeSet, withTolerated(group.request, tolerated), group.size, context.now);
+        return lastResort.best();
+      },
+      placed: () => (lastResort ?? healthy).placed(),
+    });
+  });
+}
+
+/** For a blocked group, the chooser considers only the nodes that changed since. */
+function withHealthyChooser<T>(pass: SchedulingPass, group: Group, place: (chooser: Chooser) => T): T {
   const { nodeSet, choosers, context } = pass;
   const { blocked, request } = group;
   const changedNodes =
@@ -109,8 +130,9 @@ export function withChooser<T>(pass: SchedulingPass, group: Group, place: (choos
 }
 
 /** Scans all nodes to explain why a group is blocked, unless no node changed and no task was assigned since. */
-export function explainBlocked(nodeSet: NodeSet, group: Group, request: Request, hasPlaced: boolean) {
+export function explainBlocked({ nodeSet, tolerated }: SchedulingPass, group: Group, hasPlaced: boolean) {
   const { blocked } = group;
+  const request = withTolerated(group.request, tolerated);
   const reason = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
   return {
     dependsOnTasks: reason.dependsOnTasks,

@@ -1,5 +1,6 @@
 import { formatBytes } from '../../base/index.ts';
-import { describeDiskPressure, diskPressureOf, matchesConstraints } from '../../model/index.ts';
+import { describeConditions, fixConditions, matchesConstraints } from '../../model/index.ts';
+import { blockingConditions } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import { type FilterName, filters, missingPlugins } from './filters.ts';
@@ -24,9 +25,9 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     node.Status.State === 'ready'
       ? `node availability is ${node.Spec.Availability ?? 'active'}`
       : `node is ${node.Status.State}`,
-  disk: ({ node }) => {
-    const pressure = diskPressureOf(node);
-    return pressure === undefined ? '' : describeDiskPressure(pressure);
+  condition: ({ node }, { requirements }) => {
+    const conditions = blockingConditions(node, requirements);
+    return `${describeConditions(conditions)}. ${fixConditions(conditions)}`;
   },
   resource: (candidate, { requirements }) => {
     const shortages: string[] = [];

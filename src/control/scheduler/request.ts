@@ -1,7 +1,7 @@
 import { IdMap } from '../../base/index.ts';
-import type { ServiceId, Task, TaskTemplate } from '../../model/index.ts';
+import type { ConditionType, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { networkRequirements, type Requirements, RequirementsInterner } from './requirements.ts';
+import { networkRequirements, type Requirements, RequirementsInterner, tolerating } from './requirements.ts';
 import { ServiceState } from './service-state.ts';
 
 /** The scheduling request of a task template. Its tasks are scheduled as one group and fail for the same reasons. */
@@ -76,4 +76,9 @@ export function createRequest(
 /** Identifies the template of a request. */
 export function requestKey({ service, specVersion }: Request): string {
   return `${service.id}.${specVersion}`;
+}
+
+/** Returns a request that also accepts the nodes with these conditions. Use it to choose a node, never to reserve one. */
+export function withTolerated(request: Request, tolerated: readonly ConditionType[]): Request {
+  return tolerated.length === 0 ? request : { ...request, requirements: tolerating(request.requirements, tolerated) };
 }

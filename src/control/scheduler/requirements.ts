@@ -1,4 +1,5 @@
 import {
+  type ConditionType,
   type Constraint,
   equalCanonical,
   INGRESS,
@@ -13,11 +14,12 @@ import {
   usesIngress,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import type { ConditionNeeds } from '../tasks/index.ts';
 
 const none: readonly never[] = [];
 
 /** What a task requires of its node. Amounts are plain numbers, so that the hot path needs no conversions. */
-export interface Requirements {
+export interface Requirements extends ConditionNeeds {
   /** A key that is equal for requests with the same static requirements, which do not depend on a node's tasks. */
   readonly nodeKey: string;
   readonly nanoCpus: number;
@@ -105,6 +107,7 @@ export const ANY_NODE: Requirements = {
   networkDrivers: none,
   encryption: false,
   swarmNetworks: false,
+  usesDataPath: false,
   hostPorts: none,
   maxReplicas: 0,
   spread: none,
@@ -163,15 +166,28 @@ type StaticRequirements = NetworkRequirements &
   Pick<Requirements, 'constraints' | 'platforms' | 'volumeDrivers' | 'logDriver'>;
 
 function nodeKeyOf(requirements: StaticRequirements): string {
-  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver, encryption, swarmNetworks } = requirements;
+  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver } = requirements;
+  const { encryption, swarmNetworks, usesDataPath } = requirements;
   const specified = constraints.length + platforms.length + volumeDrivers.length + networkDrivers.length;
-  if (specified === 0 && logDriver === undefined && !encryption && !swarmNetworks) return '';
-  return JSON.stringify([constraints, platforms, volumeDrivers, networkDrivers, logDriver, encryption, swarmNetworks]);
+  if (specified === 0 && logDriver === undefined && !encryption && !swarmNetworks && !usesDataPath) return '';
+  const networks = [networkDrivers, encryption, swarmNetworks, usesDataPath];
+  return JSON.stringify([constraints, platforms, volumeDrivers, logDriver, networks]);
 }
 
-type NetworkRequirements = Pick<Requirements, 'networkDrivers' | 'encryption' | 'swarmNetworks'>;
+/** Returns requirements that also accept the nodes with these conditions. */
+export function tolerating(requirements: Requirements, tolerated: readonly ConditionType[]): Requirements {
+  if (tolerated.length === 0) return requirements;
+  return { ...requirements, tolerated, nodeKey: `${requirements.nodeKey} ${tolerated.join(' ')}` };
+}
 
-const noNetworks: NetworkRequirements = { networkDrivers: none, encryption: false, swarmNetworks: false };
+type NetworkRequirements = Pick<Requirements, 'networkDrivers' | 'encryption' | 'swarmNetworks' | 'usesDataPath'>;
+
+const noNetworks: NetworkRequirements = {
+  networkDrivers: none,
+  encryption: false,
+  swarmNetworks: false,
+  usesDataPath: false,
+};
 
 /** Returns the requirements of a template's networks. They can be cached, because a network's spec never changes. */
 export function networkRequirements(view: View, template: TaskTemplate): NetworkRequirements {
@@ -185,6 +201,7 @@ export function networkRequirements(view: View, template: TaskTemplate): Network
   return {
     networkDrivers: flatMapShared(named, (network) => (isOverlay(network) ? none : [network.Spec.Driver ?? ''])),
     swarmNetworks: named.length > 0,
+    usesDataPath: [...named, ...ingress].some(isOverlay),
     encryption: [...named, ...ingress].some(({ Spec }) => isEncrypted(Spec)),
   };
 }

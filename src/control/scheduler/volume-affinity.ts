@@ -1,5 +1,7 @@
 import { type Instant, unreachable } from '../../base/index.ts';
 import {
+  conditionTraits,
+  describeConditions,
   describeVolumes,
   formatDuration,
   isTerminal,
@@ -14,7 +16,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { evictionPauseEnd } from '../eviction-pause/index.ts';
-import { isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
+import { blockingConditions, isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
 import { findDeclaredSite, findStartingSite, findVolumeSite } from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
@@ -115,6 +117,10 @@ function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePl
   }
   // The node either reconnects or is marked down within a few heartbeats.
   if (node.Status.State !== 'ready') return { kind: 'await-node', site, reason: 'node is reconnecting' };
+  // An attempt that is bound to fail would use up the task's restart attempts.
+  const conditions = blockingConditions(node, request.requirements);
+  if (conditions.some(({ Type }) => !conditionTraits[Type].mayStartTasks))
+    return { kind: 'await-node', site, reason: describeConditions(conditions) };
 
   const predecessors = [...view.tasksOfSlot(service.ID, slot)].filter((task) => occupies(task, node));
   // A start delay is not enough to keep two tasks out of one directory. It does not cover a task whose node was down
@@ -170,15 +176,18 @@ function findRejoinedHost(view: View, site: VolumeSite, { candidateOf, request }
   return view
     .byName('node', hostnameOf(view, site))
     .map(({ ID }) => candidateOf(ID))
-    .find((candidate) => candidate !== undefined && rejectionReasons(candidate, request).length === 0);
+    .find(
+      (candidate) =>
+        candidate !== undefined && rejectionReasons(candidate, request).every(({ filter }) => filter === 'condition'),
+    );
 }
 
 /**
- * The node's state is handled separately. Disk pressure is ignored, because a database that fills its disk must not
- * restart with an empty volume elsewhere.
+ * The node's state and conditions are handled separately. A condition never moves a task, because a database that fills
+ * its disk must not restart with an empty volume elsewhere.
  */
 function appliesToVolumeNode({ filter }: Reason): boolean {
-  return filter !== 'ready' && filter !== 'disk';
+  return filter !== 'ready' && filter !== 'condition';
 }
 
 function joinReasons(reasons: readonly Reason[]): string {

@@ -5,6 +5,12 @@
  * creation is conditional on the service's version.
  */
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
+export {
+  blockingConditions,
+  type ConditionNeeds,
+  cachedToleratedConditions,
+  toleratedConditions,
+} from './conditions.ts';
 export { isDirty } from './dirty.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';

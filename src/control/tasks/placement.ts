@@ -22,6 +22,7 @@ export function placementChanged(before: Node | undefined, after: Node | undefin
     before?.Description !== after?.Description ||
     before?.Status.State !== after?.Status.State ||
     before?.Status.Addr !== after?.Status.Addr ||
+    before?.Internal.IsIsolated !== after?.Internal.IsIsolated ||
     before?.Internal.Role !== after?.Internal.Role
   );
 }

@@ -223,5 +223,5 @@ function needsRestart(view: View, service: Service, upToDate: readonly Task[]): 
 
 function mayReplace(view: View, service: Service, key: SlotKey): boolean {
   const { slotRef } = parseSlotKey(key);
-  return slotRef.kind === 'slot' || mayUpdateGlobal(service, view.get('node', slotRef.nodeId));
+  return slotRef.kind === 'slot' || mayUpdateGlobal(view, service, view.get('node', slotRef.nodeId));
 }

@@ -1,5 +1,6 @@
 import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
+import { conditionsOf, nameOf, unreachablePeersOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
 import { serviceMetrics } from './service-metrics.ts';
@@ -12,6 +13,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
   const { log, nodes, tasks, objects, sessions } = manager.stats();
   return [
     gauge('ruche_nodes', 'Number of nodes by state', byNodeState(nodes)),
+    ...conditionMetrics(manager.view()),
     gauge('ruche_tasks', 'Number of tasks by observed state, including task history', byTaskState(tasks)),
     gauge(
       'ruche_objects',
@@ -44,6 +46,25 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     durations('ruche_raft_sync_seconds', 'Time taken to write and sync the Raft log to disk', metrics.syncs.latency),
     gauge('ruche_raft_leader', 'Whether this manager is the leader', manager.leadership().role === 'leader'),
     ...(log === undefined ? [] : raftMetrics(log)),
+  ];
+}
+
+function conditionMetrics(view: View): Metric[] {
+  const conditions = [...view.find('node', 'has', 'conditions')].flatMap((node) =>
+    conditionsOf(node).map(({ Type }) => ({
+      labels: { node_id: node.ID, node: nameOf('node', node), condition: Type },
+      value: 1,
+    })),
+  );
+  const peers = Array.from(view.find('node', 'has', 'unreachablePeers'), (node) => {
+    const ready = (unreachablePeersOf(node)?.Nodes ?? []).filter(
+      (id) => view.get('node', id)?.Status.State === 'ready',
+    );
+    return { labels: { node_id: node.ID, node: nameOf('node', node) }, value: ready.length };
+  });
+  return [
+    gauge('ruche_node_condition', 'Has a series for each current condition of a node', conditions),
+    gauge('ruche_node_unreachable_peers', 'Number of ready nodes that a node cannot reach on the data path', peers),
   ];
 }
 

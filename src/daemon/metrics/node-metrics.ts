@@ -46,11 +46,7 @@ function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Me
   const free = Array.from(usage, ([path, { freeBytes }]) => ({ labels: { path }, value: freeBytes }));
   const size = Array.from(usage, ([path, { totalBytes }]) => ({ labels: { path }, value: totalBytes }));
   return [
-    gauge(
-      'ruche_disk_pressure',
-      'Whether this node is low on disk space and accepts no new tasks',
-      pressure !== undefined,
-    ),
+    gauge('ruche_disk_pressure', 'Whether this node is low on disk space', pressure !== undefined),
     gauge('ruche_disk_free_bytes', 'Free space on the file system of each data directory', free),
     gauge('ruche_disk_size_bytes', 'Size of the file system of each data directory', size),
   ];

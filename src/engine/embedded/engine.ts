@@ -81,6 +81,8 @@ export interface EmbeddedEngine extends LocalEngine {
     timeoutMs: number,
     options?: { readonly input?: string; readonly maxOutputBytes?: number },
   ): Promise<ProgramResult>;
+  /** Rejects if runc or conmon cannot be run, or does not exit within the timeout. */
+  checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
   openBuilder(images: Images, directory: string): Promise<Builder>;
   /** The live counters of the log drivers that have a collector. */
@@ -370,6 +372,14 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     options: { readonly input?: string; readonly maxOutputBytes?: number } = {},
   ): Promise<ProgramResult> {
     return this.#context.launcher.run(file, args, timeoutMs, options);
+  }
+
+  async checkRuntime(timeoutMs: number): Promise<void> {
+    const { host, launcher } = this.#context;
+    for (const tool of [host.runcPath, host.conmonPath]) {
+      const { code, stderr } = await launcher.run(tool, ['--version'], timeoutMs);
+      if (code !== 0) throw embeddedError('engine-tool-failed', { tool, reason: stderr.trim() || `exit code ${code}` });
+    }
   }
 
   async openBuilder(images: Images, directory: string): Promise<Builder> {

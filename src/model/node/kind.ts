@@ -1,20 +1,25 @@
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
-import { diskPressureOf } from './disk-pressure.ts';
+import { conditionsOf, describeConditions, fixConditions, unreachablePeersOf } from './conditions.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has'> = {
   level: LEVEL_0_2,
+  features: ({ Internal }) => (Internal.IsIsolated ? [{ name: 'the isolation of a node', level: LEVEL_0_3 }] : []),
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     // Few nodes have these properties, and frequent requests need to find them.
-    has: ({ Description, ManagerStatus }) => {
-      const hasConflicts = (Description?.Internal?.ConflictingPorts?.length ?? 0) > 0;
-      if (ManagerStatus === undefined) return hasConflicts ? 'portConflicts' : undefined;
-      return hasConflicts ? ['managerStatus', 'portConflicts'] : 'managerStatus';
+    has: (node) => {
+      const { ConflictingPorts = [] } = node.Description?.Internal ?? {};
+      const keys: string[] = [];
+      if (node.ManagerStatus !== undefined) keys.push('managerStatus');
+      if (ConflictingPorts.length > 0) keys.push('portConflicts');
+      if (unreachablePeersOf(node) !== undefined) keys.push('unreachablePeers');
+      if (conditionsOf(node).length > 0) keys.push('conditions');
+      return keys.length > 1 ? keys : keys[0];
     },
   },
   present: (node, apiMinor) => toApiObject(nodeApiSchema, node, apiMinor),
@@ -24,6 +29,7 @@ export const nodeKind: Kind<Node, 'has'> = {
       ...changedAttribute('role', before.Spec.Role, after.Spec.Role),
       ...changedAttribute('state', before.Status.State, after.Status.State),
       ...changedAttribute('diskpressure', diskPressureAttribute(before), diskPressureAttribute(after)),
+      ...conditionAttributes(before, after),
       ...changedAttribute('leader', leaderAttribute(before), leaderAttribute(after)),
       ...changedAttribute('reachability', before.ManagerStatus?.Reachability, after.ManagerStatus?.Reachability),
     }),
@@ -31,7 +37,23 @@ export const nodeKind: Kind<Node, 'has'> = {
 };
 
 function diskPressureAttribute(node: Node): string {
-  return String(diskPressureOf(node) !== undefined);
+  return String(node.Description?.Internal?.DiskPressure !== undefined);
+}
+
+/** Returns the old and new condition types if they changed, with the cause and the fix of the new ones. */
+function conditionAttributes(before: Node, after: Node): Readonly<Record<string, string>> {
+  const types = (node: Node) =>
+    conditionsOf(node)
+      .map(({ Type }) => Type)
+      .join(',') || 'none';
+  const changed = changedAttribute('conditions', types(before), types(after));
+  const conditions = conditionsOf(after);
+  if (types(before) === types(after) || conditions.length === 0) return changed;
+  return {
+    ...changed,
+    'conditions.message': describeConditions(conditions),
+    'conditions.fix': fixConditions(conditions),
+  };
 }
 
 function leaderAttribute({ ManagerStatus }: Node): string | undefined {

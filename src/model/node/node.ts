@@ -5,6 +5,7 @@ import { always, int64, list, map, string, stringEnum, struct } from '../json/sc
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
+import type { NodeCondition } from './conditions.ts';
 
 export const nodeSpecSchema = struct('NodeSpec', {
   Name: string(),
@@ -59,8 +60,18 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly OverlayUnsupported?: true;
     /** Set while the node is low on disk space. It accepts no new tasks. */
     readonly DiskPressure?: DiskPressure;
+    /** What else the node cannot do. Read it with `conditionsOf`. */
+    readonly Conditions?: readonly NodeCondition[];
+    readonly UnreachablePeers?: UnreachablePeers;
   };
 };
+
+/** The nodes that do not respond to a node's probes on the data path. The report never counts against those nodes. */
+export interface UnreachablePeers {
+  readonly Nodes: readonly NodeId[];
+  /** Whether none of the probed nodes responds. */
+  readonly ReachesNone: boolean;
+}
 
 /** The directory whose file system is nearly full. The amount is omitted, because every change is a Raft write. */
 export interface DiskPressure {
@@ -117,6 +128,8 @@ export interface NodeInternal extends InternalMeta {
   readonly SessionOwner?: NodeId;
   /** Set when the node has announced that it leaves the swarm. It can then be removed before it is marked down. */
   readonly HasLeft?: true;
+  /** Set by the leader while the node's own report shows that its data path is broken. */
+  readonly IsIsolated?: true;
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */

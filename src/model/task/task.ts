@@ -124,9 +124,13 @@ export function creationTime({ CreatedAt, Internal }: Task, offsetMs = 0): Insta
 /** The status messages of tasks that ended because of their node. Nothing is wrong with such a task itself. */
 export const interruptionMessages = {
   constraints: 'task rejected by constraint enforcer',
+  /** Written by version 0.2.0. */
   diskPressure: 'task rejected because of disk pressure',
   reboot: 'the host restarted',
 } as const;
+
+/** The status message of a task that the leader replaced because its node could not start it. */
+export const MOVED_MESSAGE = 'moved to another node because of a node condition';
 
 /** Reports whether a task exited or failed to start, as opposed to being stopped, evicted or killed by a reboot. */
 export function endedOnItsOwn({ Status: { State, Message } }: Task): boolean {

@@ -11,7 +11,7 @@ import type { RelayConfig } from '../ports/backends.ts';
  * A daemon only uses a netd of its own version, so the protocol may change freely. The exceptions are `hello` and
  * `start-successor`, which any daemon uses to replace any older netd.
  */
-export type NetdRequest = UpdateRecords | BindPorts | Listen | StartSuccessor;
+export type NetdRequest = UpdateRecords | BindPorts | Listen | Ping | StartSuccessor;
 
 /** Updates the records from which DNS queries are answered. */
 export interface UpdateRecords {
@@ -37,6 +37,11 @@ export interface BindPorts {
 /** Takes over the previous netd's sockets and opens any that are missing. */
 export interface Listen {
   readonly kind: 'listen';
+}
+
+/** Does nothing. The response shows that netd is not stuck. */
+export interface Ping {
+  readonly kind: 'ping';
 }
 
 /** Starts a new netd. The daemon then configures it, and it takes over the sockets. */

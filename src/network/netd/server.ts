@@ -97,6 +97,8 @@ export class NetdServer {
         await this.#takeOver();
         for (const service of Object.values(this.#services)) await service.listen();
         return [];
+      case 'ping':
+        return [];
       case 'start-successor':
         await this.#startSuccessor(request.program);
         return [];

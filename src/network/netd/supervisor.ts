@@ -54,6 +54,8 @@ export class NetdSupervisor {
   #startedAt = Number.NEGATIVE_INFINITY;
   readonly #backoff = new Backoff(RETRY_BACKOFF);
   #cancelRetry: Cancel | undefined;
+  /** The error of the last `configure`, if it failed. */
+  #failure: unknown;
   readonly #mutex = new Semaphore(1);
 
   constructor(options: NetdSupervisorOptions) {
@@ -74,12 +76,24 @@ export class NetdSupervisor {
     try {
       await this.#mutex.run(() => this.#configure());
       this.#backoff.reset();
+      this.#failure = undefined;
     } catch (error) {
+      this.#failure = error;
       this.#cancelRetry?.();
       const delayMs = this.#backoff.next();
       if (this.#config !== undefined) this.#cancelRetry = this.#options.clock.after(delayMs, () => this.#reconfigure());
       throw error;
     }
+  }
+
+  /**
+   * Rejects if netd is needed and cannot be configured or does not respond. A netd that does not respond loses its
+   * connection and is then replaced.
+   */
+  async check(): Promise<void> {
+    if (this.#config === undefined) return;
+    if (this.#failure !== undefined) throw this.#failure;
+    await this.#mutex.run(async () => await this.#connection?.request({ kind: 'ping' }));
   }
 
   /** Like `configure`, but does not start DNS, whose address may not exist yet. Returns the ports that are in use. */
@@ -101,6 +115,7 @@ export class NetdSupervisor {
   /** Disconnects from netd and leaves it running. */
   close(): void {
     this.#config = undefined;
+    this.#failure = undefined;
     this.#cancelRetry?.();
     const connection = this.#connection;
     this.#connection = undefined;

@@ -48,6 +48,11 @@ export class PeerMonitor {
     return this.#unreachable;
   }
 
+  /** Whether there are peers and none of them responds. */
+  get reachesNone(): boolean {
+    return this.#peers.size > 0 && this.#unreachable.size === this.#peers.size;
+  }
+
   /** Sets the nodes to probe. An empty map stops the monitor. */
   setPeers(peers: ReadonlyMap<NodeId, readonly ProbePath[]>): void {
     for (const id of this.#peers.keys()) {

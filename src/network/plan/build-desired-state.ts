@@ -296,7 +296,8 @@ const buildLocalTask = memoize(
 
 const buildRemoteNode = memoize((node: NodeInNetwork, isEncrypted: boolean): RemoteEndpoint | undefined => {
   const destination = vxlanDestination(node, isEncrypted);
-  return destination === undefined ? undefined : { addresses: node.Addresses, node: destination };
+  if (destination === undefined) return undefined;
+  return { addresses: node.Addresses, node: destination, ...(!node.OverlayUnsupported && { nodeId: node.ID }) };
 });
 
 const buildRemoteTask = memoize(

@@ -171,7 +171,7 @@ export interface RemoteEndpoint {
   readonly node: string;
   /** Set for tasks only: the addresses of the task's node on the network. */
   readonly gateway?: readonly string[];
-  /** Set for tasks only: the ID of the task's node. */
+  /** The ID of the task's node, or of the node itself. It is absent for a node that cannot join overlay networks. */
   readonly nodeId?: NodeId;
   /** Set for a task that gets no new connections and whose node does not respond to probes. */
   readonly isUnreachable?: true;

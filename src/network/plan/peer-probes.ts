@@ -24,22 +24,31 @@ export function probeSnatRules({ nodeAddresses }: DesiredNetwork): readonly stri
   return nodeAddresses.filter(isIpv4).map((address) => `${PROBE_MATCH} snat ip to ${stripPrefixLength(address)}`);
 }
 
-/** Returns the paths to each node that runs tasks on this node's networks. */
+/** A node probes at least this many peers if it knows them, so that it can tell its own faults from those of a peer. */
+const MIN_PEERS = 8;
+
+/** Returns the paths to each node that runs tasks on this node's networks, and to a few other nodes on them. */
 export function probePaths({ networks, hostRoutes = [] }: DesiredNetworks): ReadonlyMap<NodeId, readonly ProbePath[]> {
-  const paths = new Map<NodeId, ProbePath[]>();
+  const withTasks = new Map<NodeId, ProbePath[]>();
+  const all = new Map<NodeId, ProbePath[]>();
   for (const { nodeAddresses, remote, subnets } of networks) {
     const self = nodeAddresses.find(isIpv4);
     // The host has no route into a subnet that overlaps its own routes.
     if (self === undefined || subnets.some((subnet) => hostRoutes.some((range) => rangesOverlap(range, subnet))))
       continue;
-    for (const [nodeId, gateway] of new Map(remote.map(({ nodeId, gateway }) => [gateway && nodeId, gateway]))) {
-      const peer = gateway?.find(isIpv4);
-      if (nodeId === undefined || peer === undefined) continue;
+    const add = (paths: Map<NodeId, ProbePath[]>, nodeId: NodeId | undefined, addresses: readonly string[] = []) => {
+      const peer = addresses.find(isIpv4);
+      if (nodeId === undefined || peer === undefined) return;
       const path = { peer: stripPrefixLength(peer), self: stripPrefixLength(self) };
       paths.set(nodeId, [...(paths.get(nodeId) ?? []), path]);
-    }
+    };
+    for (const [nodeId, gateway] of new Map(remote.map(({ nodeId, gateway }) => [gateway && nodeId, gateway])))
+      add(withTasks, nodeId, gateway);
+    const nodes = remote.filter(({ gateway }) => gateway === undefined);
+    for (const { nodeId, addresses } of nodes.slice(0, MIN_PEERS)) add(all, nodeId, addresses);
   }
-  return paths;
+  const others = [...all].filter(([nodeId]) => !withTasks.has(nodeId));
+  return new Map([...withTasks, ...others.slice(0, Math.max(0, MIN_PEERS - withTasks.size))]);
 }
 
 /**

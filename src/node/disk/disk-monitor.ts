@@ -94,7 +94,7 @@ export class DiskMonitor {
       if (pressure === undefined) log.info({ path: before?.Path }, 'disk pressure has ended');
       else {
         const fields = { path: pressure.Path, resource: pressure.Resource, ...this.#usage.get(pressure.Path) };
-        log.warn(fields, 'the node is under disk pressure and accepts no new tasks');
+        log.warn(fields, 'the node is under disk pressure, so new tasks go to other nodes');
       }
       onChange();
     }

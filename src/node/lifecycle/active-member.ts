@@ -15,6 +15,10 @@ import {
 } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
+import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
+import { diskCheck } from '../conditions/disk-check.ts';
+import { ConditionMonitor } from '../conditions/monitor.ts';
+import { PeerReport } from '../conditions/peer-report.ts';
 import type { MemberContext } from '../context.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
@@ -100,6 +104,8 @@ export class ActiveMember {
   readonly #roles: RoleReconciler<ManagerComponent>;
   readonly #search: ImageSearch;
   readonly #sampler: UsageSampler;
+  readonly #conditions: ConditionMonitor;
+  readonly #peerReport: PeerReport;
   readonly usage: UsageExchange;
   readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
@@ -184,6 +190,8 @@ export class ActiveMember {
       history: this.#sampler.history,
       manager: () => this.manager,
     });
+    this.#conditions = new ConditionMonitor({ ...context, onChange: () => this.#agent?.checkDescription() });
+    this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
       peers: this.#peers,
@@ -224,6 +232,8 @@ export class ActiveMember {
             dataPath: dataPathOf(advertiseHost, dataPathHost),
             network: context.node.network,
             diskPressure: disk.monitor.report.pressure,
+            conditions: active.#conditions.conditions,
+            unreachablePeers: active.#peerReport.current,
           });
         },
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
@@ -247,6 +257,7 @@ export class ActiveMember {
       });
       await agent.start();
       active.#agent = agent;
+      active.#watchConditions(agent);
     } catch (error) {
       await active.#stopControlPlane();
       await active.#disconnect();
@@ -418,6 +429,18 @@ export class ActiveMember {
     await this.#disconnect();
   }
 
+  #watchConditions(agent: Agent): void {
+    const { node, configuration } = this.#options.context;
+    const own = [configuration.stateDirectory, configuration.runDirectory];
+    this.#conditions.start([
+      ...(node.storage === undefined ? [] : [diskCheck({ own, engine: node.storage.directories })]),
+      engineCheck(node.engine),
+      ...runtimeChecks(node),
+      startsCheck(agent, this.#conditions),
+    ]);
+    this.#peerReport.start(() => agent.checkDescription());
+  }
+
   async #resign(): Promise<void> {
     const { context } = this.#options;
     if (this.role !== 'manager' || !this.#knownManagers.hasOthers) return;
@@ -429,6 +452,8 @@ export class ActiveMember {
     this.#isStopping = true;
     this.#renewer.stop();
     this.#sampler.stop();
+    this.#conditions.stop();
+    this.#peerReport.stop();
     await this.#roles.stop();
   }
 

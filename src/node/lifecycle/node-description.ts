@@ -3,9 +3,11 @@ import {
   type DataPath,
   type DiskPressure,
   featureLevels,
+  type NodeCondition,
   type NodeDescription,
   parseGenericResources,
   type RucheVersion,
+  type UnreachablePeers,
 } from '../../model/index.ts';
 import { hostRanges, MAX_RANGES, mtuAt, privateAddressFor } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
@@ -20,6 +22,8 @@ export interface InternalDetails {
   readonly network: Pick<AgentNetwork, 'status'>;
   readonly dataPath?: DataPath;
   readonly diskPressure?: DiskPressure | undefined;
+  readonly conditions?: readonly NodeCondition[];
+  readonly unreachablePeers?: UnreachablePeers | undefined;
 }
 
 /** Limits the reported port conflicts. A longer list usually means that a port range was published by mistake. */
@@ -32,10 +36,9 @@ export const rucheVersion = (version: string): RucheVersion => ({ Version: versi
  * Adds the Ruche-specific fields that managers need, including the host's addresses and routes. They can change, so
  * they are read again for each description.
  */
-export function withInternal(
-  described: Partial<NodeDescription>,
-  { version, managerAddress: ManagerAddr, network, dataPath: DataPath, diskPressure: DiskPressure }: InternalDetails,
-): Partial<NodeDescription> {
+export function withInternal(described: Partial<NodeDescription>, details: InternalDetails): Partial<NodeDescription> {
+  const { version, managerAddress: ManagerAddr, network, dataPath: DataPath, diskPressure: DiskPressure } = details;
+  const { conditions: Conditions = [], unreachablePeers: UnreachablePeers } = details;
   const TunnelKeys = network.status.tunnelKeys();
   const ConflictingPorts = network.status.portConflicts().slice(0, MAX_REPORTED_CONFLICTS);
   return {
@@ -49,6 +52,8 @@ export function withInternal(
       ...(ConflictingPorts.length > 0 && { ConflictingPorts }),
       ...(!network.status.supportsOverlay && { OverlayUnsupported: true }),
       ...(DiskPressure !== undefined && { DiskPressure }),
+      ...(Conditions.length > 0 && { Conditions }),
+      ...(UnreachablePeers !== undefined && { UnreachablePeers }),
     },
   };
 }

@@ -20,6 +20,8 @@ export interface NodeEngine {
   /** Undefined for a Docker Engine, which ships logs itself. */
   readonly logCounters?: LogShippingCounters;
   readonly network: AgentNetwork;
+  /** Rejects if the programs that run containers do not work. Undefined if they are behind the engine's API. */
+  readonly checkRuntime?: (timeoutMs: number) => Promise<void>;
   /** Sets the client that attaches standalone containers to swarm networks, or `undefined` outside a swarm. */
   readonly useAttachments?: (port: AttachmentPort | undefined) => void;
   /** Called when the daemon starts outside a swarm, so that the engine removes any leftover networks. */

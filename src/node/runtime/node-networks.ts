@@ -118,6 +118,9 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     tunnelKeys: () => tunnelKeys?.advertised,
     portConflicts: () => networks.portConflicts,
     onPortConflictsChanged: (listener) => networks.onPortConflicts(listener),
+    setupProblem: () => networks.setupProblem,
+    checkNetd: () => netd.check(),
+    unreachablePeers: () => networks.unreachablePeers(),
   };
   return { networks, status, kernel, nameServer: NAME_SERVER, run: runWithInput, list };
 }

@@ -245,6 +245,17 @@ describe('invalid messages are rejected', () => {
       'a shell command in a tunnel key',
       { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } },
     ],
+    ['an unknown condition', { Internal: { Conditions: [{ Type: 'haunted', Message: '' }] } }],
+    [
+      'an escape sequence in a condition',
+      { Internal: { Conditions: [{ Type: 'disk-stalled', Message: '\u001b[2J' }] } },
+    ],
+    ['a long condition', { Internal: { Conditions: [{ Type: 'disk-stalled', Message: 'x'.repeat(301) }] } }],
+    ['too many conditions', { Internal: { Conditions: Array(50).fill({ Type: 'disk-stalled', Message: '' }) } }],
+    [
+      'too many unreachable peers',
+      { Internal: { UnreachablePeers: { Nodes: Array(17).fill('a'), ReachesNone: true } } },
+    ],
     ['null as its disk pressure', { Internal: { DiskPressure: null } }],
     ['a disk pressure without a path', { Internal: { DiskPressure: { Path: {}, Resource: 'space' } } }],
     ['a non-object Internal field', { Internal: 'x' }],

@@ -2,10 +2,14 @@
 import {
   balancingAlgorithms,
   type ContainerId,
+  conditionTypes,
   type EndpointRecord,
   type EndpointSpec,
   isCidr,
+  isConditionMessage,
   isTunnelPublicKey,
+  MAX_CONDITION_MESSAGE,
+  MAX_UNREACHABLE_PEERS,
   meshModes,
   type NetworkId,
   type NodeDescription,
@@ -80,6 +84,12 @@ export const taskStatus = typed<TaskStatus>(
   ),
 );
 
+const conditionMessage = formatted(
+  `one line of at most ${MAX_CONDITION_MESSAGE} printable characters`,
+  isConditionMessage,
+);
+const peerId = string<NodeId>({ minLength: 1, maxLength: 64 });
+
 const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
   object(
     {},
@@ -92,6 +102,8 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       ConflictingPorts: list(text, MAX_PORT_CONFLICTS),
       OverlayUnsupported: oneOf(true),
       DiskPressure: object({ Path: shortText, Resource: oneOf('space', 'inodes') }),
+      Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
+      UnreachablePeers: object({ Nodes: list(peerId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
     },
   ),
 );

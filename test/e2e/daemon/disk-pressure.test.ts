@@ -190,7 +190,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
     test('reports the pressure and accepts no new tasks until it ends', { timeout: 240_000 }, async () => {
       expect(await workerRow()).toMatch(/^Ready Active \S+ \(disk pressure\)$/);
       const reason = `disk pressure: the file system of ${disk} is almost out of space`;
-      expect(await docker('node', 'inspect', '--format', '{{.Status.Message}}', 'worker')).toBe(reason);
+      expect(await docker('node', 'inspect', '--format', '{{.Status.Message}}', 'worker')).toContain(reason);
       expect((await fetchOnWorker(`127.0.0.1:${METRICS_PORT}/metrics`)).stdout).toContain('\nruche_disk_pressure 1\n');
       await create('late', 'busybox', ...onWorker);
       await waitForTask('late', /Pending .*disk pressure on 1 node/);
@@ -219,7 +219,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
         process.kill(worker.pid, 'SIGCONT');
       }
       await waitForTask('stuck', /^manager Running/m);
-      expect(await tasks('stuck')).toMatch(/^worker (Rejected|Failed) .*(disk pressure|no space left)/m);
+      expect(await tasks('stuck')).toMatch(/^worker (Shutdown|Rejected|Failed) .*(disk pressure|no space left)/m);
     });
   });
 });

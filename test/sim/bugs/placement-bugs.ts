@@ -64,6 +64,12 @@ export const placementBugs: readonly Bug[] = [
     seams: () => ({ loops: mapReadTemplates(withoutMounts) }),
   },
   {
+    name: 'stuck-tasks-stay',
+    description: 'tasks are not moved away from a node that cannot start them',
+    emphasizedFaults: ['startsHang'],
+    seams: () => ({ loops: withoutLoop('stuck-tasks') }),
+  },
+  {
     name: 'mistaken-labels',
     description: 'the loops treat every node as having the label disk=ssd',
     seams: () => ({

@@ -43,6 +43,7 @@ function injectFault(world: World, host: Host, fault: Fault): void {
   world.count(`fault ${kind}`);
   world.trace.record(node, `fault ${kind} ${JSON.stringify(parameters)}`);
   const duration: Micros = 'forMs' in fault ? ms(fault.forMs) : 0;
+  if (kind !== 'startsHang') host.otherFaultsUntil = Math.max(host.otherFaultsUntil, world.timeline.now + duration);
   if (isRoutine(world, fault)) host.markBusyUntil(world.timeline.now + duration);
   else host.markFaultyUntil(world.timeline.now + duration + (kind === 'loss' ? LOSS_DETECTION_TIME : 0));
   const revert = startFault(world, host, fault, duration);
@@ -128,6 +129,8 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
       return () => {
         if (host.hasPower) engine.setAvailability('up');
       };
+    case 'startsHang':
+      return host.startGate.close();
     case 'unhealthy':
       for (const container of engine.containers()) {
         const random = randomStream(world.scenario.seed, `unhealthy ${container.name} at ${world.timeline.now}`);

@@ -1,5 +1,6 @@
 import {
   compareStates,
+  conditionsOf,
   type GenericResource,
   isTerminal,
   matchesConstraints,
@@ -80,6 +81,7 @@ export function countResources(resources: readonly GenericResource[] | undefined
 export function hasCapacityFor(node: Node, usage: NodeUsage, template: TaskTemplate): boolean {
   const { Status, Spec, Description } = node;
   if (Status.State !== 'ready' || (Spec.Availability ?? 'active') !== 'active') return false;
+  if (conditionsOf(node).length > 0) return false;
   if (!matchesConstraints(parseConstraints(template.Spec.Placement?.Constraints ?? []), node)) return false;
   const { nanoCpus, generic } = reservations(template.Spec);
   if (nanoCpus > 0 && usage.nanoCpus + nanoCpus > Number(Description?.Resources?.NanoCPUs ?? 0)) return false;

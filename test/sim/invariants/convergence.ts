@@ -2,6 +2,7 @@ import { WAITING_MESSAGE } from '../../../src/control/index.ts';
 import { subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
+  conditionsOf,
   desiredReplicas,
   type EndpointRecord,
   endpointRecordKey,
@@ -37,8 +38,11 @@ export function convergence(world: World): string | undefined {
   const { lastAcknowledgedIndex } = world.ledger;
   if (view.index < lastAcknowledgedIndex)
     return `the store is at entry ${view.index}, but entry ${lastAcknowledgedIndex} was acknowledged to a client`;
-  for (const node of view.list('node'))
+  for (const node of view.list('node')) {
     if (node.Status.State !== 'ready') return `node ${node.Description?.Hostname} is ${node.Status.State}`;
+    const [condition] = conditionsOf(node);
+    if (condition !== undefined) return `node ${node.Description?.Hostname} has the condition ${condition.Type}`;
+  }
   const supportedLevel = Math.min(...[...world.hosts.values()].map(({ version }) => version.NewestLevel));
   const level = view.cluster()?.Internal.FeatureLevel;
   if (level !== supportedLevel) return `the feature level is ${level}, but all nodes support ${supportedLevel}`;

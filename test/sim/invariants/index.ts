@@ -1,6 +1,7 @@
 import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
 import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
+import { brokenNodesContained } from './broken-nodes-contained.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
@@ -71,6 +72,7 @@ export const invariants: readonly Invariant[] = [
   drainKeepsReplicas,
   downNodesEvicted,
   noStuckTask,
+  brokenNodesContained,
   updatesProgress,
   updatesMatchConfig,
   restartsMatchPolicy,

@@ -56,6 +56,7 @@ export const defaultPlan: Plan = {
     // Simulates a failed network switch, which disconnects all workers at the same time.
     { kind: 'partition', everyMs: 300_000, on: 'allWorkers', forMs: [1_000, 25_000] },
     { kind: 'renew', everyMs: 120_000, on: 'any', count: [1, 6] },
+    { kind: 'startsHang', everyMs: 200_000, on: 'any', forMs: [30_000, 120_000] },
   ],
   mixes: [
     // All faults together.

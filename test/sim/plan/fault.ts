@@ -56,6 +56,8 @@ export const faultSchema = Type.Union([
   }),
   fault('engineDown', { forMs }),
   fault('engineHangs', { forMs }),
+  /** Makes every container start hang. The engine answers all other requests, and the node keeps sending heartbeats. */
+  fault('startsHang', { forMs }),
   /** Marks this fraction of the host's health-checked containers as unhealthy. */
   fault('unhealthy', { fraction }),
   /** Drops the events that the engine emits. */

@@ -5,10 +5,13 @@ import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/
 import {
   AgentTransport,
   CertificateRenewer,
+  ConditionMonitor,
+  engineCheck,
   isManagerNow,
   KnownManagers,
   RoleReconciler,
   type RoleReconcilerOptions,
+  startsCheck,
 } from '../../../src/node/index.ts';
 import { type AgentConnection, certificateRenew, nodeRole } from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
@@ -72,6 +75,7 @@ export class Daemon {
   readonly #transport: AgentTransport;
   readonly #renewer: CertificateRenewer;
   readonly #roles: RoleReconciler<SimulatedComponent>;
+  readonly #conditions: ConditionMonitor;
   #component: SimulatedComponent | undefined;
   #agent: Agent | undefined;
   #remoteConnection: AgentConnection | undefined;
@@ -95,6 +99,11 @@ export class Daemon {
       requestCertificate: () => this.#requestCertificate(),
     });
     this.#roles = this.#createRoleReconciler();
+    this.#conditions = new ConditionMonitor({
+      clock: this.#clock,
+      log,
+      onChange: () => this.#agent?.checkDescription(),
+    });
   }
 
   get threads(): readonly Process[] {
@@ -118,6 +127,7 @@ export class Daemon {
     this.#roles.freeze();
     await this.#agent?.stop();
     this.#renewer.stop();
+    this.#conditions.stop();
     await this.#roles.stop();
   }
 
@@ -126,6 +136,7 @@ export class Daemon {
     await Promise.allSettled([this.#started]);
     this.#isStopping = true;
     this.#renewer.stop();
+    this.#conditions.stop();
     await this.#roles.stop();
     await this.#agent?.leave();
   }
@@ -138,8 +149,10 @@ export class Daemon {
 
   async #start(): Promise<void> {
     await this.#roles.start(this.#options.bootstrap);
-    this.#agent = this.#createAgent();
+    const engine = this.#connectEngine();
+    this.#agent = this.#createAgent(engine);
     await this.#agent.start();
+    this.#conditions.start([engineCheck(engine), startsCheck(this.#agent, this.#conditions)]);
     this.#renewer.check();
   }
 
@@ -232,8 +245,16 @@ export class Daemon {
     this.#renewIfPending();
   }
 
-  #createAgent(): Agent {
-    const { host, random, seams, log, onRemoved, onStopping } = this.#options;
+  #connectEngine(): EngineLink {
+    const { host, seams, onStopping } = this.#options;
+    return new EngineLink(seams.engine(host.engine), this.process, host, (id) => {
+      const taskId = taskIdOf(host.engine.container(id)?.inspect().Config.Labels);
+      if (taskId !== undefined) onStopping(taskId);
+    });
+  }
+
+  #createAgent(engine: EngineLink): Agent {
+    const { host, random, seams, log, onRemoved } = this.#options;
     const { process } = this;
     return createAgent({
       nodeId: host.nodeId,
@@ -241,17 +262,17 @@ export class Daemon {
       clock: this.#clock,
       random,
       log,
-      engine: new EngineLink(seams.engine(host.engine), process, host.eventFilter, (id) => {
-        const taskId = taskIdOf(host.engine.container(id)?.inspect().Config.Labels);
-        if (taskId !== undefined) onStopping(taskId);
-      }),
+      engine,
       transport: this.#transport,
       network: host.loadBalancers.createAgentNetwork(process, random, (records) => {
         host.endpointRecords = records;
       }),
       onClusterInfo: (info) => this.#onClusterInfo(info),
       onRemoved,
-      extendDescription: () => ({ Internal: { Ruche: host.version } }),
+      extendDescription: () => {
+        const Conditions = this.#conditions.conditions;
+        return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }) } };
+      },
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });

@@ -9,11 +9,17 @@ import type {
 } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
 import type { Process } from '../virtual/index.ts';
+import type { StartGate } from './start-gate.ts';
 
 /** Controls whether a host's engine events are dropped. Set by the `engineDropsEvents` fault. */
 export interface EventFilter {
   isDropping: boolean;
   readonly onDropped: () => void;
+}
+
+interface EngineFaults {
+  readonly eventFilter: EventFilter;
+  readonly startGate: StartGate;
 }
 
 /**
@@ -26,9 +32,16 @@ export class EngineLink implements Engine {
   readonly #engine: Engine;
   readonly #process: Process;
   readonly #eventFilter: EventFilter;
+  readonly #startGate: StartGate;
   readonly #onStopping: (id: ContainerId) => void;
 
-  constructor(engine: Engine, process: Process, eventFilter: EventFilter, onStopping: (id: ContainerId) => void) {
+  constructor(
+    engine: Engine,
+    process: Process,
+    { eventFilter, startGate }: EngineFaults,
+    onStopping: (id: ContainerId) => void,
+  ) {
+    this.#startGate = startGate;
     this.kind = engine.kind;
     this.startParallelism = engine.startParallelism;
     this.#engine = engine;
@@ -58,7 +71,12 @@ export class EngineLink implements Engine {
   }
 
   startContainer(id: ContainerId, signal: AbortSignal) {
-    return this.#process.receive(this.#engine.startContainer(id, signal));
+    const start = () => this.#process.receive(this.#engine.startContainer(id, signal));
+    if (!this.#startGate.isClosed) return start();
+    return this.#process.receive(this.#startGate.opened()).then(() => {
+      signal.throwIfAborted();
+      return start();
+    });
   }
 
   stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal) {

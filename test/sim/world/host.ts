@@ -14,6 +14,7 @@ import { describeHardware } from './hardware.ts';
 import { containerBehavior, fillRegistry } from './images.ts';
 import { healthyLink, type Link } from './link.ts';
 import { LoadBalancers } from './load-balancers.ts';
+import { StartGate } from './start-gate.ts';
 import type { DiskFaultState } from './timed-disk.ts';
 import { versionForLevel } from './versions.ts';
 
@@ -61,6 +62,7 @@ export class Host {
   agentFile = new AgentFile();
   readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
   readonly eventFilter: EventFilter;
+  readonly startGate = new StartGate();
   disk: SimulatedDisk;
   /** Offset of the host's wall clock, in milliseconds. */
   wallOffsetMs = 0;
@@ -74,6 +76,8 @@ export class Host {
   faultFreeFrom: Micros = 0;
   /** Like `faultFreeFrom`, but it ignores routine operations. */
   disruptedUntil: Micros = Number.NEGATIVE_INFINITY;
+  /** Like `faultFreeFrom`, but it ignores `startsHang`. */
+  otherFaultsUntil: Micros = 0;
   /** True from `swarm leave` until the host's node has been removed. */
   isLeaving = false;
   readonly #timeline: Timeline;

@@ -94,6 +94,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
     network,
+    checkRuntime: (timeoutMs) => engine.checkRuntime(timeoutMs),
     useAttachments: (port) => containers.useAttachments(port),
     onNoSwarm: () => containers.onNoSwarm(),
     close: async () => {

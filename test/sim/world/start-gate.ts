@@ -1,0 +1,23 @@
+/** Holds up the container starts of a host while a `startsHang` fault lasts. */
+export class StartGate {
+  #faults = 0;
+  #waiting: Array<() => void> = [];
+
+  get isClosed(): boolean {
+    return this.#faults > 0;
+  }
+
+  /** Begins a fault, and returns the function that ends it. */
+  close(): () => void {
+    this.#faults++;
+    return () => {
+      this.#faults--;
+      if (!this.isClosed) for (const resume of this.#waiting.splice(0)) resume();
+    };
+  }
+
+  /** Resolves when all faults have ended. */
+  opened(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+}
