@@ -4,6 +4,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
 const SLOWEST = [
   'conformance/differential',
+  'chaos/node-faults',
   'chaos/daemon-kill',
   'demos/demo-updates',
   'demos/examples',

@@ -8,6 +8,7 @@ import type {
   NodeId,
   NodeNetworkAttachment,
   NodeRole,
+  OwnHealth,
   SwarmInitRequest,
   SwarmJoinRequest,
   SwarmSpec,
@@ -116,6 +117,8 @@ export interface SwarmControl {
   membership(): SwarmMembership;
   /** Returns access to the cluster state, or `undefined` unless this node is a running manager. */
   manager(): ManagerPort | undefined;
+  /** Returns what this node has found out about itself, which the cluster may have been unable to store. */
+  ownHealth?(): OwnHealth | undefined;
   /** Creates a swarm with this node as its only manager. Resolves with the node ID once the manager is serving. */
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
   /** Makes this node the only manager, keeping its copy of the cluster state. Resolves with the node ID. */

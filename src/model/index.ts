@@ -202,7 +202,9 @@ export {
   MAX_CONDITION_MESSAGE,
   MAX_UNREACHABLE_PEERS,
   type NodeCondition,
+  type OwnHealth,
   unreachablePeersOf,
+  withOwnHealth,
 } from './node/conditions.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';

@@ -9,9 +9,11 @@ import {
   type ManagerProbe,
   type Node,
   nameOf,
+  type OwnHealth,
   restartPolicy,
   type Service,
   unreachablePeersOf,
+  withOwnHealth,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { json } from '../http/response.ts';
@@ -36,7 +38,7 @@ export function statusOperation({ swarm }: ApiPorts): Operation {
     response: statusSchema,
     route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal }) => {
       const hasQuorum = await tryCatchUp(swarm, signal);
-      return json(await clusterStatus(requireManager(swarm), hasQuorum, signal));
+      return json(await clusterStatus(requireManager(swarm), hasQuorum, signal, swarm.ownHealth?.()));
     }),
   };
 }
@@ -46,11 +48,12 @@ export async function clusterStatus(
   manager: ManagerPort,
   hasQuorum: boolean,
   signal: AbortSignal,
+  own?: OwnHealth,
 ): Promise<ClusterStatus> {
   const Quorum = quorumStatus(manager, hasQuorum ? undefined : await manager.probeManagers(signal));
   const { Services, Rollouts } = await serviceStatuses(manager);
   const view = manager.view();
-  const nodes = Array.from(view.list('node'), summarizeNode);
+  const nodes = Array.from(view.list('node'), (node) => summarizeNode(withOwnHealth(node, own)));
   const Attention = nodes.filter(
     (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
   );

@@ -1,3 +1,4 @@
+import type { NodeId } from '../ids.ts';
 import type { DiskPressure, Node, UnreachablePeers } from './node.ts';
 
 /** How the cluster treats one type of node condition. See docs/checklists/new-node-condition.md. */
@@ -113,6 +114,21 @@ export function isConditionMessage(text: string): boolean {
 
 function hasValidMessage(condition: Partial<NodeCondition> | null): condition is NodeCondition {
   return typeof condition?.Message === 'string' && isConditionMessage(condition.Message);
+}
+
+/** The conditions that a node has at this moment, according to itself. */
+export interface OwnHealth {
+  readonly nodeId: NodeId;
+  readonly conditions: readonly NodeCondition[];
+  readonly diskPressure: DiskPressure | undefined;
+}
+
+/** Adds the local node's conditions to its stored object. A sole manager with a broken disk cannot store them. */
+export function withOwnHealth(node: Node, own: OwnHealth | undefined): Node {
+  if (own?.nodeId !== node.ID || (own.conditions.length === 0 && own.diskPressure === undefined)) return node;
+  const { conditions: Conditions, diskPressure: DiskPressure } = own;
+  const Internal = { ...node.Description?.Internal, Conditions, ...(DiskPressure && { DiskPressure }) };
+  return { ...node, Description: { ...node.Description, Internal } };
 }
 
 const ISOLATED: NodeCondition = {

@@ -4,7 +4,7 @@ import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import { isUnlistedRejection } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
-import type { ClusterId, Node, NodeId, NodeRole, Task } from '../../model/index.ts';
+import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
 import {
   agentTransport,
   certificateRenew,
@@ -315,6 +315,11 @@ export class ActiveMember {
   /** The longest time that a task on this node may take to stop, in milliseconds. */
   get longestStopGraceMs(): number {
     return this.#agent?.longestStopGraceMs() ?? 0;
+  }
+
+  get health(): OwnHealth {
+    const diskPressure = this.#disk?.monitor.report.pressure;
+    return { nodeId: this.#member.nodeId, conditions: this.#conditions.conditions, diskPressure };
   }
 
   report(): MemberReport {

@@ -21,7 +21,7 @@ import {
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
-import type { Cluster, Node, NodeId, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
+import type { Cluster, Node, NodeId, OwnHealth, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
@@ -109,6 +109,10 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
   /** Returns the member's status for metrics and readiness checks, or `undefined` if no member is running. */
   report(): MemberReport | undefined {
     return this.#supervisor.member?.report();
+  }
+
+  ownHealth(): OwnHealth | undefined {
+    return this.#supervisor.member?.health;
   }
 
   /** Returns the local manager once it has loaded the cluster state. */
