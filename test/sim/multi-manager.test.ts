@@ -58,6 +58,7 @@ test.each([
   ['removed-while-offline', 'branch removed node rejoined'],
   ['retained-tasks', 'branch job completed'],
   ['two-leaders', 'branch node lost its manager'],
+  ['broken-node', 'branch stuck task moved'],
   ['lost-rack', 'log many nodes were lost at once; task eviction is paused'],
 ])('holds all invariants in the %s plan', async (name, expectedCounter) => {
   const plan = namedPlans.find((candidate) => candidate.name === name) ?? expect.unreachable('no such plan');

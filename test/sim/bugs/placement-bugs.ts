@@ -1,5 +1,6 @@
 import type { Node, NodeId, Task, TaskTemplate } from '../../../src/model/index.ts';
 import type { Assign, Change, Changed, View } from '../../../src/store/index.ts';
+import { brokenNodePlan } from '../plan/named-plans.ts';
 import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
 import {
@@ -66,8 +67,8 @@ export const placementBugs: readonly Bug[] = [
   {
     name: 'stuck-tasks-stay',
     description: 'tasks are not moved away from a node that cannot start them',
-    emphasizedFaults: ['startsHang'],
-    seams: () => ({ loops: withoutLoop('stuck-tasks') }),
+    plan: brokenNodePlan,
+    seams: () => ({ serviceLoops: withoutLoop('stuck-tasks') }),
   },
   {
     name: 'mistaken-labels',

@@ -35,6 +35,22 @@ const job: ServiceParams = {
   ...{ condition: 'on-failure', restartDelayMs: 500, maxAttempts: 0, graceMs: 0, milliCpus: 0 },
 };
 
+const { constraint: _constraint, concurrent: _concurrent, ...jobSettings } = job;
+const web: ServiceParams = { ...jobSettings, mode: 'replicated', image: 'steady:1', replicas: 8, condition: 'any' };
+
+/** A worker sends heartbeats, but it starts no container for longer than the invariants let a task wait. */
+export const brokenNodePlan: Plan = {
+  ...basePlan,
+  name: 'broken-node',
+  cluster: { ...withWorkers(3), managers: 1 },
+  faultPhaseMs: 120_000,
+  workload: { everyMs: 5_000, services: 0 },
+  events: [
+    faultAt(1, { kind: 'startsHang', node: 'worker1', forMs: 115_000 }),
+    { atMs: 10_000, request: { kind: 'create', service: 'web', defaultSpec: web } },
+  ],
+};
+
 /** Only routine operations, so that `lifecycle-restarts-nothing` applies throughout the run. */
 export const lifecyclePlan: Plan = {
   ...basePlan,
@@ -138,4 +154,5 @@ export const namedPlans: readonly Plan[] = [
     cluster: withWorkers(5),
     events: [faultAt(10, { kind: 'powerLoss', node: 'manager1,worker1,worker2,worker3', forMs: 45_000 })],
   },
+  brokenNodePlan,
 ];
