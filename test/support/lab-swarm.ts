@@ -49,6 +49,11 @@ export class LabSwarm {
     }
   }
 
+  /** Takes over a lab that is already running, such as one that another version of Ruche has started. */
+  static async attach(name: string): Promise<LabSwarm> {
+    return new LabSwarm(await findLab(name));
+  }
+
   async down(): Promise<void> {
     const { daemon, dockerd } = this.#docker ?? {};
     const failures: unknown[] = [];

@@ -1,0 +1,182 @@
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { engineVersion } from '../../../src/api/index.ts';
+import type { Node, Task } from '../../../src/model/index.ts';
+import { apiCallOk } from '../../support/api-call.ts';
+import { run, succeed } from '../../support/command.ts';
+import { lab } from '../../support/lab.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { bundleWithChanges, NEXT_VERSION, type SourceChange } from '../../support/next-version.ts';
+import { buildPreviousRelease, hasPreviousRelease, PREVIOUS_RELEASE } from '../../support/previous-release.ts';
+import { skipUnless } from '../../support/skip.ts';
+import { Traffic, waitForConvergence } from '../../support/traffic/traffic.ts';
+
+const REPLICAS = 4;
+const SERVICE_LABEL = 'ruche.test.policy';
+const CONTAINER_LABEL = 'ruche.test.option';
+
+/** The new features of this test. Two entries in the registry are all that the new version gets. */
+const newLabels: SourceChange = {
+  file: /\/labels\/registry\.ts$/,
+  from: 'export const labelRegistry = {',
+  to: `export const labelRegistry = {
+    '${SERVICE_LABEL}': { scope: 'service', type: booleanType, level: 2, privilege: 'none' },
+    '${CONTAINER_LABEL}': { scope: 'container', type: booleanType, level: 2, privilege: 'security-options' },`,
+};
+
+interface Release {
+  readonly version: string;
+  readonly program: string;
+}
+
+let directory: string;
+let oldRelease: Release;
+let newRelease: Release;
+
+/** A lab that starts with the previous release. It is removed when the test ends. */
+async function startOldCluster(managers: number, workers: number) {
+  const name = `upgrade${managers}-${process.pid}`;
+  const runLab = ({ program }: Release, ...args: string[]) =>
+    succeed(process.execPath, [program, 'lab', ...args, '--lab', name], { timeoutMs: 180_000 });
+  onTestFinished(async () => void (await lab(['down', '--lab', name])), 60_000);
+  await runLab(oldRelease, 'up', '--managers', String(managers), '--workers', String(workers), '--memory', '1g');
+  const swarm = await LabSwarm.attach(name);
+  const environment = (host: string) => ({ env: { DOCKER_HOST: `unix://${swarm.socketOf(host)}` } });
+  const ruche = (...args: string[]) => succeed(process.execPath, [newRelease.program, ...args], environment('node1'));
+
+  /** Returns the version of a host, as one manager knows it. */
+  const versionOf = async (host: string, manager: string) => {
+    const node = (await apiCallOk(swarm.socketOf(manager), 'GET', `/nodes/${host}`)) as Node;
+    return node.Status.State === 'ready' ? node.Description?.Engine?.EngineVersion : node.Status.State;
+  };
+  return {
+    swarm,
+    runLab,
+    ruche,
+    /** Runs the docker CLI, and returns its exit code and messages. The arguments are separated by spaces. */
+    docker: (host: string, line: string) => run('docker', line.split(' '), environment(host)),
+    dockerOk: (host: string, line: string) => succeed('docker', line.split(' '), environment(host)),
+    /** Restarts a host with a release, and waits until every manager serves requests and knows the new version. */
+    async install(release: Release, host: string): Promise<void> {
+      await runLab(release, 'restart', host);
+      for (const manager of swarm.managers)
+        await expect.poll(() => versionOf(host, manager), { timeout: 60_000 }).toBe(engineVersion(release.version));
+    },
+    /** Returns the feature level that node1 reports. It must run the new release. */
+    async featureLevel(): Promise<number> {
+      const status = await apiCallOk(swarm.socketOf('node1'), 'GET', '/ruche/v1/status');
+      return (status as { readonly FeatureLevel: number }).FeatureLevel;
+    },
+  };
+}
+
+async function runningTaskIds(swarm: LabSwarm): Promise<readonly string[]> {
+  const tasks = (await apiCallOk(swarm.socketOf('node1'), 'GET', '/tasks')) as readonly Task[];
+  return tasks
+    .filter(({ Status }) => Status.State === 'running')
+    .map(({ ID }) => ID)
+    .sort();
+}
+
+const withHistory = skipUnless(
+  hasPreviousRelease(),
+  `the commit of version ${PREVIOUS_RELEASE.version} is not in this clone: run "git fetch --unshallow"`,
+);
+
+describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHistory, () => {
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
+    oldRelease = { version: PREVIOUS_RELEASE.version, program: await buildPreviousRelease() };
+    newRelease = { version: NEXT_VERSION, program: join(directory, 'ruche.mjs') };
+    await bundleWithChanges(newRelease.program, [newLabels]);
+  }, 700_000);
+  afterAll(() => rm(directory, { recursive: true, force: true }));
+
+  test('loses no request, refuses new features until it is complete, and can be undone', {
+    timeout: 600_000,
+  }, async () => {
+    const { swarm, runLab, ruche, docker, dockerOk, install, featureLevel } = await startOldCluster(3, 1);
+    const traffic = await Traffic.start(swarm, REPLICAS, 50);
+    let stopped: ReturnType<Traffic['stop']> | undefined;
+    const stopTraffic = () => (stopped ??= traffic.stop());
+    onTestFinished(async () => void (await stopTraffic()));
+    const oldLabels = `--container-label ${CONTAINER_LABEL}=true --container-label ruche.unknown=1`;
+    await dockerOk('node1', `service create -qd --no-resolve-image --name old ${oldLabels} traffic:1 sleep 86400`);
+    await waitForConvergence(swarm, 'old', 1);
+    const initialTasks = await runningTaskIds(swarm);
+
+    /** Every manager must accept a write, and the leader must start and stop a task for it. */
+    const expectWorkingManagers = async () => {
+      for (const [position, manager] of swarm.managers.entries()) {
+        const replicas = [2, 3, 1][position] ?? 1;
+        await dockerOk(manager, `service scale -d old=${replicas}`);
+        await waitForConvergence(swarm, 'old', replicas, manager);
+      }
+    };
+    const useServiceLabel = `service update -d --label-add ${SERVICE_LABEL}=true old`;
+    const useContainerLabel = `service create -qd --no-resolve-image --name new --container-label ${CONTAINER_LABEL}=true traffic:1 sleep 86400`;
+    const expectRefusal = async (remedy: string) => {
+      for (const line of [useServiceLabel, useContainerLabel])
+        expect((await docker('node1', line)).stderr).toContain(`uses Ruche 0.3 or later: ${remedy}`);
+    };
+
+    expect(await ruche('cluster', 'hold')).toContain('held at 1. Nodes can return to Ruche 0.2');
+    for (const [position, host] of swarm.hosts.entries()) {
+      await install(newRelease, host);
+      const outdated = swarm.hosts.slice(position + 1).map((each) => `${each} (${oldRelease.version})`);
+      await expectRefusal(outdated.length > 0 ? `upgrade ${outdated.join(', ')}, and then` : 'end the hold');
+      await expectWorkingManagers();
+    }
+    expect(await featureLevel()).toBe(1);
+    expect(await ruche('status')).toContain('the feature level is held');
+
+    for (const host of swarm.hosts.toReversed()) {
+      await install(oldRelease, host);
+      await expectWorkingManagers();
+    }
+
+    // The second upgrade has no hold, so the level rises with the last node.
+    await ruche('cluster', 'release');
+    for (const host of swarm.managers) await install(newRelease, host);
+    await expectRefusal(`upgrade node4 (${oldRelease.version})`);
+    await install(newRelease, 'node4');
+    await expect.poll(featureLevel).toBe(2);
+    await dockerOk('node1', useContainerLabel);
+    await waitForConvergence(swarm, 'new', 1);
+    const { stderr: warnings } = await docker('node1', useServiceLabel);
+    for (const label of [CONTAINER_LABEL, 'ruche.unknown'])
+      expect(warnings).toContain(`the container label ${label} has no effect`);
+
+    // Scaling down may have stopped the first task of the old service. No other task was replaced.
+    const finalTasks = await runningTaskIds(swarm);
+    const servedTasks = (await dockerOk('node1', 'service ps -q --no-trunc served client')).split('\n');
+    expect(servedTasks).toHaveLength(REPLICAS + 1);
+    for (const tasks of [initialTasks, finalTasks]) expect(tasks).toEqual(expect.arrayContaining(servedTasks));
+    const calls = await stopTraffic();
+    for (const { all, failures } of [calls.keepAlive, calls.new, calls.lookups]) {
+      expect(failures).toEqual([]);
+      expect(all.length).toBeGreaterThan(100);
+    }
+
+    await dockerOk('node1', 'service rollback -d old');
+    await dockerOk('node1', 'service rm old');
+    await expect(runLab(oldRelease, 'restart', 'node2')).rejects.toThrow(`install Ruche ${NEXT_VERSION} or later`);
+  });
+
+  // This manager is the leader as soon as it starts, before it has reported its version.
+  test('can be undone on a single manager', { timeout: 180_000 }, async () => {
+    const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(1, 0);
+    await ruche('cluster', 'hold');
+    await install(newRelease, 'node1');
+    await dockerOk('node1', 'swarm update --task-history-limit 4');
+    expect(await featureLevel()).toBe(1);
+    await install(oldRelease, 'node1');
+    await dockerOk('node1', 'swarm update --task-history-limit 3');
+    await install(newRelease, 'node1');
+    expect(await readFile(swarm.logOf('node1'), 'utf8')).not.toContain('feature level was raised');
+    await ruche('cluster', 'release');
+    await expect.poll(featureLevel).toBe(2);
+  });
+});

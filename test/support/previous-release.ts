@@ -1,0 +1,43 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { succeed, succeedOnline } from './command.ts';
+
+/** The release from which the upgrade test starts. */
+export const PREVIOUS_RELEASE = { version: '0.2.0', commit: 'bc2acebdacbb982db6895acc07803cc2ac41bca9' };
+
+const BUILD_TIMEOUT_MS = 600_000;
+
+/** Reports whether the repository has the release's commit. A shallow clone or a source archive does not. */
+export function hasPreviousRelease(): boolean {
+  return spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE.commit}^{commit}`]).status === 0;
+}
+
+/**
+ * Builds the previous release from the repository's history, with the dependencies of its own lock file. Returns the
+ * path of its bundle, which is cached in `node_modules/.cache`.
+ */
+export async function buildPreviousRelease(): Promise<string> {
+  const { commit } = PREVIOUS_RELEASE;
+  const program = resolve('node_modules/.cache/ruche-releases', commit, 'ruche.mjs');
+  if (existsSync(program)) return program;
+  const sources = await mkdtemp(join(tmpdir(), 'ruche-e2e-release-'));
+  try {
+    const archive = join(sources, 'sources.tar');
+    await succeed('git', ['archive', '--output', archive, commit]);
+    await succeed('tar', ['-xf', archive, '-C', sources]);
+    // The build script installs the dependencies. esbuild needs more memory than the tests allow other Go programs.
+    const options = { timeoutMs: BUILD_TIMEOUT_MS, env: { GOMEMLIMIT: '1GiB' } };
+    await succeedOnline('npm', ['--prefix', sources, 'run', 'build'], options);
+    await mkdir(dirname(program), { recursive: true });
+    // An interrupted copy must not be taken for a cached bundle.
+    const partial = `${program}.${process.pid}`;
+    await copyFile(join(sources, 'dist/ruche.mjs'), partial);
+    await rename(partial, program);
+    return program;
+  } finally {
+    await rm(sources, { recursive: true, force: true });
+  }
+}
