@@ -10,7 +10,7 @@ import { baseError, type Cancel, type Clock, type Random } from '../../../src/ba
 import { changeUnlockKey, parseCustomRoot, parseJoinToken } from '../../../src/ca/index.ts';
 import { ingressNetwork } from '../../../src/manager/bootstrap.ts';
 import type { Cluster, ClusterId, NetworkId, Node, NodeId, NodeRole, SwarmSpec } from '../../../src/model/index.ts';
-import { newId, timestamp } from '../../../src/model/index.ts';
+import { featureLevels, newId, timestamp } from '../../../src/model/index.ts';
 import type { Commit } from '../../../src/store/index.ts';
 import { MemoryManager } from './memory-manager.ts';
 
@@ -164,7 +164,7 @@ export class OneNodeSwarm implements SwarmControl {
         WorkerJoinToken: this.newJoinToken('worker'),
         ManagerJoinToken: this.newJoinToken('manager'),
         Epoch: 1,
-        FeatureLevel: 1,
+        FeatureLevel: featureLevels.NewestLevel,
       },
     };
   }
