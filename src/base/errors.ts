@@ -184,7 +184,8 @@ export function errorFromWire(value: unknown): RucheError | undefined {
     code: code as ErrorCode,
     kind,
     retryable,
-    message: message.slice(0, MAX_MESSAGE_CHARACTERS),
+    // The message reaches terminals, so only line breaks and tabs may control them.
+    message: message.slice(0, MAX_MESSAGE_CHARACTERS).replace(/(?![\t\n])[\p{Cc}\p{Bidi_Control}]/gu, ' '),
   });
 }
 

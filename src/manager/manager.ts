@@ -190,6 +190,8 @@ export class Manager {
   readonly #uptime: UptimeClock;
   readonly #contact: LeaderContact;
   readonly #remoteManagers: RemoteManagers;
+  /** Logs the nodes whose joins, sessions or messages were rejected. */
+  readonly rejections: Admission['rejections'];
   readonly #dispatcher: Dispatcher;
   readonly #unownedNodes: UnownedNodes;
   /** Renews the certificates of existing nodes. */
@@ -230,6 +232,7 @@ export class Manager {
     const managers = () => this.#remoteManagers.all();
     const certificateOptions = { ...shared, wall: options.wall ?? clock, credentials: options.credentials };
     const admission = new Admission({ ...certificateOptions, managers });
+    this.rejections = admission.rejections;
     this.#cleanups.push(() => admission.stop());
     const fence = () => ({ epoch: store.cluster()?.Internal.Epoch ?? 1, term: machine.term, index: store.index });
     const caughtUp = () => log.readBarrier();

@@ -197,7 +197,6 @@ export {
   conditionTypes,
   describeConditions,
   fixConditions,
-  isConditionMessage,
   labelConditions,
   MAX_CONDITION_MESSAGE,
   MAX_UNREACHABLE_PEERS,
@@ -207,6 +206,7 @@ export {
   withOwnHealth,
 } from './node/conditions.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
+export { dataPathAddressOf, MIN_DATA_PATH_MTU, tunnelKeyPrefix, unicastAddress } from './node/data-path.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
 export type { DiskPressure, ManagerProbe, UnreachablePeers } from './node/node.ts';
 export {

@@ -94,6 +94,8 @@ function describeType(checker: Checker, root: Type): unknown {
 /** The keywords of a JSON Schema that this dump shows. */
 interface Schema {
   readonly type?: string;
+  /** The type of a value that JSON Schema cannot describe. */
+  readonly 'x-type'?: string;
   readonly enum?: readonly unknown[];
   readonly anyOf?: readonly Schema[];
   readonly items?: Schema;
@@ -110,7 +112,7 @@ function describeSchema(schema: Schema, path: string, seen: Map<object, string>)
   if (schema.anyOf !== undefined) return { oneOf: schema.anyOf.map((member) => describeSchema(member, path, seen)) };
   if (schema.items !== undefined) return [describeSchema(schema.items, path, seen)];
   const fields = schema.properties ?? schema['x-kinds'];
-  if (fields === undefined) return schema.type ?? 'bytes';
+  if (fields === undefined) return schema.type ?? schema['x-type'] ?? 'bytes';
   const first = seen.get(fields);
   if (first !== undefined) return `same as ${first}`;
   seen.set(fields, path);

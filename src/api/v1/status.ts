@@ -23,6 +23,7 @@ import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
+import { dataPathWarnings } from './data-path-warnings.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, serviceProblems } from './problems.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
@@ -181,6 +182,7 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
   }
   if (versions.size > 1) messages.push(`nodes run different versions of Ruche: ${formatList([...versions].sort())}`);
   if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
+  messages.push(...dataPathWarnings(view));
   const networks = [...view.list('network')].flatMap((network) => {
     const [Message, Stack] = [addressWarning(view, network), stackOf(network)];
     return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };

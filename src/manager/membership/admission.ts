@@ -23,6 +23,7 @@ import { type AgentMessage, type ManagerMessage, RejectionLog, type RemoteManage
 import { storeError, type Transaction, type View } from '../../store/index.ts';
 import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
+import { withoutImitatedTunnelKeys } from '../tunnel-keys.ts';
 
 /** The limit on join attempts. Each concurrent update of the cluster object causes a retry. */
 const MAX_ATTEMPTS = 10;
@@ -94,7 +95,8 @@ export class Admission {
         const versionError = featureLevelError(cluster.Internal, rucheVersionOf(message.description));
         if (versionError !== undefined) throw versionError;
         if (attempt === 0) this.#checkRateLimit(peerAddress);
-        const node = newNode(nodeId, role, { ...message, address: message.address ?? peerAddress });
+        const description = withoutImitatedTunnelKeys(this.#options.view, nodeId, message.description);
+        const node = newNode(nodeId, role, { ...message, description, address: message.address ?? peerAddress });
         const response = await this.#admit(cluster, node, message.request);
         if (response === undefined) continue;
         log.info({ nodeId, hostname, address: peerAddress }, 'node joined');

@@ -108,7 +108,7 @@ export function unreachablePeersOf({ Description, Status }: Node): UnreachablePe
 }
 
 /** Reports whether a text is short and has no control characters or line breaks. */
-export function isConditionMessage(text: string): boolean {
+function isConditionMessage(text: string): boolean {
   return text.length <= MAX_CONDITION_MESSAGE && !/[\p{C}\p{Zl}\p{Zp}]/u.test(text);
 }
 

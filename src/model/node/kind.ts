@@ -4,13 +4,18 @@ import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
 import { conditionsOf, describeConditions, fixConditions, unreachablePeersOf } from './conditions.ts';
+import { tunnelKeyPrefix } from './data-path.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
-export const nodeKind: Kind<Node, 'has'> = {
+export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
   level: LEVEL_0_2,
   features: ({ Internal }) => (Internal.IsIsolated ? [{ name: 'the isolation of a node', level: LEVEL_0_3 }] : []),
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
+    tunnelKeyPrefix: ({ Description }) => {
+      const keys = Description?.Internal?.TunnelKeys;
+      return keys && [...new Set(keys.map(({ PublicKey }) => tunnelKeyPrefix(PublicKey)))];
+    },
     // Few nodes have these properties, and frequent requests need to find them.
     has: (node) => {
       const { ConflictingPorts = [] } = node.Description?.Internal ?? {};

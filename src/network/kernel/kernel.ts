@@ -1,6 +1,7 @@
 import { messageOf, Semaphore } from '../../base/index.ts';
 import { networkError } from '../errors.ts';
 import type { Batch } from '../plan/commands.ts';
+import { DELETE_USED_FLOWS_SCRIPT } from '../plan/conntrack.ts';
 import {
   diffPlan,
   linkedNamespaces,
@@ -361,6 +362,14 @@ export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForce
       return [...inside, program === 'wait' ? 'ip' : program, ...(isForced ? ['-force'] : []), '-batch', '-'];
     case 'nft':
       return [...inside, 'nft', '-f', '-'];
+    case 'wg':
+      // wg has no batch mode, so each line holds the arguments of one run.
+      return [...inside, 'xargs', '-r', '-x', '-L', '1', 'wg'];
+    case 'conntrack':
+      // The same, but conntrack prints every flow that it deletes, which could exceed the output limit.
+      return [...inside, 'sh', '-c', 'exec xargs -r -L 1 conntrack > /dev/null'];
+    case 'conntrack-used':
+      return [...inside, 'sh', '-c', DELETE_USED_FLOWS_SCRIPT];
     case 'sh':
       return [...inside, 'sh', '-s'];
   }

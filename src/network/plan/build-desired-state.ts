@@ -2,6 +2,7 @@ import {
   DEFAULT_DATA_PATH_MTU,
   DEFAULT_DATA_PATH_PORT,
   type EndpointRecord,
+  MIN_DATA_PATH_MTU,
   MTU_LIMITS,
   type NetworkId,
   type NetworkRecord,
@@ -12,6 +13,7 @@ import {
   type ServiceInNetwork,
   type TaskId,
   type TaskInNetwork,
+  unicastAddress,
 } from '../../model/index.ts';
 import type {
   DefaultBridgeTask,
@@ -109,7 +111,7 @@ export function buildDesiredState(
     const group = byNetwork.get(record.Network) ?? { network: undefined, nodes: [], tasks: [], services: [] };
     byNetwork.set(record.Network, group);
     if (record.Kind === 'network') group.network = record;
-    else if (record.Kind === 'node') group.nodes.push(record);
+    else if (record.Kind === 'node') group.nodes.push(...withParsedAddresses(record));
     else if (record.Kind === 'task') group.tasks.push(record);
     else group.services.push(record);
   }
@@ -164,6 +166,19 @@ export function buildDesiredState(
     hostPorts: buildHostPorts(allocations.hostPorts, reachableAddresses(networks, defaultBridgeTasks)),
   };
 }
+
+/**
+ * Returns a node's record with its addresses parsed, or nothing if its data path address is unusable. Nodes choose these
+ * values. Managers check them, but a record can also come from a manager of version 0.2 or from its cache on this node.
+ */
+const withParsedAddresses = memoize((node: NodeInNetwork): readonly NodeInNetwork[] => {
+  // The records of local networks have no address.
+  if (node.DataPathAddr === '') return [node];
+  const { PrivateAddr: reportedPrivateAddr = '', ...others } = node;
+  const DataPathAddr = unicastAddress(node.DataPathAddr);
+  const PrivateAddr = unicastAddress(reportedPrivateAddr);
+  return DataPathAddr === undefined ? [] : [{ ...others, DataPathAddr, ...(PrivateAddr && { PrivateAddr }) }];
+});
 
 /** The results of the last call of `buildDefaultBridgeTasks`. These tasks have no records that `memoize` could use. */
 const lastDefaultBridgeTasks = new WeakMap<LocalAllocations, ReadonlyMap<string, DefaultBridgeTask>>();
@@ -328,17 +343,27 @@ const buildNetwork = memoize(
     unreachableNodes: readonly NodeId[],
   ): DesiredNetwork => {
     const { Network: id, VxlanID: vxlanId, Subnets: subnets, Encrypted, MTU, Internal: isInternal, Ingress } = network;
-    const unsupported = new Set(nodes.filter(({ OverlayUnsupported }) => OverlayUnsupported).map(({ ID }) => ID));
+    const self = nodes.find(({ ID }) => ID === nodeId);
+    // A VXLAN device sends to one address family only, and the kernel rejects an entry of the other.
+    const isOtherFamily = ({ ID, DataPathAddr }: NodeInNetwork) =>
+      !Encrypted &&
+      self !== undefined &&
+      ID !== nodeId &&
+      isIpv4(DataPathAddr) !== isIpv4(self.PrivateAddr ?? self.DataPathAddr);
+    const unsupported = new Set(
+      nodes.filter((node) => node.OverlayUnsupported || isOtherFamily(node)).map(({ ID }) => ID),
+    );
     const serving = Map.groupBy(
       tasks.filter(({ IsServing, NodeID }) => IsServing && !unsupported.has(NodeID)),
       ({ ServiceID }) => ServiceID,
     );
     const built = services.map((service) => buildService(service, serving.get(service.ID) ?? [], nodeId));
     // Use the smallest data path MTU in the network, so that all nodes compute the same value.
-    const dataPathMtu = Math.min(
+    const smallestMtu = Math.min(
       network.DataPathMTU ?? Number.POSITIVE_INFINITY,
       ...nodes.map(({ DataPathMTU = DEFAULT_DATA_PATH_MTU }) => DataPathMTU),
     );
+    const dataPathMtu = Math.max(MIN_DATA_PATH_MTU, smallestMtu);
     const vxlan = nodes.every(({ DataPathAddr }) => isIpv4(DataPathAddr)) ? VXLAN_OVERHEAD : VXLAN6_OVERHEAD;
     // As in Swarm, the user's MTU option describes the data path, so the overhead is subtracted from it. The kernel
     // rejects addresses on a link below the minimum MTU.
@@ -346,7 +371,7 @@ const buildNetwork = memoize(
     const minMtu = subnets.every(isIpv4) ? MTU_LIMITS.minIpv4 : MTU_LIMITS.minIpv6;
     const others = new Map<NodeId, RemoteEndpoint>();
     for (const node of nodes) {
-      const endpoint = node.ID === nodeId ? undefined : buildRemoteNode(node, Encrypted === true);
+      const endpoint = node === self || isOtherFamily(node) ? undefined : buildRemoteNode(node, Encrypted === true);
       if (endpoint !== undefined) others.set(node.ID, endpoint);
     }
     const unreachable = new Set(unreachableNodes);
@@ -361,7 +386,7 @@ const buildNetwork = memoize(
       subnets,
       mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(minMtu, (MTU ?? dataPathMtu) - overhead),
       isInternal,
-      nodeAddresses: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
+      nodeAddresses: self?.Addresses ?? [],
       tasks: local,
       remote,
       services: built.map(({ service }) => service),

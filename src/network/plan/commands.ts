@@ -5,9 +5,11 @@ import { tableName } from './rules.ts';
 /**
  * The input for one run of a command in one network namespace (by default, the host's). A `wait` batch changes nothing
  * and only polls links until they are up.
+ *
+ * An `sh` batch is a script, so it must not contain any value that another node has chosen.
  */
 export interface Batch {
-  readonly program: 'ip' | 'bridge' | 'nft' | 'sh' | 'wait';
+  readonly program: 'ip' | 'bridge' | 'nft' | 'wg' | 'conntrack' | 'conntrack-used' | 'sh' | 'wait';
   readonly namespace?: string;
   readonly text: string;
   /** Set for a batch that only deletes links. It is not an error if they have disappeared in the meantime. */
@@ -155,8 +157,8 @@ function createTunnelScript({ name, keyFile, port }: Wireguard, namespace: strin
   return `${waitForPort}; ${create} && ${configure} && ip link set ${name} netns ${namespace} || exit`;
 }
 
-/** Each peer takes about 150 bytes of the 2 MB argument limit. */
-const PEERS_PER_COMMAND = 1_000;
+/** Each peer takes up to 200 bytes of the 128 KiB that `xargs` allows for one command. */
+const PEERS_PER_COMMAND = 500;
 /** The keepalive interval in seconds. Only the first keepalive matters, because it triggers the handshake. */
 const KEEPALIVE_SECONDS = 3_600;
 
@@ -175,7 +177,7 @@ export function peerCommands(removed: readonly Peer[], added: readonly Peer[]): 
   return [...Map.groupBy(changes, ({ device }) => device)].flatMap(([device, all]) =>
     Array.from({ length: Math.ceil(all.length / PEERS_PER_COMMAND) }, (_, index): Command => {
       const chunk = all.slice(index * PEERS_PER_COMMAND, (index + 1) * PEERS_PER_COMMAND);
-      return { program: 'sh', line: `wg set ${device} ${chunk.map(({ text }) => text).join(' ')} || exit` };
+      return { program: 'wg', line: `set ${device} ${chunk.map(({ text }) => text).join(' ')}` };
     }),
   );
 }

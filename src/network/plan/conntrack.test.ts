@@ -9,7 +9,7 @@ const remote = [remoteTask];
 test('flushes connections to a removed task in the sandbox only', () => {
   const before = demoDesiredState(demoNetwork({ remote: [{ ...remoteTask, addresses: ['10.0.1.4/24'] }] }));
   expect(flushStaleConnections(before, demoDesiredState(demoNetwork({ remote: [] })))).toEqual([
-    { program: 'sh', namespace: 'r-net-demo', text: 'conntrack -D -f ipv4 -r 10.0.1.4 > /dev/null 2>&1 || :\n' },
+    { program: 'conntrack', namespace: 'r-net-demo', text: '-D -f ipv4 -r 10.0.1.4\n' },
   ]);
 });
 

@@ -12,19 +12,16 @@ import { uplinkAddresses } from './uplink.ts';
  */
 export function flushStaleConnections(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly Batch[] {
   const earlier = new Map(before?.networks.map((network) => [network.id, network]));
-  const lines = new Map<string, readonly string[]>();
-  const flush = (namespace: string, deletions: readonly string[]) => {
-    // conntrack fails if no entry matches.
-    const commands = deletions.map((command) => `${command} > /dev/null 2>&1 || :`);
-    if (commands.length > 0) lines.set(namespace, [...(lines.get(namespace) ?? []), ...commands]);
-  };
-  for (const network of after.networks) {
+  const inSandboxes = after.networks.flatMap((network) => {
     const previous = earlier.get(network.id);
-    if (previous !== undefined && previous !== network)
-      flush(sandboxName(after.owner, network.id), deleteFlows(staleFlows(previous, network)));
-  }
-  flush(HOST_NAMESPACE, [...staleUdpFlows(before, after), ...staleDataPathFlows(before, after)]);
-  return [...lines].flatMap(([namespace, commands]) => batch('sh', namespace, commands));
+    if (previous === undefined || previous === network) return [];
+    return deleteFlows(sandboxName(after.owner, network.id), staleFlows(previous, network));
+  });
+  // conntrack fails if no entry matches.
+  const onHost = [...staleUdpFlows(before, after), ...staleDataPathFlows(before, after)].map(
+    (command) => `${command} > /dev/null 2>&1 || :`,
+  );
+  return [...inSandboxes, ...batch('sh', HOST_NAMESPACE, onHost)];
 }
 
 /** The flows that are translated to an address. */
@@ -59,7 +56,7 @@ function changedParts(previous: DesiredNetwork, network: DesiredNetwork): readon
   ];
 }
 
-/** An awk program that prints the commands for those stale addresses that appear as a reply source in the listing. */
+/** An awk program that prints the arguments for those stale addresses that appear as a reply source in the listing. */
 const SELECT_USED_ADDRESSES = [
   '$1 == "stale" { stale["src=" $2] = $0; next }',
   '{ n = 0; for (i = 3; i <= NF; i++) if ($i ~ /^src=/ && ++n == 2) break;',
@@ -67,16 +64,24 @@ const SELECT_USED_ADDRESSES = [
 ].join(' ');
 
 /**
- * Returns the commands that delete flows. Each deletion scans the kernel's whole table. With several addresses, the
+ * The script of a `conntrack-used` batch. It reads lines of the form `stale ADDRESS ARGUMENTS` as data, and runs conntrack
+ * with the arguments of each address that has flows.
+ */
+export const DELETE_USED_FLOWS_SCRIPT = `{ cat; conntrack -L -f ipv4; conntrack -L -f ipv6; } 2> /dev/null | awk '${SELECT_USED_ADDRESSES}' | xargs -r -L 1 conntrack > /dev/null`;
+
+/**
+ * Returns the batch that deletes flows. Each deletion scans the kernel's whole table. With several addresses, the
  * table is therefore listed first, and the addresses without flows are skipped.
  */
-function deleteFlows(flows: readonly Flows[]): readonly string[] {
-  const commandFor = ({ address, isUdpOnly }: Flows) =>
-    `conntrack -D -f ${familyName(address)} -r ${address}${isUdpOnly ? ' -p udp' : ''}`;
-  if (flows.length <= 1) return flows.map(commandFor);
-  const stale = flows.map((flow) => `'${flow.address} ${commandFor(flow)}'`).join(' ');
-  const listings = [...new Set(flows.map(({ address }) => `conntrack -L -f ${familyName(address)};`))].join(' ');
-  return [`{ printf 'stale %s\\n' ${stale}; ${listings} } 2> /dev/null | awk '${SELECT_USED_ADDRESSES}' | sh`];
+function deleteFlows(namespace: string, flows: readonly Flows[]): readonly Batch[] {
+  const argumentsFor = ({ address, isUdpOnly }: Flows) =>
+    `-D -f ${familyName(address)} -r ${address}${isUdpOnly ? ' -p udp' : ''}`;
+  if (flows.length <= 1) return batch('conntrack', namespace, flows.map(argumentsFor));
+  return batch(
+    'conntrack-used',
+    namespace,
+    flows.map((flow) => `stale ${flow.address} ${argumentsFor(flow)}`),
+  );
 }
 
 function familyName(address: string): string {

@@ -68,7 +68,9 @@ export function diffPlan(
     changes.flatMap(({ namespace, removedLinks }) => deleteLinksBatch(namespace, removedLinks, isSandbox(namespace))),
     createLinkBatches(changes),
     // Some of a bridge's sysctls take effect only if they are set before it is configured.
-    changes.filter(({ namespace }) => isSandbox(namespace)).flatMap(batchFor('sh')),
+    changes
+      .filter(({ namespace }) => isSandbox(namespace))
+      .flatMap((change) => [...batchFor('sh')(change), ...batchFor('wg')(change)]),
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
       ...(isSandbox(change.namespace) ? [] : batchFor('sh')(change)),

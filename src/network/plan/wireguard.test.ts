@@ -80,7 +80,7 @@ test('updates only the peers that were added or removed', () => {
     linesBetween(desired([localTunnel(0)], peers.slice(0, 1)), desired([localTunnel(0)], peers.slice(1))),
   ).toMatchInlineSnapshot(`
     [
-      "r-net-tunnels: wg set ruche.69a69a69 peer xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxA= remove peer yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyA= endpoint 192.0.2.3:4790 allowed-ips fdcb:2cb2:cb2c:b2cb:2cb2:cb2c:b2cb:2cb2/128 persistent-keepalive 3600 || exit",
+      "r-net-tunnels: set ruche.69a69a69 peer xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxA= remove peer yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyA= endpoint 192.0.2.3:4790 allowed-ips fdcb:2cb2:cb2c:b2cb:2cb2:cb2c:b2cb:2cb2/128 persistent-keepalive 3600",
       "r-net-tunnels: delete element inet ruche_networks nodes_demo { fdc7:1c71:c71c:71c7:1c71:c71c:71c7:1c71 }
     add element inet ruche_networks nodes_demo { fdcb:2cb2:cb2c:b2cb:2cb2:cb2c:b2cb:2cb2 }
     add chain inet ruche_networks by_ruche",

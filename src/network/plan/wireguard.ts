@@ -1,4 +1,4 @@
-import { formatAddress, MTU_LIMITS } from '../../model/index.ts';
+import { formatAddress, MTU_LIMITS, tunnelKeyPrefix } from '../../model/index.ts';
 import type { DesiredNetwork, DesiredNetworks, LocalTunnel, TunnelPeer } from './desired-state.ts';
 import type { Item, Peer } from './items.ts';
 import { LINK_PREFIX } from './names.ts';
@@ -32,9 +32,11 @@ export function tunnelItems({ dataPath, networks, tunnels = [] }: DesiredNetwork
   const encrypted = networks.filter(isEncrypted);
   // The kernel removes IPv6 addresses from a device whose MTU is below the IPv6 minimum.
   const mtu = Math.max(MTU_LIMITS.minIpv6, ...encrypted.map((network) => network.mtu + VXLAN6_OVERHEAD));
-  const localKeys = new Set(tunnels.map(({ publicKey }) => publicKey));
-  const peers = new Map(encrypted.flatMap((network) => network.peers ?? []).map((peer) => [peer.publicKey, peer]));
-  const others = [...peers.values()].filter(({ publicKey }) => !localKeys.has(publicKey));
+  // WireGuard assigns an address to one peer only, so a plan with two peers for one address could never be applied.
+  const localKeys = new Set(tunnels.map(({ publicKey }) => tunnelKeyPrefix(publicKey)));
+  const allPeers = encrypted.flatMap((network) => network.peers ?? []);
+  const peers = new Map(allPeers.map((peer) => [tunnelKeyPrefix(peer.publicKey), peer]));
+  const others = [...peers.values()].filter(({ publicKey }) => !localKeys.has(tunnelKeyPrefix(publicKey)));
   return [
     ...tunnels.flatMap((tunnel): readonly Item[] => {
       const { publicKey, keyFile } = tunnel;

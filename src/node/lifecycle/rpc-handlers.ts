@@ -24,16 +24,21 @@ export function registerManagerHandlers(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   manager: () => Manager | undefined,
 ): void {
-  serveAgentStreams(peers, clock, (connection, { caller, nodeId, certificate, address }) => {
-    const local = manager();
-    if (local === undefined) {
-      connection.close('this node is not a manager, or its manager has not started yet');
-      return;
-    }
-    if (certificate !== undefined && (caller === 'worker' || caller === 'manager'))
-      local.certificates.recordSeen(certificate);
-    local.acceptAgent(connection, { address, ...(nodeId !== undefined && { nodeId }) });
-  });
+  serveAgentStreams(
+    peers,
+    clock,
+    (connection, { caller, nodeId, certificate, address }) => {
+      const local = manager();
+      if (local === undefined) {
+        connection.close('this node is not a manager, or its manager has not started yet');
+        return;
+      }
+      if (certificate !== undefined && (caller === 'worker' || caller === 'manager'))
+        local.certificates.recordSeen(certificate);
+      local.acceptAgent(connection, { address, ...(nodeId !== undefined && { nodeId }) });
+    },
+    (error, { nodeId, address }) => manager()?.rejections.record({ address, ...(nodeId && { nodeId }) }, error),
+  );
   serveTaskLogs(peers, manager);
   /** Returns the local manager and the ID of the calling node, or throws if either is missing. */
   const requireManager = (nodeId: NodeId | undefined) => {

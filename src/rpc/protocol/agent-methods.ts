@@ -12,7 +12,8 @@ import {
 import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
 import { streamMethod } from './method.ts';
 import type { RecordDecoder } from './record-codec.ts';
-import { nonEmpty, object } from './schema.ts';
+import { identifier, object } from './schema.ts';
+import { sanitizeText } from './untrusted-text.ts';
 
 /** An item on a stream that represents an agent connection: a message or, at the end, the close reason. */
 export type Envelope<Message extends object> = Message | { readonly closed: string };
@@ -37,7 +38,7 @@ function envelopeCodec<Message extends { readonly kind: string }>(
         : encode(value),
     decode: (bytes) => {
       if (bytes[0] === CLOSED)
-        return { closed: Buffer.from(bytes.subarray(1, 1 + 4 * MAX_REASON_CHARACTERS)).toString() };
+        return { closed: sanitizeText(Buffer.from(bytes.subarray(1, 1 + 4 * MAX_REASON_CHARACTERS)).toString()) };
       const message = decode(bytes);
       if (kinds !== undefined && !kinds.includes(message.kind)) throw rpcError('message-kind', { kind: message.kind });
       return message;
@@ -63,7 +64,7 @@ export const agentJoin = streamMethod({
 });
 
 /** A random ID, chosen by the agent, that associates the streams of one session. */
-const sessionLink = packed(object({ link: nonEmpty }));
+const sessionLink = packed(object({ link: identifier() }));
 
 /** An agent's session. A removed node may call this method and learns of its removal from the first response. */
 export const agentSession = streamMethod({

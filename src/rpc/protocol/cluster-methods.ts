@@ -1,11 +1,12 @@
 import type { Static } from 'typebox';
-import { MAX_USAGE_SAMPLES } from '../../model/index.ts';
+import { MAX_USAGE_SAMPLES, parseAddress } from '../../model/index.ts';
 import { agentJoin, agentOutput, agentSession } from './agent-methods.ts';
 import { nothing, opaque, packed } from './codec.ts';
 import { logOptions, logRecord, MAX_ROOT_CERTIFICATES } from './messages.ts';
 import { callMethod, type Method, streamMethod } from './method.ts';
-import { networkId, nodeId, taskId } from './model-schemas.ts';
-import { bool, count, list, nonEmpty, object, oneOf, text } from './schema.ts';
+import { ipAddress, networkId, nodeId, taskId } from './model-schemas.ts';
+import { bool, count, formatted, identifier, list, nonEmpty, object, oneOf, text } from './schema.ts';
+import { displayLine, pemText } from './untrusted-text.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -72,7 +73,7 @@ export const imageArchive = streamMethod({
   callers: ['worker', 'manager'],
   channel: 'bulk',
   maxConcurrent: 16,
-  request: packed(object({ image: nonEmpty })),
+  request: packed(object({ image: displayLine })),
   up: nothing,
   down: opaque,
   limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
@@ -95,7 +96,7 @@ export const imageNeeded = callMethod({
   callers: ['worker', 'manager'],
   channel: 'control',
   maxConcurrent: 2,
-  request: packed(object({ references: list(nonEmpty, 128) })),
+  request: packed(object({ references: list(displayLine, 128) })),
   response: packed(object({ isNeeded: bool })),
   timeoutMs: 10_000,
 });
@@ -110,7 +111,7 @@ export const certificateRenew = callMethod({
   callers: ['worker', 'manager', 'expired'],
   channel: 'control',
   maxConcurrent: 1,
-  request: packed(object({ request: nonEmpty })),
+  request: packed(object({ request: pemText })),
   response: packed(object({ certificate: nonEmpty, rootCertificates: list(text, MAX_ROOT_CERTIFICATES) })),
   // The call waits for a write through the leader.
   timeoutMs: 20_000,
@@ -118,6 +119,14 @@ export const certificateRenew = callMethod({
 
 /** The limit per container and network. */
 const MAX_NAMES = 256;
+
+/** Docker accepts any text as an alias. The length is that of a DNS name, because every node in the network stores it. */
+const dnsName = { ...displayLine, minLength: 1, maxLength: 255 };
+/** A link-local server has a zone, as in `fe80::1%eth0`. */
+const nameServer = formatted(
+  'an IP address',
+  (value) => parseAddress(value.replace(/%[\w.-]{1,15}$/, '')) !== undefined,
+);
 
 const attachableNetwork = object({ id: networkId, name: nonEmpty, subnets: list(text) });
 /** What a node needs to attach a standalone container to a cluster network. */
@@ -129,7 +138,7 @@ export const networkFind = callMethod({
   callers: ['worker', 'manager'],
   channel: 'control',
   maxConcurrent: 64,
-  request: packed(object({ name: nonEmpty })),
+  request: packed(object({ name: displayLine })),
   response: packed(object({ found: list(attachableNetwork) })),
   timeoutMs: 10_000,
 });
@@ -140,7 +149,7 @@ export const networkAttach = callMethod({
   callers: ['worker', 'manager'],
   channel: 'control',
   maxConcurrent: 64,
-  request: packed(object({ network: networkId, addresses: list(text, 2) })),
+  request: packed(object({ network: networkId, addresses: list(ipAddress, 2) })),
   response: packed(object({ taskId, addresses: list(nonEmpty, 2) })),
   // The same timeout as in Docker Swarm.
   timeoutMs: 20_000,
@@ -149,13 +158,13 @@ export const networkAttach = callMethod({
 const attachedContainer = object(
   {
     taskId,
-    containerId: nonEmpty,
+    containerId: identifier(),
     /** The container's DNS names in this network. */
-    names: list(nonEmpty, MAX_NAMES),
+    names: list(dnsName, MAX_NAMES),
   },
   {
     /** The container's upstream DNS servers, if it has its own. */
-    nameServers: list(text, MAX_NAMES),
+    nameServers: list(nameServer, MAX_NAMES),
   },
 );
 /** A standalone container and the task that represents it in a network. */
@@ -263,7 +272,7 @@ export const usageQuery = streamMethod({
   down: packed(
     object({
       points: list(object(usagePoint), MAX_USAGE_SAMPLES),
-      latest: list(object({ ...usagePoint, id: nonEmpty })),
+      latest: list(object({ ...usagePoint, id: identifier() })),
     }),
   ),
   limits: { windowBytes: 256 * KIB, messageBytes: MIB, queueBytes: MIB },

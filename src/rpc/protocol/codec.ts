@@ -7,6 +7,7 @@ import { messageOf } from '../../base/index.ts';
 import { findViolation } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
 import { bytes as binary, isRecord } from './schema.ts';
+import { sanitize } from './untrusted-text.ts';
 
 /** Encodes and decodes one type of payload. `decode` always either returns a valid value or throws a coded error. */
 export interface Codec<Value> {
@@ -39,9 +40,10 @@ export const nothing: Codec<undefined> = {
   decode: () => undefined,
 };
 
-/** A MessagePack object that is validated against `schema` when it is decoded. */
+/** A MessagePack object that is validated against `schema` and sanitized when it is decoded. */
 export function packed<Schema extends TSchema>(schema: Schema): Codec<Static<Schema>> {
-  return { schema, encode: encodePayload, decode: (bytes) => validated(schema, decodePayload(bytes), 'message') };
+  const decode = (bytes: Uint8Array) => sanitize(schema, validated(schema, decodePayload(bytes), 'message'));
+  return { schema, encode: encodePayload, decode };
 }
 
 export function encodePayload(value: unknown): Uint8Array {

@@ -181,12 +181,13 @@ describe('messages round-trip', () => {
   test.each(managerMessages)('manager: $kind', (message) => {
     expect(decodeManagerMessage(encodeManagerMessage(message))).toStrictEqual(message);
   });
-  test('preserves binary values inside model data', () => {
-    const description = { Hostname: 'h', extra: Uint8Array.of(1, 2, 3) };
-    const message = decodeAgentMessage(encodeAgentMessage({ kind: 'description', sessionId: 's', description }));
-    expect(message.kind === 'description' && Array.from((message.description as typeof description).extra)).toEqual([
-      1, 2, 3,
-    ]);
+  test('removes the fields of an agent that this version does not know', () => {
+    const description = { Hostname: 'h', extra: 1, Internal: { extra: 'x' } } as object;
+    expect(decodeAgentMessage(encodeAgentMessage({ kind: 'description', sessionId: 's', description }))).toStrictEqual({
+      kind: 'description',
+      sessionId: 's',
+      description: { Hostname: 'h', Internal: {} },
+    });
   });
   test('preserves any plain data exactly', () => {
     const leaf = fc.oneof(fc.string(), fc.boolean(), fc.integer(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n));
@@ -195,9 +196,18 @@ describe('messages round-trip', () => {
       fc.property(
         fc.dictionary(name, fc.oneof(leaf, fc.array(leaf, { maxLength: 4 })), { noNullPrototype: true }),
         (data) => {
-          const message: AgentMessage = { kind: 'description', sessionId: 's', description: data as object };
+          const template = {
+            ServiceID: 's',
+            SpecVersion: 1,
+            ServiceName: 'web',
+            Spec: data,
+            Internal: { Revision: 1 },
+          };
+          const lists = { tasks: [], removedTasks: [], templates: [template], removedTemplates: [] };
+          const assignments = { kind: 'complete', fence: { epoch: 1, term: 1, index: 1 }, ...lists };
+          const message = { kind: 'assignments', assignments } as unknown as ManagerMessage;
           // Vitest's equality check mistakes a field named `constructor` for the object's type.
-          expect(isDeepStrictEqual(decodeAgentMessage(encodeAgentMessage(message)), message)).toBe(true);
+          expect(isDeepStrictEqual(decodeManagerMessage(encodeManagerMessage(message)), message)).toBe(true);
         },
       ),
       { numRuns: 200 },
@@ -246,10 +256,6 @@ describe('invalid messages are rejected', () => {
       { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } },
     ],
     ['an unknown condition', { Internal: { Conditions: [{ Type: 'haunted', Message: '' }] } }],
-    [
-      'an escape sequence in a condition',
-      { Internal: { Conditions: [{ Type: 'disk-stalled', Message: '\u001b[2J' }] } },
-    ],
     ['a long condition', { Internal: { Conditions: [{ Type: 'disk-stalled', Message: 'x'.repeat(301) }] } }],
     ['too many conditions', { Internal: { Conditions: Array(50).fill({ Type: 'disk-stalled', Message: '' }) } }],
     [

@@ -5,6 +5,7 @@ import { decodePayload, encodePayload, validated } from './codec.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 import { decodeRecord, decodeRecords, encodeRecords, type RecordDecoder } from './record-codec.ts';
 import { isRecord } from './schema.ts';
+import { sanitize } from './untrusted-text.ts';
 
 /** One message fits about 8,000 assigned tasks. It delays heartbeats by up to 0.7 s on a 100 Mbit/s link. */
 export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
@@ -25,12 +26,13 @@ export function encodeAgentMessage(message: AgentMessage): Uint8Array {
 }
 
 /**
- * Decodes and validates an agent's message.
+ * Decodes, validates and sanitizes an agent's message.
  *
  * @throws `message-version`, `message-kind`, `message-malformed` or `message-too-large`.
  */
 export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
-  return validate(decode(bytes), bytes.byteLength, agentMessageSchemas) as AgentMessage;
+  const message = validate(decode(bytes), bytes.byteLength, agentMessageSchemas) as AgentMessage;
+  return Object.assign(sanitize(agentMessageSchemas[message.kind], message), { kind: message.kind });
 }
 
 /** Like `encodeAgentMessage`, for a manager's message. */

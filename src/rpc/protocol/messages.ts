@@ -3,30 +3,32 @@ import type { Static, TSchema } from 'typebox';
 import { equalCanonical, type GenericResource } from '../../model/index.ts';
 import {
   endpointRecord,
-  MAX_TEXT_CHARACTERS,
+  ipAddress,
   networkId,
   nodeDescription,
   nodeId,
   payload,
   serviceId,
-  shortText,
   taskId,
   taskStatus,
   taskTemplate,
+  timestamp,
 } from './model-schemas.ts';
 import {
   bool,
   bytes,
   count,
   type Flatten,
+  formatted,
+  identifier,
   list,
   nonEmpty,
   object,
   oneOf,
   plainObject,
-  string,
   text,
 } from './schema.ts';
+import { displayLine, pemText } from './untrusted-text.ts';
 
 export const MAX_ROOT_CERTIFICATES = 16;
 
@@ -123,16 +125,21 @@ export const logOptions = object(
 /** Selects part of a task's logs. */
 export type LogOptions = Static<typeof logOptions>;
 
+/** The docker CLI stops reading all logs of a service if one line has attributes that it cannot parse. */
+const logAttributes = formatted('URL-encoded attributes', (value) =>
+  value.split(',').every((pair) => /^[^=]*=/.test(pair) && !/[^!-~]|%(?![0-9a-f]{2})/i.test(pair)),
+);
+
 export const logRecord = object(
   {
     stream: oneOf('stdout', 'stderr'),
     /** RFC 3339 with nanoseconds. */
-    at: nonEmpty,
+    at: timestamp,
     bytes,
   },
   {
     /** The log driver's attributes, as URL-encoded `name=value` pairs that are separated by commas. */
-    attributes: text,
+    attributes: logAttributes,
   },
 );
 /** One line of a task's logs, or part of a long line. */
@@ -159,7 +166,7 @@ export type Trust = Static<typeof trust>;
 const managers = list(remoteManager);
 const role = oneOf('worker', 'manager');
 const version = oneOf(1);
-const sessionId = nonEmpty;
+const sessionId = identifier();
 
 /** The union of the messages in a table. Each key of the table is the `kind` of one message. */
 export type MessageOf<Table extends Readonly<Record<string, TSchema>>> = {
@@ -173,24 +180,24 @@ export const agentMessageSchemas = {
   join: object(
     {
       version,
-      token: text,
+      token: displayLine,
       /** A PKCS #10 certificate signing request in PEM format. */
-      request: nonEmpty,
+      request: pemText,
       availability: oneOf('active', 'pause', 'drain'),
       description: nodeDescription,
     },
     {
       /** The node's advertised address, without a port. By default the manager detects it. */
-      address: string({ minLength: 1, maxLength: MAX_TEXT_CHARACTERS }),
+      address: ipAddress,
       /** The reason why the node could not currently accept connections as a manager. */
-      listenProblem: shortText,
+      listenProblem: displayLine,
     },
   ),
   openSession: object(
-    { version, nodeId, description: nodeDescription, bootId: nonEmpty },
+    { version, nodeId, description: nodeDescription, bootId: displayLine },
     {
       /** The node's advertised address, without a port. Defaults to the connection's source address. */
-      address: nonEmpty,
+      address: ipAddress,
       /** The fence of the assignments that the agent already has. */
       appliedFence: fence,
     },
@@ -210,7 +217,7 @@ export const agentMessageSchemas = {
   /** One batch of the logs that `openLogs` requested. It uses one batch of credit. */
   logs: object({ sessionId, stream: count, records: list(logRecord) }),
   /** Ends a log stream. `error` is set if the logs are incomplete. */
-  logsEnded: object({ sessionId, stream: count }, { error: text }),
+  logsEnded: object({ sessionId, stream: count }, { error: displayLine }),
 };
 export type AgentMessage = MessageOf<typeof agentMessageSchemas>;
 

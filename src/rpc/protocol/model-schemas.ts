@@ -6,7 +6,6 @@ import {
   type EndpointRecord,
   type EndpointSpec,
   isCidr,
-  isConditionMessage,
   isTunnelPublicKey,
   MAX_CONDITION_MESSAGE,
   MAX_UNREACHABLE_PEERS,
@@ -30,11 +29,14 @@ import {
   taskStateOrder,
 } from '../../model/index.ts';
 import {
+  amount,
   bool,
   count,
   formatted,
+  identifier,
   integer,
   list,
+  matching,
   modelObject,
   nonEmpty,
   object,
@@ -45,72 +47,107 @@ import {
   typed,
   union,
 } from './schema.ts';
+import { displayLabels, displayLine, displayText, hostname, pemText } from './untrusted-text.ts';
 
-/** Limits human-readable text such as error messages. Agents truncate theirs to far less. */
-export const MAX_TEXT_CHARACTERS = 16_384;
+const MAX_PORT = 65_535;
 /** A node reports at most 128 address ranges. */
 const MAX_RANGES = 1024;
 /** A node reports at most 100 port conflicts. */
 const MAX_PORT_CONFLICTS = 1024;
 
-export const nodeId = string<NodeId>({ minLength: 1 });
-export const taskId = string<TaskId>({ minLength: 1 });
-export const networkId = string<NetworkId>({ minLength: 1 });
+export const nodeId = identifier<NodeId>();
+export const taskId = identifier<TaskId>();
+export const networkId = identifier<NetworkId>();
 /** Empty for the task of a standalone container. */
 export const serviceId = string<ServiceId>();
-export const shortText = string({ maxLength: MAX_TEXT_CHARACTERS });
+/** Empty for a task that has no container. */
+const containerId = matching<ContainerId>('a container ID', /^(\w[\w.-]{0,127})?$/);
 
 /** API clients reject a whole response if one timestamp in it is invalid. */
-const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
-const ipAddress = formatted('an IP address', (value) => parseAddress(value) !== undefined);
+export const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
+export const ipAddress = formatted('an IP address', (value) => parseAddress(value) !== undefined);
 const cidr = formatted('an address in CIDR notation', isCidr);
+const ipAddressAndPort = formatted('an IP address and a port', (value) => {
+  const [, ipv6, ipv4, port] = /^(?:\[(.+)\]|([^:]+)):(\d{1,5})$/.exec(value) ?? [];
+  return parseAddress(ipv6 ?? ipv4 ?? '') !== undefined && Number(port) <= MAX_PORT;
+});
+const port = { ...count, maximum: MAX_PORT };
+const base64 = matching('base64', /^[A-Za-z0-9+/]*={0,2}$/);
 /** Other nodes pass these keys to their kernels. */
 const tunnelKeys = list(
   object({ Slot: oneOf(0, 1), PublicKey: formatted('a WireGuard public key', isTunnelPublicKey) }),
   2,
 );
 
+const portStatus = modelObject<PortConfig>(
+  portConfigSchema,
+  object(
+    {},
+    {
+      Name: displayLine,
+      Protocol: oneOf('tcp', 'udp', 'sctp'),
+      TargetPort: port,
+      PublishedPort: port,
+      PublishMode: oneOf('ingress', 'host'),
+    },
+  ),
+);
+
 export const taskStatus = typed<TaskStatus>(
   object(
-    { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: shortText },
+    { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: displayText },
     {
-      Err: shortText,
-      ContainerStatus: object({ ContainerID: string<ContainerId>() }, { PID: integer, ExitCode: integer }),
-      PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(
-        object({}, { Ports: list(modelObject<PortConfig>(portConfigSchema)) }),
-      ),
+      Err: displayText,
+      ContainerStatus: object({ ContainerID: containerId }, { PID: integer, ExitCode: integer }),
+      PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),
     },
   ),
 );
 
-const conditionMessage = formatted(
-  `one line of at most ${MAX_CONDITION_MESSAGE} printable characters`,
-  isConditionMessage,
-);
-const peerId = string<NodeId>({ minLength: 1, maxLength: 64 });
+const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 
 const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
   object(
     {},
     {
       DataPath: object({}, { Address: ipAddress, PrivateAddr: ipAddress, MTU: count }),
-      Ranges: list(object({ Prefix: cidr, Kind: oneOf('address', 'route'), Interface: text }), MAX_RANGES),
-      ManagerAddr: text,
-      Ruche: object({ Version: shortText, OldestLevel: count, NewestLevel: count }),
+      Ranges: list(object({ Prefix: cidr, Kind: oneOf('address', 'route'), Interface: displayLine }), MAX_RANGES),
+      ManagerAddr: ipAddressAndPort,
+      Ruche: object({ Version: matching('a version', /^\w[\w.+~-]{0,63}$/), OldestLevel: count, NewestLevel: count }),
       TunnelKeys: tunnelKeys,
-      ConflictingPorts: list(text, MAX_PORT_CONFLICTS),
+      ConflictingPorts: list(matching('a protocol and a port', /^(tcp|udp|sctp)\/\d{1,5}$/), MAX_PORT_CONFLICTS),
       OverlayUnsupported: oneOf(true),
-      DiskPressure: object({ Path: shortText, Resource: oneOf('space', 'inodes') }),
+      DiskPressure: object({ Path: displayLine, Resource: oneOf('space', 'inodes') }),
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
-      UnreachablePeers: object({ Nodes: list(peerId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
+      UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
     },
   ),
 );
 
+const genericResource = object(
+  {},
+  {
+    NamedResourceSpec: object({}, { Kind: displayLine, Value: displayLine }),
+    DiscreteResourceSpec: object({}, { Kind: displayLine, Value: amount }),
+  },
+);
+
+const plugin = object({}, { Type: displayLine, Name: displayLine });
+
 export const nodeDescription = modelObject<NodeDescription>(
   nodeDescriptionSchema,
-  object({}, { Internal: nodeInternal }),
+  object(
+    {},
+    {
+      Hostname: hostname,
+      Platform: object({}, { Architecture: displayLine, OS: displayLine }),
+      Resources: object({}, { NanoCPUs: amount, MemoryBytes: amount, GenericResources: list(genericResource) }),
+      Engine: object({}, { EngineVersion: displayLine, Labels: displayLabels, Plugins: list(plugin) }),
+      TLSInfo: object({}, { TrustRoot: pemText, CertIssuerSubject: base64, CertIssuerPublicKey: base64 }),
+      Internal: nodeInternal,
+    },
+  ),
 );
 
 export const taskTemplate = typed<TaskTemplate>(
@@ -164,6 +201,7 @@ export const endpointRecord = typed<EndpointRecord>(
       { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver, IsRemoved: oneOf(true) },
     ),
     object(
+      // The plan skips a node with an unusable address. Rejecting its record here would block all other assignments.
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
       { PrivateAddr: ipAddress, DataPathMTU: count, OverlayUnsupported: oneOf(true), TunnelKeys: tunnelKeys },
     ),

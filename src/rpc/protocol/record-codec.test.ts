@@ -10,7 +10,10 @@ const nodeRecord = (id: string): EndpointRecord => ({
   DataPathAddr: '192.0.2.1',
 });
 
-test.each([[[]], [[nodeRecord('first'), nodeRecord('zwölf')]]])('decodes the records that it encoded', (records) => {
+test.each([
+  [[]],
+  [[nodeRecord('first'), { ...nodeRecord('second'), DataPathAddr: 'zwölf' }]],
+])('decodes the records that it encoded', (records) => {
   expect(decodeRecords(encodeRecords(records), decodeRecord)).toEqual(records);
 });
 

@@ -15,6 +15,11 @@ export const nonEmpty = string({ minLength: 1 });
 export const bool = Unsafe<boolean>({ type: 'boolean' });
 export const integer = Unsafe<number>(SAFE_INTEGER);
 export const count = Unsafe<number>({ ...SAFE_INTEGER, minimum: 0 });
+/** An amount that may exceed the safe integers, in which case it is a bigint. */
+export const amount = refined<number | bigint>(
+  { description: 'an integer that is not negative', 'x-type': 'integer' },
+  (value) => (typeof value === 'bigint' ? value >= 0n : Number.isInteger(value) && Number(value) >= 0),
+);
 export const bytes = refined<Uint8Array>({ description: 'binary data' }, (value) => value instanceof Uint8Array);
 
 export const oneOf = <const T extends readonly unknown[]>(...values: T) => Unsafe<T[number]>({ enum: values });
@@ -40,6 +45,13 @@ export function object<R extends Fields, O extends Fields = Record<never, never>
 /** Gives a schema the model's type. Compilation fails if the schema does not guarantee that type. */
 export const typed = <T>(schema: TUnsafe<T>): TUnsafe<T> => schema;
 
+/** A string that matches a pattern, which must be anchored at both ends. `T` is for branded types. */
+export const matching = <T extends string = string>(description: string, pattern: RegExp) =>
+  Unsafe<T>({ type: 'string', description, pattern: pattern.source });
+
+/** An ID. It is safe in a path, in a URL and as an argument. */
+export const identifier = <T extends string = string>() => matching<T>('an identifier', /^\w[\w.-]{0,127}$/);
+
 /** A string in a format that JSON Schema cannot express. */
 export const formatted = (description: string, isValid: (value: string) => boolean) =>
   refined<string>({ type: 'string', description }, (value) => typeof value === 'string' && isValid(value));
@@ -50,13 +62,13 @@ export const plainObject = <T extends object>(schema: TSchema = { type: 'object'
 
 /**
  * Data that a node sends and managers store unchanged. It must be plain and match the model's schema, because invalid
- * data would otherwise fail on every manager that applies the log entry. `extra` describes fields that the model's
- * schema does not have.
+ * data would otherwise fail on every manager that applies the log entry. `wire` restricts the values further, and it
+ * must list every field, because `sanitize` removes the others.
  */
-export const modelObject = <T extends object>(model: TSchema, extra: TSchema = { type: 'object' }) =>
+export const modelObject = <T extends object>(model: TSchema, wire: TSchema) =>
   refined<T>(
     // The model's schemas use Go's types, such as 64-bit integers, which a JSON Schema validator would reject.
-    { ...extra, description: 'plain data that matches the API schema', 'x-model': model },
+    { ...wire, description: 'plain data that matches the API schema', 'x-model': model },
     (value) => isRecord(value) && isPlain(value, 0) && findTypeMismatch(model, value) === undefined,
   );
 

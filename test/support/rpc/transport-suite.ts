@@ -57,11 +57,11 @@ export function testTransport(
     });
 
     test('delivers a maximum-size message and rejects a larger one at the sender', async () => {
-      const maxLength = MAX_MESSAGE_BYTES - encodeAgentMessage(logsEnded('')).byteLength - 8;
-      agent.send(logsEnded('x'.repeat(maxLength)));
+      const maxLength = MAX_MESSAGE_BYTES - encodeAgentMessage(output(1, new Uint8Array(0))).byteLength - 8;
+      agent.send(output(1, new Uint8Array(maxLength)));
       const [message] = await receiveMessages(manager, 1);
-      expect(message?.kind === 'logsEnded' && message.error?.length).toBe(maxLength);
-      expect(() => agent.send(logsEnded('x'.repeat(MAX_MESSAGE_BYTES)))).toThrow('split it');
+      expect(message?.kind === 'logs' && message.records[0]?.bytes.length).toBe(maxLength);
+      expect(() => agent.send(output(1, new Uint8Array(MAX_MESSAGE_BYTES)))).toThrow('split it');
     });
 
     test('delivers all task logs in order', async () => {

@@ -43,8 +43,15 @@ function prefixFormatter(request: LogRequest): (task: Task, record: ContainerLog
       details = formatDetails(task);
       taskDetails.set(task, details);
     }
-    return attributes === undefined ? `${time}${details} ` : `${time}${details},${attributes} `;
+    if (attributes === undefined) return `${time}${details} `;
+    return `${time}${[details, ...attributes.split(',').filter(isNodeAttribute)].join(',')} `;
   };
+}
+
+/** Whether a node may set this `name=value` pair. It must not attribute its lines to another node, service or task. */
+function isNodeAttribute(pair: string): boolean {
+  const [name = ''] = new URLSearchParams(pair).keys();
+  return name !== NODE_ID_LABEL && name !== SERVICE_ID_LABEL && name !== TASK_ID_LABEL;
 }
 
 /** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix. */

@@ -3,6 +3,7 @@ import {
   balancingAlgorithmOf,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
+  dataPathAddressOf,
   type EndpointRecord,
   expandTemplate,
   forwardsPackets,
@@ -12,6 +13,7 @@ import {
   isEncrypted,
   isPredefinedNetwork,
   isTerminal,
+  MIN_DATA_PATH_MTU,
   MTU_OPTION,
   meshModeOf,
   type Network,
@@ -30,6 +32,7 @@ import {
   type TaskInNetwork,
   taskNetworks,
   taskTemplateContext,
+  unicastAddress,
   upstreamNameServers,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -54,7 +57,7 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
     DataPathPort: view.cluster()?.DataPathPort || DEFAULT_DATA_PATH_PORT,
     Subnets: (Allocated?.IPAM.Config ?? []).flatMap(({ Subnet = '' }) => (Subnet === '' ? [] : [Subnet])),
     ...(MTU > 0 && { MTU }),
-    ...(Spec.Ingress === true && { DataPathMTU: view.smallestDataPathMtu() }),
+    ...(Spec.Ingress === true && { DataPathMTU: Math.max(MIN_DATA_PATH_MTU, view.smallestDataPathMtu()) }),
     Internal: Spec.Internal === true,
     Ingress: Spec.Ingress === true,
     ...(isClusterWide(Spec) ? isEncrypted(Spec) && { Encrypted: true } : { Driver: nodeDriver(Spec) }),
@@ -67,9 +70,14 @@ function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }
 }
 
 /** Returns one record for each of the node's networks. Records for encrypted networks include its tunnel keys. */
-export function nodeRecords(view: View, { ID, Status, Internal, Description }: Node): readonly EndpointRecord[] {
-  const { Address: DataPathAddr = Status.Addr, MTU: DataPathMTU, PrivateAddr } = Description?.Internal?.DataPath ?? {};
-  if (DataPathAddr === undefined || DataPathAddr === '') return [];
+export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
+  const { ID, Internal, Description } = node;
+  // The store can hold any text as an address, because version 0.2 did not validate it. `ruche status` names such nodes.
+  const DataPathAddr = dataPathAddressOf(node);
+  if (DataPathAddr === undefined) return [];
+  const { MTU: reportedMtu, PrivateAddr: reportedPrivateAddr = '' } = Description?.Internal?.DataPath ?? {};
+  const PrivateAddr = unicastAddress(reportedPrivateAddr);
+  const DataPathMTU = reportedMtu === undefined ? undefined : Math.max(MIN_DATA_PATH_MTU, reportedMtu);
   const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
   return (Internal.Attachments ?? []).map(({ Network, Addresses }) => {
     const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});

@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../../../base/index.ts';
+import type { Clock, Random, RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import { agentJoin, agentOutput, agentSession, agentSessionWith } from '../../protocol/agent-methods.ts';
@@ -116,11 +116,16 @@ async function connectWithTrust(
   }
 }
 
-/** Passes the connections of agents and joining hosts to a manager. */
+/**
+ * Passes the connections of agents and joining hosts to a manager.
+ *
+ * @param onMalformed Called when a session ends because the node sent a message that violates its schema.
+ */
 export function serveAgentStreams(
   peers: Peers,
   clock: Clock,
   accept: (connection: ManagerConnection, from: CallContext['from']) => void,
+  onMalformed?: (error: RucheError, from: CallContext['from']) => void,
 ): void {
   const sessions = new Map<string, StreamConnection<ManagerMessage, AgentMessage>>();
   peers.handleStream(agentJoin, (stream, _request, { from }) => {
@@ -130,7 +135,10 @@ export function serveAgentStreams(
     const key = `${from.nodeId} ${link}`;
     const connection = new StreamConnection<ManagerMessage, AgentMessage>({ stream, clock });
     sessions.set(key, connection);
-    stream.closed.then(() => sessions.delete(key));
+    stream.closed.then((cause) => {
+      sessions.delete(key);
+      if (cause?.code === 'message-malformed') onMalformed?.(cause, from);
+    });
     accept(connection, from);
   });
   peers.handleStream(agentOutput, (stream, { link }, { from }) => {

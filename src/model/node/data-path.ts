@@ -1,0 +1,33 @@
+import { formatAddress, parseAddress, parsePrefix, prefixContains } from '../network/address.ts';
+import type { Node } from './node.ts';
+
+/**
+ * The smallest data path MTU that a node can report, in bytes. Every IPv4 host handles packets of this size (RFC 791). A
+ * network uses the smallest MTU of its nodes, so one node could otherwise stop the traffic between all others.
+ */
+export const MIN_DATA_PATH_MTU = 576;
+
+/** The unspecified, multicast, broadcast and IPv4-mapped ranges. The kernel refuses or rewrites such destinations. */
+const NOT_UNICAST = ['0.0.0.0/8', '224.0.0.0/4', '255.255.255.255/32', '::/128', '::ffff:0:0/96', 'ff00::/8'].map(
+  parsePrefix,
+);
+
+/**
+ * Parses an address that a node reported, and returns it in the form in which the kernel lists it. Returns `undefined`
+ * unless it is the IP address of a single host. Only the result may reach `ip`, `bridge`, `nft` or `wg`.
+ */
+export function unicastAddress(text: string): string | undefined {
+  const address = parseAddress(text);
+  if (address === undefined || NOT_UNICAST.some((range) => prefixContains(range, address))) return undefined;
+  return formatAddress(address);
+}
+
+/** Returns the address at which other nodes send overlay traffic to a node, or `undefined` if it has no usable one. */
+export function dataPathAddressOf({ Description, Status }: Node): string | undefined {
+  return unicastAddress(Description?.Internal?.DataPath?.Address ?? Status.Addr ?? '');
+}
+
+/** Returns the part of a WireGuard public key from which its tunnel address is derived: 15 bytes, in base64. */
+export function tunnelKeyPrefix(publicKey: string): string {
+  return publicKey.slice(0, 20);
+}
