@@ -51,7 +51,17 @@ export const imageError = defineErrors({
   'image-compression-unknown': {
     kind: 'invalid',
     message: ({ compression }: { compression: string }) =>
-      `layers compressed with ${compression} are not supported: use gzip, zstd or none`,
+      `layers compressed with ${compression} are not supported: use gzip, zstd, xz, bzip2 or none`,
+  },
+  'image-blob-damaged': {
+    kind: 'internal',
+    message: ({ digest }: { digest: string }) =>
+      `the blob ${digest} is damaged on this node's disk: remove the images that use it, and pull or load them again`,
+  },
+  'image-decompressor-missing': {
+    kind: 'unavailable',
+    message: ({ program, packageName }: { program: string; packageName: string }) =>
+      `the archive is compressed with ${program}, and this node cannot run that program: install the package ${packageName}, or use gzip`,
   },
   'image-digest-mismatch': {
     kind: 'internal',

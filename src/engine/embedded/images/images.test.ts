@@ -46,6 +46,13 @@ async function importNamed(reference: string, body = reference, changes: readonl
   });
 }
 
+test('save fails if a stored layer is damaged', async () => {
+  await images.import(singleChunk(rootfs), { reference: 'busybox', signal: neverAborted });
+  const name = computeDigest(rootfs).slice('sha256:'.length);
+  await writeFile(join(store.directory, 'blobs', 'sha256', name), Buffer.alloc(rootfs.length));
+  await expect(Array.fromAsync(images.save(['busybox'], neverAborted))).rejects.toThrow('is damaged');
+});
+
 describe('import', () => {
   test.each([
     ['plain', (bytes: Buffer) => bytes],
@@ -96,7 +103,9 @@ describe('import', () => {
     ).rejects.toMatchObject({
       code: 'image-layer-unsafe',
     });
-    await expect(images.import(singleChunk(Buffer.from('BZh91AY')), { signal: neverAborted })).rejects.toThrow('bzip2');
+    await expect(images.import(singleChunk(Buffer.from('PK\x03\x04')), { signal: neverAborted })).rejects.toThrow(
+      'zip',
+    );
     await expect(
       images.import(singleChunk(gzipSync(rootfs).subarray(0, 90)), { signal: neverAborted }),
     ).rejects.toMatchObject({

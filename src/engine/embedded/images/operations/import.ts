@@ -10,7 +10,7 @@ import { applyChanges } from './changes.ts';
 import { withNamedImage } from './find.ts';
 
 export interface ImportRequest {
-  /** A tar archive of a root file system: uncompressed, gzip or zstd. */
+  /** A tar archive of a root file system, which may be compressed. */
   readonly source: AsyncIterable<Buffer>;
   readonly name: Reference | undefined;
   /** Dockerfile instructions, such as `CMD ["sh"]`. */

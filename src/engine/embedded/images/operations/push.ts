@@ -11,7 +11,7 @@ import { familiarName, parseReference, type Reference, repositoryName } from '..
 import { isRetryable } from '../registry/client.ts';
 import type { Credentials } from '../registry/credentials.ts';
 import { RepositoryUploader } from '../registry/uploader.ts';
-import type { SpooledFile } from '../store/blobs.ts';
+import { type SpooledFile, verifyBlob } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import { findImage, withNamedImage } from './find.ts';
 import { LayerProgress } from './progress.ts';
@@ -111,7 +111,12 @@ export class Pusher {
     let temporary: Promise<SpooledFile> | undefined;
     const open = async () => {
       if (layer.compression === 'gzip') return stored;
-      temporary ??= this.#compress(diffId, withProgress(stored, 'Compressing', progress), signal);
+      // The registry sees only the new digest, so it could not notice that the stored layer is damaged.
+      temporary ??= this.#compress(
+        diffId,
+        verifyBlob(withProgress(stored, 'Compressing', progress), layer.blob),
+        signal,
+      );
       return await temporary;
     };
     try {

@@ -3,12 +3,11 @@ import type { Digest } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { decompress } from '../layers/decompress.ts';
 import { canonicalName, type Reference } from '../reference.ts';
+import { verifyBlob } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { type ArchiveBlob, type ArchiveImage, writeArchive } from './archive-writer.ts';
 import { requireImages } from './find.ts';
-
-const LAYER_SUFFIX = { none: '', gzip: '+gzip', zstd: '' } as const;
 
 interface SavedImage {
   readonly id: Digest;
@@ -19,7 +18,8 @@ interface SavedImage {
  * Writes images as an archive that `docker load` can read.
  *
  * Images are selected by name or ID. An image selected by ID is saved without names, and a repository without a tag
- * selects all of its tags. zstd layers are written uncompressed, because Docker supports zstd only from version 23.0.
+ * selects all of its tags. Layers in formats other than gzip are written uncompressed, because Docker supports zstd only
+ * from version 23.0, and OCI has no media type for the others.
  * The images are pinned, so a concurrent removal does not affect the archive.
  */
 export async function* saveImages(
@@ -64,8 +64,8 @@ async function toArchiveImage(
 
 async function layerBlob(content: ContentStore, diffId: Digest, signal: AbortSignal): Promise<ArchiveBlob> {
   const { blob, compression } = content.layer(diffId);
-  const file = storedBlob(content, blob, MEDIA_TYPES.ociLayer + LAYER_SUFFIX[compression], signal);
-  if (compression !== 'zstd') return file;
+  const file = storedBlob(content, blob, MEDIA_TYPES.ociLayer + (compression === 'gzip' ? '+gzip' : ''), signal);
+  if (compression === 'none' || compression === 'gzip') return file;
   const read = () => decompress(file.read());
   // The tar header needs the size first. Decompressing twice avoids buffering the layer on disk or in memory.
   let sizeBytes = 0;
@@ -75,6 +75,6 @@ async function layerBlob(content: ContentStore, diffId: Digest, signal: AbortSig
 
 function storedBlob(content: ContentStore, digest: Digest, mediaType: string, signal: AbortSignal): ArchiveBlob {
   const path = content.blobs.pathOf(digest);
-  const read = () => createReadStream(path, { signal }) as AsyncIterable<Buffer>;
+  const read = () => verifyBlob(createReadStream(path, { signal }), digest);
   return { digest, sizeBytes: content.blobs.sizeOf(digest) ?? 0, mediaType, read };
 }

@@ -6,6 +6,7 @@ import { assert, formatBytes } from '../../../../base/index.ts';
 import { syncDirectory } from '../../../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
+import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
 
 export interface IngestOptions {
@@ -145,6 +146,20 @@ export class BlobStore {
       throw explainDiskFull(error, this.directory);
     }
   }
+}
+
+/**
+ * Yields the chunks of a stored blob.
+ *
+ * @throws {RucheError} `image-blob-damaged` after the last chunk, if the content no longer has its digest.
+ */
+export async function* verifyBlob(source: AsyncIterable<Buffer>, digest: Digest): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  for await (const chunk of source) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  if (hash.digest('hex') !== digestHex(digest)) throw imageError('image-blob-damaged', { digest });
 }
 
 export interface SpooledFile {

@@ -6,7 +6,7 @@ import { replaceFile } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
-import type { Compression } from '../layers/decompress.ts';
+import { COMPRESSIONS, type Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
 import { type KeyedLock, noopLock } from './keyed-lock.ts';
 
@@ -166,7 +166,8 @@ function decodeLayer(value: unknown): LayerRecord {
 }
 
 function decodeCompression(name: string): Compression {
-  if (name === 'none' || name === 'gzip' || name === 'zstd') return name;
+  const compression = COMPRESSIONS.find((known) => known === name);
+  if (compression !== undefined) return compression;
   throw new Error(`unknown compression ${name}`);
 }
 
