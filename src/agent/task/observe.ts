@@ -164,11 +164,15 @@ function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): str
   return stopCause ?? (health === 'unhealthy' ? UNHEALTHY : undefined);
 }
 
+const SIGKILL_EXIT_CODE = 137;
+
 /** Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by any cause. */
 function exitError(machine: TaskMachine, container: ContainerInfo): string {
   const { exitCode, error, oomKilled } = container;
   if (exitCode === 0 && machine.killedByReboot) return 'the container exited when the host shut down';
-  const cause = stopCauseOf(machine, container) ?? (error !== '' ? error : oomKilled ? 'out of memory' : undefined);
+  // Engines also set `oomKilled` if the kernel killed a child process, and the container kept running.
+  const outOfMemory = oomKilled && exitCode === SIGKILL_EXIT_CODE ? 'out of memory' : undefined;
+  const cause = stopCauseOf(machine, container) ?? (error !== '' ? error : outOfMemory);
   const text = `task: non-zero exit (${exitCode})`;
   return cause === undefined ? text : `${text}: ${cause}`;
 }

@@ -151,6 +151,7 @@ describe('termination', () => {
       'started',
       'task: non-zero exit (137): out of memory',
     ],
+    ['a child out of memory', exited(3, { oomKilled: true }), 'failed', 'started', 'task: non-zero exit (3)'],
     [
       'engine error',
       exited(127, { error: 'no such file' }),

@@ -347,6 +347,21 @@ describe('container configuration', () => {
     await engine.removeContainer(id, stepTimeout());
   });
 
+  test('does not report OOMKilled for a container that was killed after a child had run out of memory', async () => {
+    const id = await startLongRunning(engine, {
+      Cmd: ['sh', '-c', 'head -c 60m /dev/zero | tail; echo $?; sleep 999'],
+      HostConfig: { Memory: 16_777_216, MemorySwap: 16_777_216 },
+    });
+    await expect.poll(async () => (await readOutput(engine, id)).stdout, { timeout: 20_000 }).toBe('137\n');
+    await engine.killContainer(id, 'KILL');
+    await engine.waitContainer(id, 'not-running', stepTimeout());
+    expect((await engine.inspectContainer(id, stepTimeout()))?.State).toMatchObject({
+      ExitCode: 137,
+      OOMKilled: false,
+    });
+    await engine.removeContainer(id, stepTimeout());
+  });
+
   test("rejects a ulimit above the host's ceiling, and uses the ceiling for an unlimited nofile", async () => {
     const showLimit = (Hard: number) =>
       runShell(engine, 'grep "open files" /proc/self/limits', {

@@ -16,6 +16,8 @@ export class Container {
   readonly bundle: string;
   /** Set while the container runs with logging enabled. */
   logRotator: LogRotator | undefined;
+  /** The number of the newest log file after a rotation, or 0. Readers need it after the files have been removed. */
+  newestLogSequence = 0;
   /** The current health of a container that has a health check. After an exit, it keeps the last result. */
   health: Health | undefined;
   /** True if cleanup after the last run failed. It is retried before the next start or removal. */
@@ -24,6 +26,8 @@ export class Container {
   restartsInFlight = 0;
   /** True if the last start attempt failed. */
   hasFailedToStart = false;
+  /** True if the engine has sent SIGKILL to the init process of the current or last run. */
+  wasKilled = false;
   /** Attached clients. */
   readonly readers = new Readers();
   /** Callbacks that attach clients to the next run before its init process starts. */

@@ -9,8 +9,16 @@ import type { ExitedPhase } from './record.ts';
 import { exitedPhase, LOST_EXIT_CODE, MONITOR_LOST } from './recovery.ts';
 import { cleanUpRun, removeRunFiles } from './start.ts';
 
-/** The monitor creates this file when the kernel's OOM killer kills a process in the container. */
-export async function wasOomKilled(container: Container): Promise<boolean> {
+/**
+ * Reports whether the kernel's OOM killer has killed a process of the run, unless the engine itself ended the run.
+ *
+ * The monitor's `oom` file is only a fallback for a cgroup that is gone. The monitor also creates it when the kernel kills
+ * nothing or a process of another container, and with cgroup v1 it misses a shortage on the whole host.
+ */
+export async function wasOomKilled(context: EngineContext, container: Container): Promise<boolean> {
+  if (container.wasKilled) return false;
+  const kills = await context.cgroups.oomKills(container.record.id);
+  if (kills !== undefined) return kills > 0;
   return (await readIfExists(join(container.bundle, 'oom'))) !== undefined;
 }
 
@@ -28,7 +36,7 @@ function stopLogRotation(container: Container): void {
 async function finishRun(context: EngineContext, container: Container, exit: ExitRecord): Promise<void> {
   const { state, id } = container.record;
   if (state.kind !== 'running') return;
-  const phase = exitedPhase(state.startedAt, exit, await wasOomKilled(container));
+  const phase = exitedPhase(state.startedAt, exit, await wasOomKilled(context, container));
   stopLogRotation(container);
   await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
   context.restarter.restartIfDue(context, container);

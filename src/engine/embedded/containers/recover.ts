@@ -34,7 +34,7 @@ async function observe(context: EngineContext, container: Container): Promise<Ob
     isSameBoot,
     isMonitorAlive,
     exit,
-    oomKilled: ran && (await wasOomKilled(container)),
+    oomKilled: ran && (await wasOomKilled(context, container)),
     runc,
     monitor,
     now: wallTime(context.clock),

@@ -58,7 +58,10 @@ export async function startLogRotation(context: EngineContext, container: Contai
   // The shipper must know its position before a file expires.
   if (log.shipping !== undefined) await context.logShipping.start(container);
   const onExpire = (file: LogFile) => context.logShipping.expire(id, file);
-  const onRotate = (older: LogFile, newer: LogFile) => context.logShipping.rotated(container, older, newer);
+  const onRotate = (older: LogFile, newer: LogFile) => {
+    container.newestLogSequence = newer.sequence;
+    context.logShipping.rotated(container, older, newer);
+  };
   container.logRotator = new LogRotator(container.logDirectory, { ...log, onExpire, onRotate }, (cause) =>
     context.log.warn({ container: id, cause }, 'failed to rotate container log'),
   );
@@ -219,6 +222,7 @@ async function startLocked(
     const { linked } = await network;
     const phase = await run(context, container, bootId, linked);
     container.hasFailedToStart = false;
+    container.wasKilled = false;
     await container.transition(phase, () => context.events.emit(container.record, 'start'));
   } catch (cause) {
     throw await rollBackStart(context, container, before, cause);

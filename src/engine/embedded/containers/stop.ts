@@ -35,6 +35,7 @@ function suspendRestarts(container: Container): Promise<boolean> {
 function signalContainer(context: EngineContext, container: Container, signalNumber: number): Promise<boolean> {
   return container.lock.run(async () => {
     if (!(await signalInit(context, container, signalNumber))) return false;
+    container.wasKilled ||= signalNumber === SIGKILL;
     // A paused container must be thawed before it can exit.
     if (isTerminating(container, signalNumber) && container.isPaused) await unfreeze(context, container);
     context.events.emit(container.record, 'kill', { signal: String(signalNumber) });

@@ -53,6 +53,15 @@ export class Cgroups {
     return mount === undefined ? undefined : join(mount, parent, id);
   }
 
+  /** Returns how many of a container's processes the OOM killer has killed, or `undefined` if the cgroup is gone. */
+  async oomKills(id: string): Promise<number | undefined> {
+    const directory = this.directory(id, 'memory');
+    if (directory === undefined) return undefined;
+    const file = this.#options.version === 1 ? 'memory.oom_control' : 'memory.events';
+    const count = /^oom_kill (\d+)$/m.exec((await readIfExists(join(directory, file))) ?? '')?.[1];
+    return count === undefined ? undefined : Number(count);
+  }
+
   /** Freezes all processes of a container. Resolves when they are frozen. */
   async freeze(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
