@@ -116,6 +116,10 @@ export const embeddedError = defineErrors({
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) => `cannot send to the log collector: ${reason}`,
   },
+  'container-output-incomplete': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string }) => `the output is incomplete: ${reason}`,
+  },
   'container-logs-unreadable': {
     kind: 'notImplemented',
     message: () => 'configured logging driver does not support reading',

@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { identify } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import { attachContainer } from './attach.ts';
 
@@ -16,10 +17,11 @@ test('releases its subscriptions when the monitor does not accept the connection
   };
   // A minimal fake container. Its bundle has no monitor socket.
   const container = {
-    record: { create: {}, log: { driver: 'none' }, state: { kind: 'running' } },
+    record: { create: {}, log: { driver: 'none' }, state: { kind: 'running', ...(await identify(process.pid)) } },
     isRunning: true,
     bundle,
     logDirectory: join(bundle, 'logs'),
+    waitUntil: async () => undefined,
     watch: subscribe,
     beforeStart: subscribe,
   } as unknown as Container;

@@ -20,6 +20,7 @@ export function logSource(container: Container): LogSource {
       container.isRemoved ||
       (!container.isRunning && container.record.state.kind !== 'starting' && container.record.state.kind !== 'created'),
     onEnd: (wake) => container.watch(wake),
+    newestSequence: () => container.newestLogSequence,
   };
 }
 
@@ -37,9 +38,8 @@ export async function resizeContainer(container: Container, rows: number, column
  * Attaches a client to the current run of a container, or to the next run, because `docker run` attaches before it
  * starts the container.
  *
- * Output is read from the container's log in the chunks in which it was written, so nothing is lost while attaching. If
- * logging is disabled, output comes from the monitor, starting at the time of the attach. Resolves once no later output
- * can be missed.
+ * New output comes from the monitor, with backpressure. Earlier output (`options.logs`) comes from the log, and the
+ * stream fails if rotation deletes a part before the client has read it. Resolves once no later output can be missed.
  */
 export async function attachContainer(
   container: Container,
@@ -48,15 +48,21 @@ export async function attachContainer(
 ): Promise<ProcessStream> {
   const { record } = container;
   const wantsOutput = options.stdout || options.stderr;
-  const hasLog = record.log.driver !== 'none';
-  if (wantsOutput && !hasLog && options.logs) throw embeddedError('container-logs-unreadable');
+  const readsLog = wantsOutput && options.logs;
+  if (readsLog && record.log.driver === 'none') throw embeddedError('container-logs-unreadable');
   // Do this first, so that the client is bound to the current run even if that run exits during the attach.
   const run = new AttachedRun(container);
-  const live = wantsOutput && !hasLog && options.stream ? new AttachedOutput(container, run) : undefined;
-  let after: LogPosition | undefined;
+  // A position in the log cannot be matched with one in the monitor's output, so a client that joins a run cannot switch.
+  const followsLog = readsLog && options.stream && run.hasStarted;
+  const live = wantsOutput && options.stream && !followsLog ? new AttachedOutput(container, run) : undefined;
+  let logEnd: LogPosition | undefined;
   try {
-    if (wantsOutput && !options.logs) after = await findLogEnd(container.logDirectory);
-    if (container.isRunning) await live?.connect();
+    if (readsLog && !followsLog) logEnd = await findLogEnd(container.logDirectory);
+    if (live !== undefined) {
+      // A start that is in progress may be past the point at which it connects its clients.
+      await container.waitUntil(() => container.record.state.kind !== 'starting', signal);
+      if (container.isRunning) await live.connect();
+    }
   } catch (cause) {
     run.release();
     live?.close();
@@ -67,25 +73,20 @@ export async function attachContainer(
   const abortSignal = AbortSignal.any([signal, closing.signal]);
   const input =
     options.stdin && record.create.OpenStdin === true ? new AttachedInput(container, run, abortSignal) : undefined;
-  async function* selectedFrames(): AsyncGenerator<OutputFrame> {
-    if (live !== undefined) {
-      for await (const frame of live.frames(abortSignal)) if (options[frame.stream]) yield frame;
-      return;
-    }
-    if (!wantsOutput || !hasLog) {
-      if (options.stream) await container.waitUntil(() => run.hasEnded, abortSignal);
-      return;
-    }
+  async function* allFrames(): AsyncGenerator<OutputFrame> {
     const source = { ...logSource(container), hasEnded: () => run.hasEnded };
-    for await (const frame of readOutput(source, { after, follow: options.stream }, abortSignal))
-      if (options[frame.stream]) yield frame;
+    if (followsLog || logEnd !== undefined) yield* readOutput(source, logEnd, abortSignal);
+    if (live !== undefined) yield* live.frames(abortSignal);
+    else if (options.stream) await container.waitUntil(() => run.hasEnded, abortSignal);
   }
   async function* frames(): AsyncGenerator<OutputFrame> {
     try {
-      for await (const frame of selectedFrames()) {
-        yield frame;
+      for await (const frame of allFrames()) {
+        if (options[frame.stream]) yield frame;
         reader.recordRead();
       }
+    } catch (cause) {
+      if (!closing.signal.aborted) throw cause;
     } finally {
       reader.close();
     }

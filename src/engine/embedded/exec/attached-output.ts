@@ -1,136 +1,191 @@
 import type { Readable } from 'node:stream';
-import { type ChildProcessByStdio, spawn } from '../../../os/index.ts';
+import { messageOf } from '../../../base/index.ts';
+import { type ChildProcessByStdio, isAlive, spawn } from '../../../os/index.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
+import { PacketDecoder } from './monitor-packets.ts';
 
 /** Larger than the monitor's packets, which contain up to 8 KiB and one byte that identifies the stream. */
 const PACKET_BYTES = 65_536;
-const STDOUT = 2;
-const CONNECTED = 'starting data transfer loop';
+/** The container is blocked while this much output is waiting for the client. */
+const QUEUE_BYTES = 1024 * 1024;
+/** The limit after the container has exited. It covers two pipes of 1 MiB and the socket buffers. */
+const FINAL_QUEUE_BYTES = 8 * 1024 * 1024;
+/** What a frame costs in memory apart from its content. It counts toward the limits. */
+const FRAME_OVERHEAD_BYTES = 256;
+/** How often a blocked container is checked for an exit. */
+const EXIT_POLL_MS = 200;
+
+type Relay = ChildProcessByStdio<null, Readable, Readable>;
 
 /**
- * Reads the output of a container without a log from its monitor's socket. Node.js does not support SOCK_SEQPACKET, so
- * socat relays the data. A slow client applies backpressure to the container, as a pipe would.
+ * Reads a container's output from its monitor's socket, so that it does not depend on the log. Node.js does not support
+ * SOCK_SEQPACKET, so socat relays the data.
  *
- * A client that attaches before the start connects once the monitor is up and before the init process starts.
+ * A slow client blocks the monitor, and thereby the container, as a pipe would. A blocked monitor cannot report an exit,
+ * so the rest of the output is queued in memory once the container's process has ended. `docker stop` and `docker rm`
+ * therefore never wait for a client.
  */
 export class AttachedOutput {
   readonly #container: Container;
   readonly #run: AttachedRun;
-  readonly #packets: Buffer[] = [];
-  readonly #parser = new PacketDumpParser((line) => {
-    this.#isConnected ||= line.includes(CONNECTED);
-  });
+  readonly #decoder = new PacketDecoder();
+  readonly #queue: OutputFrame[] = [];
+  /** Resolves when the relay has connected or ended. */
+  readonly #ready = Promise.withResolvers<void>();
   readonly #release: () => void;
-  #relay: ChildProcessByStdio<null, null, Readable> | undefined;
-  #text: AsyncIterator<string> | undefined;
-  #isConnected = false;
+  #queuedBytes = 0;
+  #relay: Relay | undefined;
+  /** Set once no more output can arrive. */
+  #end: { readonly failure: string | undefined } | undefined;
+  #hasProcessExited = false;
+  #isClosed = false;
+  /** Set while the relay is paused. */
+  #exitPoll: NodeJS.Timeout | undefined;
+  #wake: (() => void) | undefined;
 
+  /** If the container is not running, the client connects once the monitor is up and before the init process starts. */
   constructor(container: Container, run: AttachedRun) {
     this.#container = container;
     this.#run = run;
     this.#release = container.beforeStart(() => this.connect());
   }
 
-  /** Resolves once no later output can be missed. Rejects if the monitor does not accept the connection. */
+  /** Resolves once no later output can be missed. Rejects if the monitor of a live process refuses the connection. */
   async connect(): Promise<void> {
-    if (this.#relay !== undefined) return;
-    const socat = ['socat', '-d', '-d', '-u', '-x', '-b', String(PACKET_BYTES)];
-    const args = ['-eL', ...socat, 'UNIX-CONNECT:attach,type=5', '/dev/null'];
-    // Use line buffering, because socat otherwise writes one byte at a time: 5 MB takes 0.4 s instead of 6 s. Run in
-    // the bundle directory, because the absolute path may be too long for a socket address.
-    const relay = spawn('stdbuf', args, {
-      cwd: this.#container.bundle,
-      stdio: ['ignore', 'ignore', 'pipe'],
-      env: TOOL_ENVIRONMENT,
-    });
-    this.#relay = relay;
-    let failure: Error | undefined;
-    relay.on('error', (cause) => {
-      failure = cause;
-    });
-    relay.stderr.setEncoding('utf8');
-    this.#text = relay.stderr[Symbol.asyncIterator]() as AsyncIterator<string>; // The encoding set above makes the chunks strings.
-    while (!this.#isConnected) {
-      if (await this.#read()) continue;
-      throw embeddedError('engine-tool-failed', {
-        tool: 'socat',
-        reason: 'the monitor did not accept the connection',
-        cause: failure,
-      });
+    try {
+      this.#relay ??= this.#startRelay();
+    } catch (cause) {
+      this.#finish(messageOf(cause));
     }
+    await this.#ready.promise;
+    if (this.#decoder.isConnected) return;
+    if (await this.#isProcessGone()) {
+      this.#end = { failure: undefined };
+      return;
+    }
+    const reason = `the monitor did not accept the connection: ${this.#end?.failure}`;
+    throw embeddedError('engine-tool-failed', { tool: 'socat', reason });
   }
 
-  /** Yields output until the run ends. */
+  /**
+   * Yields output until the run ends or the client closes.
+   *
+   * @throws {RucheError} `container-output-incomplete` after the last frame, if any output was lost.
+   */
   async *frames(signal: AbortSignal): AsyncGenerator<OutputFrame> {
-    await this.#container.waitUntil(() => this.#relay !== undefined || this.#run.hasEnded, signal);
-    if (this.#relay === undefined) return;
-    do {
-      for (let packet = this.#packets.shift(); packet !== undefined; packet = this.#packets.shift())
-        yield { stream: packet[0] === STDOUT ? 'stdout' : 'stderr', bytes: packet.subarray(1) };
-    } while (await this.#read());
+    const hasTriedToConnect = () => this.#relay !== undefined || this.#end !== undefined;
+    await this.#container.waitUntil(() => hasTriedToConnect() || this.#run.hasEnded, signal);
+    if (!hasTriedToConnect()) return;
+    while (!this.#isClosed) {
+      const frame = this.#queue.shift();
+      if (frame !== undefined) {
+        this.#queuedBytes -= frame.bytes.length + FRAME_OVERHEAD_BYTES;
+        this.#regulate();
+        yield frame;
+      } else if (this.#end === undefined) {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+      } else if (this.#end.failure !== undefined) {
+        throw embeddedError('container-output-incomplete', { reason: this.#end.failure });
+      } else {
+        // Clients inspect the container as soon as the stream ends, and they expect to find its exit code.
+        return await this.#container.waitUntil(() => this.#run.hasEnded, signal);
+      }
+    }
   }
 
   close(): void {
     this.#release();
-    this.#relay?.kill();
-    this.#relay?.stderr.destroy();
+    this.#isClosed = true;
+    this.#queue.length = 0;
+    this.#queuedBytes = 0;
+    this.#regulate();
+    this.#wake?.();
+    // With `StdinOnce`, the monitor closes the container's input when any connection ends, which would cut off the input
+    // of another client. The relay then stays until the container exits, and its output is discarded.
+    const { OpenStdin, StdinOnce, Tty } = this.#container.record.create;
+    const wouldCloseInput = OpenStdin === true && StdinOnce === true && Tty !== true;
+    if (!wouldCloseInput) this.#relay?.kill('SIGKILL');
   }
 
-  /** Reads the next chunk of socat's output. Returns false at EOF. */
-  async #read(): Promise<boolean> {
-    const next = await this.#text?.next();
-    if (next === undefined || next.done) return false;
-    this.#packets.push(...this.#parser.push(next.value));
-    return true;
-  }
-}
-
-const HEADER = /^[<>] \S+ \S+ +length=(\d+) /;
-
-/**
- * Parses packets from the hex dump of `socat -x`, which is the only output that preserves packet boundaries. Each
- * packet has a header and lines of hex bytes:
- *
- * `> DATE TIME length=N from=A to=B`
- * ` 02 68 69 0a`
- *
- * Log lines from socat, which start with a date, go to `onNotice`.
- */
-export class PacketDumpParser {
-  readonly #onNotice: (line: string) => void;
-  #partialLine = '';
-  #remainingBytes = 0;
-  #chunks: Buffer[] = [];
-
-  constructor(onNotice: (line: string) => void = () => undefined) {
-    this.#onNotice = onNotice;
+  #startRelay(): Relay {
+    const args = ['-d', '-d', '-d', '-u', '-b', String(PACKET_BYTES), 'UNIX-CONNECT:attach,type=5', 'STDOUT'];
+    // Run in the bundle directory, because the absolute path may be too long for a socket address.
+    const relay = spawn('socat', args, {
+      cwd: this.#container.bundle,
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: TOOL_ENVIRONMENT,
+    });
+    relay.on('error', (cause) => this.#finish(cause.message));
+    relay.on('close', (code) => {
+      const isComplete = code === 0 && this.#decoder.isAtBoundary;
+      this.#finish(isComplete ? undefined : (this.#decoder.error ?? 'the relay process ended unexpectedly'));
+    });
+    relay.stdout.on('data', (chunk: Buffer) => {
+      this.#decoder.pushData(chunk);
+      this.#enqueue();
+    });
+    relay.stderr.setEncoding('latin1').on('data', (text: string) => {
+      this.#decoder.pushLog(text);
+      if (this.#decoder.isConnected) this.#ready.resolve();
+      this.#enqueue();
+    });
+    return relay;
   }
 
-  /** Consumes the next chunk of text and returns the packets that it completes. */
-  push(text: string): Buffer[] {
-    const lines = (this.#partialLine + text).split('\n');
-    this.#partialLine = lines.pop() ?? '';
-    return lines.flatMap((line) => this.#parseLine(line) ?? []);
-  }
-
-  #parseLine(line: string): Buffer | undefined {
-    const length = HEADER.exec(line)?.[1];
-    if (length !== undefined) {
-      this.#remainingBytes = Number(length);
-      this.#chunks = [];
-      return undefined;
+  #enqueue(): void {
+    const frames = this.#decoder.takeFrames();
+    if (this.#isClosed || this.#end !== undefined) return;
+    for (const frame of frames) {
+      this.#queue.push(frame);
+      this.#queuedBytes += frame.bytes.length + FRAME_OVERHEAD_BYTES;
     }
-    if (!line.startsWith(' ')) {
-      if (line !== '') this.#onNotice(line);
-      return undefined;
+    // Only a process that outlives the init process can write this much, as with `--pid host`.
+    if (this.#queuedBytes > FINAL_QUEUE_BYTES) {
+      this.#finish('the container has exited, and the client did not read its remaining output');
+      this.#relay?.kill('SIGKILL');
     }
-    const bytes = Buffer.from(line.replaceAll(' ', ''), 'hex');
-    this.#chunks.push(bytes);
-    this.#remainingBytes -= bytes.length;
-    return this.#remainingBytes === 0 ? Buffer.concat(this.#chunks) : undefined;
+    this.#regulate();
+    this.#wake?.();
+  }
+
+  #finish(failure: string | undefined): void {
+    this.#end ??= { failure };
+    this.#regulate();
+    this.#ready.resolve();
+    this.#wake?.();
+  }
+
+  /** Pauses the relay while the queue is full and the container's process is alive, and resumes it otherwise. */
+  #regulate(): void {
+    const mustPause = this.#queuedBytes >= QUEUE_BYTES && !this.#hasProcessExited && this.#end === undefined;
+    const isPaused = this.#exitPoll !== undefined;
+    if (mustPause === isPaused) return;
+    if (mustPause) {
+      this.#relay?.stdout.pause();
+      this.#exitPoll = setInterval(() => void this.#checkForExit(), EXIT_POLL_MS).unref();
+    } else {
+      this.#relay?.stdout.resume();
+      clearInterval(this.#exitPoll);
+      this.#exitPoll = undefined;
+    }
+  }
+
+  async #checkForExit(): Promise<void> {
+    // If /proc cannot be read now, the next poll tries again.
+    if (await this.#isProcessGone().catch(() => false)) this.#hasProcessExited = true;
+    this.#regulate();
+  }
+
+  async #isProcessGone(): Promise<boolean> {
+    const { state } = this.#container.record;
+    if (this.#run.hasEnded) return true;
+    if (state.kind !== 'running') return false;
+    return !(await isAlive({ pid: state.pid, startTicks: state.startTicks ?? '' }));
   }
 }

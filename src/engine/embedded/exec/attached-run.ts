@@ -5,18 +5,25 @@ export class AttachedRun {
   readonly #container: Container;
   readonly #release: () => void;
   #hasStarted: boolean;
+  #hasStopped = false;
 
   constructor(container: Container) {
     this.#container = container;
     this.#hasStarted = this.#isActive;
     this.#release = container.watch(() => {
       this.#hasStarted ||= this.#isActive;
+      // A slow client may look only after a restart has begun the next run.
+      this.#hasStopped ||= this.#hasStarted && !this.#isActive;
     });
+  }
+
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   /** Also true if the run failed to start, or if the container was removed before it started. */
   get hasEnded(): boolean {
-    return this.#container.isRemoved || (this.#hasStarted && !this.#isActive);
+    return this.#container.isRemoved || this.#hasStopped;
   }
 
   release(): void {

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { OutputFrame } from '../../interface/exec.ts';
+import { embeddedError } from '../errors.ts';
 
 export interface OutputSource {
   readonly stream: OutputFrame['stream'];
@@ -35,6 +36,8 @@ async function* readSources(sources: readonly OutputSource[], waker: Waker): Asy
       yield { stream, bytes };
     }
     if (!isIdle) continue;
+    const cause = sources.find(({ readable }) => readable.errored)?.readable.errored;
+    if (cause) throw embeddedError('container-output-incomplete', { reason: cause.message, cause });
     if (sources.every(({ readable }) => readable.readableEnded || readable.destroyed)) return;
     await new Promise<void>((resolve) => {
       waker.wake = resolve;

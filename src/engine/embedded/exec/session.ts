@@ -98,7 +98,8 @@ export class ExecSession {
       resize: (rows, columns) => this.resize(rows, columns),
       close: () => {
         this.#endInput();
-        void this.discardOutput();
+        // The client has left, so nobody is affected by a read error.
+        this.discardOutput().catch(() => undefined);
       },
       kill: () => this.kill(),
     };

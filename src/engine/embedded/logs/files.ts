@@ -56,6 +56,11 @@ export function hasGapBetween(older: LogFile, newer: LogFile): boolean {
   return before !== undefined && after !== undefined && after.birthtimeNs > before.ctimeNs;
 }
 
+/** Returns the path of the empty file that records a gap before a file. The evidence disappears with the older file. */
+export function gapMarkerPath({ path, sequence }: LogFile): string {
+  return join(dirname(path), `log.${sequence}.gap`);
+}
+
 export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>
   one.inode === other.inode && one.sequence === other.sequence;
 

@@ -1,4 +1,4 @@
-import { type FSWatcher, type WatchEventType, watch } from 'node:fs';
+import { existsSync, type FSWatcher, type WatchEventType, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import {
   compareTimestamps,
@@ -13,9 +13,10 @@ import type { OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import {
   findLogEnd,
+  gapMarkerPath,
+  hasGapBetween,
   isSameFile,
   type LogFile,
-  type LogFileId,
   type LogPosition,
   listLogFiles,
   openIfExists,
@@ -31,12 +32,18 @@ const MAX_TIME_NS = 253_402_300_799_999_999_999n;
 /** Initial size of the backward search for the tail. The window quadruples until enough lines are found. */
 const TAIL_WINDOW_BYTES = 262_144;
 
+/** Stands for lines that were deleted before the reader got to them. */
+const GAP = Symbol('gap');
+const GAP_NOTICE = 'ruche: log lines were skipped here, because their file was deleted before it could be read\n';
+
 export interface LogSource {
   readonly directory: string;
   /** Reports whether the log is complete. Readers call this before their final read of the files. */
   hasEnded(): boolean;
   /** Calls `wake` once when `hasEnded` may have changed. Returns a function that unsubscribes. */
   onEnd(wake: () => void): () => void;
+  /** Returns the number of the newest file, even if it has been deleted. A follower needs it to notice a removal. */
+  readonly newestSequence?: () => number;
 }
 
 function parseTimeOption(name: string, text: string | undefined): Timestamp | undefined {
@@ -74,7 +81,7 @@ async function* readLines(
   start: LogPosition | undefined,
   end: LogPosition | undefined,
   signal: AbortSignal,
-): AsyncGenerator<readonly LogLine[]> {
+): AsyncGenerator<readonly LogLine[] | typeof GAP> {
   const notifier = end === undefined ? new ChangeNotifier(source, signal) : undefined;
   let cursor: FileCursor | undefined;
   try {
@@ -92,19 +99,27 @@ async function* readLines(
       }
       const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
       if (next === undefined) {
-        if (isLast) return;
+        if (isLast) {
+          // The container may have been removed together with files that were not read.
+          const newest = end?.sequence ?? source.newestSequence?.() ?? 0;
+          if (files.length === 0 && newest > (cursor?.sequence ?? 0)) yield GAP;
+          return;
+        }
         if (cursor !== undefined && notifier !== undefined) yield* followFile(cursor, notifier);
         else await notifier?.wait();
         continue;
       }
       // The file that contains `end` was deleted, and all remaining files are newer.
-      if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return;
+      if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return yield GAP;
       const opened = await openCursor(next, start);
       // The file was rotated after the listing, so list again.
       if (opened === undefined) continue;
       const previous = cursor;
       cursor = opened;
       await previous?.file.close();
+      const isAfterGap =
+        previous === undefined ? start !== undefined && !isSameFile(next, start) : !isSuccessor(previous, next);
+      if (isAfterGap) yield GAP;
     }
   } finally {
     notifier?.close();
@@ -112,8 +127,15 @@ async function* readLines(
   }
 }
 
+/** Returns false if a file between the two has expired, or if the monitor replaced one before it could be preserved. */
+function isSuccessor(older: LogFile, newer: LogFile): boolean {
+  // The older file was never linked, so the rotator has recorded as a gap what this reader did get.
+  if (newer.sequence === older.sequence) return true;
+  return newer.sequence === older.sequence + 1 && !hasGapBetween(older, newer) && !existsSync(gapMarkerPath(newer));
+}
+
 /** The read state of an open log file. */
-interface FileCursor extends LogFileId {
+interface FileCursor extends LogFile {
   readonly file: FileHandle;
   readonly offset: { at: number };
   readonly splitter: LineSplitter;
@@ -257,7 +279,8 @@ async function recordEnds(file: FileHandle, { from, to, isLast }: Span, matches:
  * Yields a container's log records, oldest first, filtered as by `docker logs`.
  *
  * The log is read on demand, without read-ahead. With `follow`, the stream ends when the container exits. Otherwise it
- * ends at the current end of the log. It also ends when `signal` aborts.
+ * ends at the current end of the log. It also ends when `signal` aborts. If files are deleted before they are read, a
+ * notice on stderr takes their place. It is on stdout if only that stream was requested.
  */
 export async function* readLog(
   source: LogSource,
@@ -280,7 +303,27 @@ export async function* readLog(
   const end = options.follow ? undefined : await findLogEnd(source.directory);
   if (end === undefined && !options.follow) return;
   const joiner = new LineJoiner();
+  const notice = (at: Timestamp): ContainerLogRecord => ({
+    stream: options.stderr ? 'stderr' : 'stdout',
+    at,
+    bytes: Buffer.from(GAP_NOTICE),
+  });
+  let isAfterGap = false;
+  let lastAt = timestampFromNanos(0n);
   for await (const lines of readLines(source, start, end, signal)) {
+    if (lines === GAP) {
+      // A gap after `until` hides nothing that was requested.
+      isAfterGap = !isAfterUntil(lastAt);
+      const interrupted = joiner.flush().filter(matches);
+      if (interrupted.length > 0) yield interrupted;
+      continue;
+    }
+    const [first] = lines;
+    if (isAfterGap && first !== undefined) {
+      isAfterGap = false;
+      if (since === undefined || compareTimestamps(first.at, since) >= 0) yield [notice(first.at)];
+    }
+    lastAt = lines.at(-1)?.at ?? lastAt;
     const stop = options.follow ? lines.findIndex(({ at }) => isAfterUntil(at)) : -1;
     const batch: ContainerLogRecord[] = [];
     for (const line of stop < 0 ? lines : lines.slice(0, stop)) {
@@ -297,20 +340,25 @@ export async function* readLog(
   }
   const unterminated = joiner.flush().filter(matches);
   if (unterminated.length > 0) yield unterminated;
+  if (isAfterGap) yield [notice(lastAt)];
 }
 
 /**
- * Yields the raw output after `after`, or from the beginning. Partial lines such as prompts are yielded immediately.
- * The stream ends under the same conditions as `readLog`.
+ * Yields the raw output from the beginning to `end`. Without `end`, follows the log until the source ends. Partial lines
+ * such as prompts are yielded immediately.
+ *
+ * @throws {RucheError} `container-output-incomplete` if a file is deleted before it is read.
  */
 export async function* readOutput(
   source: LogSource,
-  { after, follow }: { readonly after: LogPosition | undefined; readonly follow: boolean },
+  end: LogPosition | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<OutputFrame> {
-  const end = follow ? undefined : await findLogEnd(source.directory);
-  if (end === undefined && !follow) return;
-  for await (const batch of readLines(source, after, end, signal)) yield* toOutputFrames(batch);
+  for await (const lines of readLines(source, undefined, end, signal)) {
+    if (lines === GAP)
+      throw embeddedError('container-output-incomplete', { reason: 'a log file was deleted before it could be read' });
+    yield* toOutputFrames(lines);
+  }
 }
 
 /** Parses an RFC 3339 time or fractional Unix seconds as Unix nanoseconds. Returns `undefined` for invalid input. */

@@ -1,10 +1,10 @@
-import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { eachRecord } from '../../../../test/support/engine/log-records.ts';
-import { findLogEnd } from './files.ts';
+import { findLogEnd, type LogFile } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
 import { LogRotator } from './rotator.ts';
 
@@ -14,11 +14,18 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-const parseNumber = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
+/** Returns the number of a line, or `skipped` for the notice about a gap. */
+function parseNumber(bytes: Uint8Array | undefined): number | 'skipped' {
+  const text = new TextDecoder().decode(bytes);
+  return text.includes('log lines were skipped') ? 'skipped' : Number(text);
+}
 
 /** Creates a log with one line per file, and a follower. The rotator runs only when the test calls it. */
 function createFollowedLog(maxFiles: number, options: { readonly compress?: true } = {}) {
-  const rotator = new LogRotator(directory, { maxFiles, ...options }, (cause) => expect.unreachable(String(cause)));
+  let newestSequence = 0;
+  const onRotate = (_older: LogFile, newer: LogFile) => (newestSequence = newer.sequence);
+  const retention = { maxFiles, onRotate, ...options };
+  const rotator = new LogRotator(directory, retention, (cause) => expect.unreachable(String(cause)));
   /** Rotates the log the way the monitor does. */
   const rotate = (line: number): void => {
     writeFileSync(join(directory, 'log.tmp'), `2026-01-02T03:04:05Z stdout F ${line}\n`);
@@ -29,7 +36,7 @@ function createFollowedLog(maxFiles: number, options: { readonly compress?: true
     ended.signal.addEventListener('abort', wake);
     return () => ended.signal.removeEventListener('abort', wake);
   };
-  const source = { directory, hasEnded: () => ended.signal.aborted, onEnd };
+  const source = { directory, hasEnded: () => ended.signal.aborted, onEnd, newestSequence: () => newestSequence };
   const records = eachRecord(
     readLog(source, { stdout: true, stderr: true, follow: true }, new AbortController().signal),
   );
@@ -73,36 +80,48 @@ test('a follower that read a file which was never linked continues with the next
   expect(await readRemaining()).toEqual([2]);
 });
 
-test('a follower that falls behind file deletion continues with the oldest remaining file', async () => {
+test('a follower that falls behind file deletion says so and continues with the oldest remaining file', async () => {
   const { write, end, next, readRemaining } = createFollowedLog(2);
   write(0);
   write(1);
   expect(await next()).toBe(0);
   for (const line of [2, 3, 4]) write(line);
   end();
-  expect(await readRemaining()).toEqual([3, 4]);
+  expect(await readRemaining()).toEqual(['skipped', 3, 4]);
 });
 
-test('a reader whose start file was deleted gets all remaining files', async () => {
-  const { source, write } = createFollowedLog(3);
+test('a follower reports files that were replaced before the rotator saw them', async () => {
+  const { write, rotate, end, next, readRemaining } = createFollowedLog(1);
   write(0);
-  const after = await findLogEnd(directory);
-  for (const line of [1, 2, 3, 4]) write(line);
-  const frames = readOutput(source, { after, follow: false }, new AbortController().signal);
-  expect(await Array.fromAsync(frames, ({ bytes }) => parseNumber(bytes))).toEqual([2, 3, 4]);
+  expect(await next()).toBe(0);
+  rotate(1);
+  // File times advance in ticks, and the gap is visible only if one has passed.
+  const replacedAt = statSync(join(directory, 'log.1'), { bigint: true }).ctimeNs;
+  while (statSync(join(directory, 'log'), { bigint: true }).birthtimeNs <= replacedAt) rotate(1);
+  write(2);
+  end();
+  expect(await readRemaining()).toEqual(['skipped', 2]);
+});
+
+test('a follower reports files that were removed with their container', async () => {
+  const { write, end, next, readRemaining } = createFollowedLog(5);
+  write(0);
+  write(1);
+  expect(await next()).toBe(0);
+  for (const name of readdirSync(directory)) rmSync(join(directory, name));
+  end();
+  expect(await readRemaining()).toEqual(['skipped']);
 });
 
 // File systems reuse the inode of a deleted file.
-test.each([2, 3, 4, 5, 6, 7])('a reader without follow ignores %i files that were created later', async (later) => {
+test.each([2, 3, 4, 5, 6, 7])('raw output fails if %i later files have displaced its end', async (later) => {
   const { source, write } = createFollowedLog(2);
   write(0);
   write(1);
-  const read: number[] = [];
-  const frames = readOutput(source, { after: undefined, follow: false }, new AbortController().signal);
-  for await (const { bytes } of frames) {
-    if (read.push(parseNumber(bytes)) === 1) for (let line = 2; line < 2 + later; line++) write(line);
-  }
-  expect(read).toEqual([0]);
+  const frames = readOutput(source, await findLogEnd(directory), new AbortController().signal);
+  expect(parseNumber((await frames.next()).value?.bytes)).toBe(0);
+  for (let line = 2; line < 2 + later; line++) write(line);
+  await expect(frames.next()).rejects.toThrow('the output is incomplete');
 });
 
 test('compresses rotated files, and readers still get every retained line once', async () => {

@@ -7,12 +7,13 @@ import {
   rmSync,
   statSync,
   watch,
+  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { systemErrorCode } from '../../errors.ts';
-import { compressedPath, type LogFile, listNumberedFiles } from './files.ts';
+import { compressedPath, gapMarkerPath, hasGapBetween, type LogFile, listNumberedFiles } from './files.ts';
 import type { LogSettings } from './settings.ts';
 
 interface Retention extends Pick<LogSettings, 'maxFiles' | 'compress'> {
@@ -76,11 +77,14 @@ export class LogRotator {
       this.#retained.push({ path, sequence: this.#sequence, inode: statSync(path, { bigint: true }).ino });
       const [older, newer] = this.#retained.slice(-2);
       if (older && newer) this.#retention.onRotate?.(older, newer);
+      const afterGap = older && newer && hasGapBetween(older, newer) ? newer : undefined;
       for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles))) {
         this.#retention.onExpire?.(old);
-        for (const oldPath of [old.path, compressedPath(old)]) rmSync(oldPath, { force: true });
+        for (const oldPath of [old.path, compressedPath(old), gapMarkerPath(old)]) rmSync(oldPath, { force: true });
       }
       this.#queueCompression(this.#retained.at(-2));
+      // This comes last, because it can fail on a full disk.
+      if (afterGap !== undefined) writeFileSync(gapMarkerPath(afterGap), '');
     } catch (cause) {
       this.#onError(cause);
     }
