@@ -90,6 +90,19 @@ describe('a hijacked connection to an idle process', () => {
     expect([input, await outputText.promise]).toEqual([expected, isRaw ? 'closed' : 'input ended']);
   });
 
+  test('ends the stream with an error frame if the output fails', async () => {
+    async function* output(): ProcessStream['output'] {
+      yield { stream: 'stdout', bytes: Buffer.from('a') };
+      throw new Error('lost');
+    }
+    const stream = { ...silentProcess().stream, output: output() };
+    const bridged = bridgeConnection(stream, { socket, head: Buffer.alloc(0), isRaw: false });
+    const chunks = await Array.fromAsync(client as AsyncIterable<Buffer>);
+    expect(Buffer.concat(chunks).toString()).toBe('\x01\0\0\0\0\0\0\x01a\x03\0\0\0\0\0\0\x04lost');
+    client.end();
+    await bridged;
+  });
+
   test('does not leak socket listeners while waiting for a slow client', async () => {
     const { stream } = silentProcess();
     let maxListeners = 0;

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
+import { messageOf } from '../../base/index.ts';
 import type { ExecStream, ProcessStream } from '../../engine/index.ts';
-import { frame, streamContentType } from '../http/raw-stream.ts';
+import { failureFrame, frame, streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { waitForDrain } from '../http/response-writer.ts';
 import { destroyAfterLinger } from '../http/socket-errors.ts';
@@ -8,6 +9,8 @@ import { DetachScanner } from './detach-keys.ts';
 
 /** How often an idle, half-closed connection is probed to detect that the client has fully disconnected. */
 const DISCONNECT_PROBE_MS = 1000;
+/** How long a client that still sends input has to read the end of the output from the socket buffers. */
+const OUTPUT_LINGER_MS = 10 * 60_000;
 
 /**
  * Yields a process's output as a multiplexed stream, or as raw bytes with a TTY. The stream of an exec ends only after
@@ -64,6 +67,9 @@ export async function bridgeConnection(stream: ProcessStream, connection: Connec
       if (!socket.writable) return;
       if (!socket.write(bytes) && !(await waitForDrain(socket))) return;
     }
+  } catch (error) {
+    // A raw stream has no end marker, so the client would take a closed connection for the end of the output.
+    if (socket.writable) socket.write(failureFrame(messageOf(error), isRaw));
   } finally {
     stopWatching();
     endOutput(socket);
@@ -77,7 +83,7 @@ export async function bridgeConnection(stream: ProcessStream, connection: Connec
  */
 export function endOutput(socket: Duplex): void {
   socket.end(() => {
-    if (!socket.destroyed) destroyAfterLinger(socket);
+    if (!socket.destroyed) destroyAfterLinger(socket, OUTPUT_LINGER_MS);
   });
 }
 

@@ -40,23 +40,65 @@ export function streamContentType(hasTerminal: boolean, apiMinor: number): strin
     : 'application/vnd.docker.multiplexed-stream';
 }
 
-/** Follows the frames of a multiplexed stream without buffering them, to find where another frame can be inserted. */
-export class FrameCounter {
-  readonly #header = Buffer.alloc(HEADER_BYTES);
-  #headerBytes = 0;
-  #remainingBytes = 0;
+/** Encodes a failure for the end of a stream. A terminal has no frames, so the user gets a line of text. */
+export function failureFrame(message: string, isRaw: boolean): Buffer {
+  return isRaw ? Buffer.from(`\r\n${message}\r\n`) : frame('systemError', Buffer.from(message));
+}
+
+/** Longer frames are split. This is more than the longest log record, which some clients expect in one frame. */
+const MAX_FRAME_BYTES = 2 * 1024 * 1024;
+
+/**
+ * Withholds the incomplete frame at the end of a multiplexed stream, so that an error frame can follow at any time.
+ * Docker's clients take the end of the connection within a frame for success.
+ */
+export class FrameAligner {
+  #withheld: Buffer[] = [];
+  #withheldBytes = 0;
+  /** The length at which the withheld bytes have to be examined again. */
+  #neededBytes = HEADER_BYTES;
 
   get isAtBoundary(): boolean {
-    return this.#headerBytes === 0 && this.#remainingBytes === 0;
+    return this.#withheldBytes === 0;
   }
 
-  add(chunk: Buffer): void {
-    let offset = this.#remainingBytes;
-    while (offset < chunk.length) {
-      const copied = chunk.copy(this.#header, this.#headerBytes, offset);
-      this.#headerBytes = (this.#headerBytes + copied) % HEADER_BYTES;
-      offset += copied + (this.#headerBytes === 0 ? this.#header.readUInt32BE(4) : 0);
+  /** Returns the frames that `chunk` completes. The result can be empty. */
+  push(chunk: Buffer): Buffer {
+    this.#withheld.push(chunk);
+    this.#withheldBytes += chunk.length;
+    if (this.#withheldBytes < this.#neededBytes) return Buffer.alloc(0);
+    const bytes = Buffer.concat(this.#withheld);
+    let end = 0;
+    for (this.#neededBytes = HEADER_BYTES; end + HEADER_BYTES <= bytes.length; ) {
+      const frameBytes = HEADER_BYTES + bytes.readUInt32BE(end + 4);
+      if (end + frameBytes > bytes.length) {
+        this.#neededBytes = Math.min(frameBytes, MAX_FRAME_BYTES);
+        break;
+      }
+      end += frameBytes;
     }
-    this.#remainingBytes = offset - chunk.length;
+    const rest = bytes.subarray(end);
+    if (rest.length < MAX_FRAME_BYTES) {
+      this.#withhold(rest);
+      return bytes.subarray(0, end);
+    }
+    // The part that has arrived becomes a frame of its own, and the remainder gets a new header.
+    const arrivedBytes = rest.length - HEADER_BYTES;
+    const header = Buffer.from(rest.subarray(0, HEADER_BYTES));
+    header.writeUInt32BE(rest.readUInt32BE(4) - arrivedBytes, 4);
+    rest.writeUInt32BE(arrivedBytes, 4);
+    this.#withhold(header);
+    this.#neededBytes = HEADER_BYTES;
+    return bytes;
   }
+
+  #withhold(bytes: Buffer): void {
+    this.#withheld = [bytes];
+    this.#withheldBytes = bytes.length;
+  }
+}
+
+/** Reports whether a response with this content type is known to consist of frames. */
+export function isMultiplexed(contentType: string | string[] | undefined): boolean {
+  return contentType === 'application/vnd.docker.multiplexed-stream';
 }

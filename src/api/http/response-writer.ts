@@ -121,7 +121,6 @@ async function writeStream(
     if (!response.write(chunk) && !(await waitForDrain(response))) return;
   }
   response.end();
-  if (response.writableLength > 0) closeIfStalled(response);
 }
 
 /**

@@ -57,8 +57,8 @@ export function endWithResponse(socket: Duplex, { status, headers, body }: Seria
 }
 
 /** Destroys the socket once the client has had time to read the response. Returns a function that cancels this. */
-export function destroyAfterLinger(socket: Duplex): () => void {
-  const timer = setTimeout(() => socket.destroy(), LINGER_MS);
+export function destroyAfterLinger(socket: Duplex, lingerMs = LINGER_MS): () => void {
+  const timer = setTimeout(() => socket.destroy(), lingerMs);
   timer.unref();
   const cancel = () => clearTimeout(timer);
   socket.once('close', cancel);

@@ -4,7 +4,7 @@ import { messageOf, RucheError } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { FrameCounter, frame } from '../http/raw-stream.ts';
+import { FrameAligner, failureFrame, isMultiplexed } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import type { ApiPorts } from '../ports.ts';
 import { requireManager } from '../swarm/manager-access.ts';
@@ -67,7 +67,7 @@ export async function forward(
       // The node does not see the subprotocols, because one of them is the browser's session key.
       if (exchange.header('sec-websocket-protocol')?.split(/, */).includes('ruche'))
         headers['sec-websocket-protocol'] = 'ruche';
-      return bridge(exchange, upgraded, headers);
+      return bridge(exchange, upgraded, headers, lost);
     }
     if (isStream && status === 200 && upgradeBody === undefined) {
       const fail = (error: unknown) => {
@@ -141,17 +141,15 @@ async function* streamBody(
   path: string,
   fail: (error: unknown) => Error,
 ): AsyncGenerator<Buffer | string> {
-  const frames = response.headers['content-type']?.endsWith('multiplexed-stream') ? new FrameCounter() : undefined;
+  const frames = isMultiplexed(response.headers['content-type']) ? new FrameAligner() : undefined;
   try {
-    for await (const chunk of response) {
-      frames?.add(chunk);
-      yield chunk;
-    }
+    for await (const chunk of response) yield frames?.push(chunk) ?? chunk;
+    if (frames?.isAtBoundary === false) throw new Error('its response ended within a frame');
   } catch (error) {
     const failure = fail(error);
     // `docker attach` gets its exit status from this endpoint.
     if (path.endsWith('/wait')) yield `${JSON.stringify({ StatusCode: 125, Error: { Message: failure.message } })}\n`;
-    else if (frames?.isAtBoundary) yield frame('systemError', Buffer.from(failure.message));
+    else if (frames !== undefined) yield failureFrame(failure.message, false);
     else throw failure;
   }
 }

@@ -5,7 +5,7 @@ import { cluster } from '../../../test/support/store/fixtures.ts';
 import { engineRoutes } from '../engine-routes.ts';
 import { bind } from '../http/listeners.ts';
 import type { Middleware } from '../http/pipeline.ts';
-import { FrameCounter, frame } from '../http/raw-stream.ts';
+import { FrameAligner, frame } from '../http/raw-stream.ts';
 import { Router } from '../http/router.ts';
 import { createHttpServer } from '../http/server.ts';
 import type { ApiPorts } from '../ports.ts';
@@ -89,13 +89,26 @@ test('the worker stops following a log when the client leaves', async () => {
   expect(await closed.promise).toBe(true);
 });
 
-test('frame boundaries are found however the stream is split', () => {
+test('only whole frames are passed on, however the stream is split', () => {
   const bytes = Buffer.concat(['abc', '', 'de'].map((text) => frame('stdout', Buffer.from(text))));
   for (let size = 1; size <= bytes.length; size++) {
-    const frames = new FrameCounter();
+    const frames = new FrameAligner();
+    let passed = Buffer.alloc(0);
     for (let offset = 0; offset < bytes.length; offset += size) {
-      frames.add(bytes.subarray(offset, offset + size));
-      expect(frames.isAtBoundary).toBe([11, 19, 29].includes(Math.min(offset + size, bytes.length)));
+      passed = Buffer.concat([passed, frames.push(bytes.subarray(offset, offset + size))]);
+      const boundary = [0, 11, 19, 29].findLast((end) => end <= offset + size);
+      expect(passed).toEqual(bytes.subarray(0, boundary));
     }
+    expect(frames.isAtBoundary).toBe(true);
   }
+});
+
+test('a very long frame is passed on in parts instead of being buffered', () => {
+  const content = Buffer.alloc(3_000_000, 'abcdefg');
+  const bytes = frame('stderr', content);
+  const frames = new FrameAligner();
+  const first = frames.push(bytes.subarray(0, 8 + 2_500_000));
+  const second = frames.push(bytes.subarray(8 + 2_500_000));
+  expect(first.equals(frame('stderr', content.subarray(0, 2_500_000)))).toBe(true);
+  expect(second.equals(frame('stderr', content.subarray(2_500_000)))).toBe(true);
 });
