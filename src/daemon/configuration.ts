@@ -10,7 +10,7 @@ import {
   parseGenericResources,
   parsePrefix,
 } from '../model/index.ts';
-import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
+import { isAddress, isAddressOrPort, isAddressPool, type NodeConfig, splitAddress } from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
 const DEFAULT_FILE = '/etc/ruche/ruche.json';
@@ -154,6 +154,12 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
       Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
   defaultNetwork: oneOf('bridge', 'bridge', 'none'),
+  localAddressPools: {
+    default: [],
+    expected:
+      'a list of IPv4 pools such as {"base": "10.200.0.0/16", "size": 24}, with a size from that of the base to 30',
+    accepts: (value) => Array.isArray(value) && value.every(isAddressPool),
+  },
   logDriver: oneOf('json-file', ...LOG_DRIVERS, 'none'),
   logOptions: { default: {}, expected: 'an object of strings, such as {"max-file": "3"}', accepts: isStringMap },
   logLevel: oneOf('info', 'error', 'warn', 'info', 'debug'),

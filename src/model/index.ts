@@ -140,6 +140,7 @@ export {
   rateLimitKey,
   upstreamNameServers,
 } from './network/address.ts';
+export { type AddressPools, freeSubnet } from './network/free-subnet.ts';
 export { deriveMac } from './network/mac.ts';
 export {
   type AddressCooldown,

@@ -24,6 +24,7 @@ export { NetdSupervisor } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks, type NodeNetworksOptions } from './node-networks.ts';
 export { probeAddress } from './peers/probe.ts';
+export { type AddressPool, isAddressPool } from './plan/address-pools.ts';
 export type { ContainerInterface } from './plan/build-desired-state.ts';
 export { flushStaleConnections } from './plan/conntrack.ts';
 export { recoverDefaultBridgeAddresses } from './plan/default-bridge.ts';

@@ -1,5 +1,6 @@
 import type { Clock, Random, Stopwatch } from '../base/index.ts';
 import type { LogDriver } from '../model/index.ts';
+import type { AddressPool } from '../network/index.ts';
 import type { Schedule } from '../rpc/index.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
 
@@ -42,6 +43,8 @@ export interface NodeConfig {
   readonly publishAddresses: readonly string[];
   /** The network of a standalone container that names none, on the embedded engine. */
   readonly defaultNetwork: 'bridge' | 'none';
+  /** The ranges from which the embedded engine's bridge networks get their subnets. If empty, built-in ones are used. */
+  readonly localAddressPools: readonly AddressPool[];
   /** The log driver of containers that name none, on the embedded engine. */
   readonly logDriver: LogDriver | 'none';
   /** The default options of containers that use `logDriver`. */

@@ -3,6 +3,7 @@
  * container runtime (`runtime`). The daemon passes in the configuration, logger, clocks and randomness; see `context.ts`.
  */
 
+export { isAddressPool } from '../network/index.ts';
 export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
 export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
 export { type BackupReport, BackupSchedule } from './backup/schedule.ts';

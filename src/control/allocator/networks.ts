@@ -1,6 +1,7 @@
 import {
   type Family,
   formatPrefix,
+  freeSubnet,
   isClusterWide,
   type Network,
   type NetworkSpec,
@@ -16,7 +17,6 @@ import type { NetworkState } from './network-state.ts';
 import {
   addressPools,
   findOverlappingBlock,
-  freeSubnet,
   type NodeBlock,
   nodeBlocks,
   poolsExhaustedReason,

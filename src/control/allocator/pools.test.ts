@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
-import { overlaps, type Prefix, parsePrefix } from '../../model/index.ts';
+import { freeSubnet, overlaps, type Prefix, parsePrefix } from '../../model/index.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
 import { NumberSpace } from './number-space.ts';
-import { freeSubnet } from './subnet-choice.ts';
 import { SubnetPool } from './subnet-pool.ts';
 
 const prefix = (text: string): Prefix => {

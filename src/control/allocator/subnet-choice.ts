@@ -1,5 +1,5 @@
 import type { ClusterId, Node, NodeRange } from '../../model/index.ts';
-import { type Family, formatPrefix, overlaps, type Prefix, parsePrefix, prefixSize } from '../../model/index.ts';
+import { type AddressPools, type Family, formatPrefix, overlaps, type Prefix, parsePrefix } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** Swarm's default address pool, used if `swarm init` specifies none. */
@@ -43,13 +43,6 @@ export function findOverlappingBlock(subnet: Prefix, blocks: readonly NodeBlock[
   return blocks.find(({ prefix }) => overlaps(prefix, subnet));
 }
 
-/** The pools from which subnets are allocated automatically, and the size of those subnets. */
-export interface AddressPools {
-  readonly pools: readonly Prefix[];
-  /** Prefix length of each subnet. */
-  readonly length: number;
-}
-
 export function addressPools(view: View, family: Family): AddressPools {
   const cluster = view.cluster();
   const configured = (cluster?.DefaultAddrPool ?? []).flatMap((text) => parsePrefix(text) ?? []);
@@ -68,30 +61,6 @@ function uniqueLocalPool(id: ClusterId): Prefix {
   let bits = 0n;
   for (const digit of id) bits = (bits * 36n + BigInt(Number.parseInt(digit, 36) || 0)) & 0xff_ffff_ffffn;
   return { family: 6, base: ((0xfdn << 40n) | bits) << 80n, length: 48 };
-}
-
-/** Returns the lowest subnet in the pools that overlaps nothing in `inUse`, or `undefined` if there is none. */
-export function freeSubnet({ pools, length }: AddressPools, inUse: Iterable<Prefix>): Prefix | undefined {
-  const sorted = [...inUse].sort((a, b) => (a.base < b.base ? -1 : a.base > b.base ? 1 : 0));
-  for (const pool of pools) {
-    const found = firstFreeSubnet(pool, Math.max(length, pool.length), sorted);
-    if (found !== undefined) return found;
-  }
-  return undefined;
-}
-
-function firstFreeSubnet(pool: Prefix, length: number, sorted: readonly Prefix[]): Prefix | undefined {
-  const { family } = pool;
-  const size = prefixSize({ family, base: 0n, length });
-  let base = pool.base;
-  for (const used of sorted) {
-    if (used.family !== family) continue;
-    const end = used.base + prefixSize(used);
-    if (end <= base) continue;
-    if (used.base >= base + size) break;
-    base = ((end + size - 1n) / size) * size;
-  }
-  return base + size <= pool.base + prefixSize(pool) ? { family, base, length } : undefined;
 }
 
 /** Explains why no subnet is available and how to fix it. */

@@ -16,6 +16,7 @@ import {
   type TaskInNetwork,
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
+import { type AddressPool, freeSubnetIn } from './address-pools.ts';
 import { localTaskEndpoints } from './build-desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
@@ -43,6 +44,8 @@ export interface BridgeContext {
   readonly settingsOf: (name: string) => NetworkSettings;
   /** The CIDR ranges that the host has routes to. */
   readonly hostRoutes: () => readonly string[];
+  /** The source of automatic subnets. If it is absent or empty, Docker's range is used. */
+  readonly addressPools?: readonly AddressPool[];
 }
 
 export interface BridgeAllocation {
@@ -182,7 +185,8 @@ function findConflict(pools: readonly Pool[], ranges: readonly string[]): RucheE
 function newLease({ Driver }: NetworkRecord, inUse: readonly string[], context: BridgeContext): BridgeLease {
   const settings: NetworkSettings =
     Driver?.ConfigFrom === undefined ? (Driver ?? {}) : context.settingsOf(Driver.ConfigFrom);
-  return leaseFor(settings, inUse, freeSubnet);
+  const { addressPools = [] } = context;
+  return leaseFor(settings, inUse, addressPools.length > 0 ? () => freeSubnetIn(addressPools, inUse) : freeSubnet);
 }
 
 /** Returns an empty lease for a bridge. Throws if its settings are unusable or its subnets overlap a range in `inUse`. */

@@ -1,9 +1,10 @@
 import { deriveMac } from '../../model/index.ts';
-import type { BackendPool, DesiredNetwork, DesiredService } from './desired-state.ts';
+import { type BackendPool, type DesiredNetwork, type DesiredService, NO_VXLAN } from './desired-state.ts';
 import { memoize } from './memoize.ts';
 import { familyOf, isIpv4, stripPrefixLength } from './names.ts';
 import { PROBE_MATCH, probeSnatRules } from './peer-probes.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
+import { uplinkAddresses } from './uplink.ts';
 
 const FAMILIES = [
   { family: 4, name: 'ip', type: 'ipv4_addr', icmp: 'icmp' },
@@ -51,19 +52,36 @@ export function loadBalancerRules(network: DesiredNetwork): RuleSet {
       (match) => `${match} tcp dport ${HIGH_PORTS} snat ${name} to ${name} saddr : ${HIGH_PORTS}`,
     ),
   ]);
+  const gateway = gatewayRules(network);
+  const tracked = [...within, ...gateway.tracked, `${PROBE_MATCH} accept`];
   return {
     family: 'inet',
     sets: new Map(sets),
     chains: new Map([
-      // Traffic that leaves the network or comes from the host is neither balanced nor tracked.
-      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...within, `${PROBE_MATCH} accept`, 'notrack']],
-      ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
+      // Other traffic that leaves the network or comes from the host is neither balanced nor tracked.
+      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...tracked, 'notrack']],
+      ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices, ...gateway.toHost]],
       // A reply can bypass the translation at the instant when the bridge's table is replaced. The client responds
       // with a reset, which would end the backend's connection.
       ['stray_resets', ['type filter hook forward priority filter;', 'tcp flags rst ct state invalid drop']],
       ['source_nat', ['type nat hook postrouting priority srcnat;', ...probeSnatRules(network), ...sourceNat]],
       ...services.map(({ chain }) => chain),
     ]),
+  };
+}
+
+/**
+ * Returns the rules that pass connections to a bridge's IPv4 gateway on to the host. In Docker, the gateway is the host,
+ * but here the sandbox has that address. Overlay networks and internal networks do not lead to the host.
+ */
+function gatewayRules(network: DesiredNetwork): { readonly tracked: string[]; readonly toHost: string[] } {
+  const gateway = network.nodeAddresses.find(isIpv4);
+  if (network.vxlanId !== NO_VXLAN || network.isInternal || gateway === undefined) return { tracked: [], toHost: [] };
+  const { host } = uplinkAddresses(network);
+  return {
+    // Replies must be tracked to be translated back. Direct connections to the host then need both directions tracked.
+    tracked: [`ip saddr ${host} accept`, `ip daddr ${host} accept`],
+    toHost: [`iifname "br0" meta l4proto { tcp, udp, sctp } ip daddr ${stripPrefixLength(gateway)} dnat ip to ${host}`],
   };
 }
 

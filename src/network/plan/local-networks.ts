@@ -15,6 +15,7 @@ import {
   type TaskInNetwork,
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
+import { type AddressPool, freeSubnetIn } from './address-pools.ts';
 import { leaseFor } from './bridges.ts';
 import { NO_VXLAN } from './desired-state.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
@@ -107,12 +108,18 @@ function inPool(address: string, { Subnet = '' }: Pool): string {
   return `${address}/${Subnet.split('/')[1]}`;
 }
 
-/** Validates a local bridge's settings, and returns its pools and MTU. Throws if a subnet overlaps a range in `inUse`. */
+/**
+ * Validates a local bridge's settings, and returns its pools and MTU. Throws if a subnet overlaps a range in `inUse`.
+ *
+ * @param addressPools The source of an automatic subnet. If it is empty, built-in ranges are used.
+ */
 export function allocateBridge(
   settings: NetworkSettings,
   inUse: readonly string[],
+  addressPools: readonly AddressPool[] = [],
 ): Pick<LocalBridge, 'pools' | 'mtu'> {
-  const { pools, mtu } = leaseFor(settings, inUse, highestFreeSubnet);
+  const choose = () => (addressPools.length > 0 ? freeSubnetIn(addressPools, inUse) : highestFreeSubnet(inUse));
+  const { pools, mtu } = leaseFor(settings, inUse, choose);
   return { pools, mtu };
 }
 

@@ -77,6 +77,34 @@ test('the default bridge reaches other hosts, external names and its own contain
   expect(await docker('exec web hostname -i')).toBe(address);
 });
 
+test('the gateway address leads to the programs and published ports of the host, except on an internal network', async () => {
+  const [nsenter = '', ...prefix] = host.nsenterPrefix;
+  for (const protocol of ['TCP4-LISTEN', 'UDP4-RECVFROM']) {
+    const server = spawn(nsenter, [...prefix, 'socat', `${protocol}:7000,fork`, 'SYSTEM:read line; echo host']);
+    onTestFinished(() => void server.kill());
+  }
+  await docker('network create own');
+  await docker('network create --internal closed');
+  const gatewayOf = (network: string) => docker(`network inspect ${network} -f`, '{{(index .IPAM.Config 0).Gateway}}');
+  await serve('web', '-p 8080:8080');
+  for (const network of ['bridge', 'own']) {
+    const gateway = await gatewayOf(network);
+    await serve(`on-${network}`, `--network ${network}`);
+    const send = (target: string) => docker(`exec on-${network} sh -c`, `echo | nc -w2 ${target} 2>&1; true`);
+    await expect.poll(() => send(`${gateway} 7000`)).toBe('host');
+    expect(await send(`${gateway} 7001`)).toContain('refused');
+    expect(await send('169.254.255.1 7001')).toContain('refused');
+    expect(await fetchIn(`on-${network}`, `${gateway}:8080`)).toBe('web');
+    const pid = await docker(`inspect -f {{.State.Pid}} on-${network}`);
+    const overUdp = ['-t', pid, '-n', 'socat', '-t2', '-', `UDP4:${gateway}:7000`];
+    expect(await succeed('nsenter', overUdp, { input: '\n' })).toBe('host');
+  }
+  expect(await fetchIn('web', `${await gatewayOf('bridge')}:8080`)).toBe('web');
+  expect(await errorOf(`run --rm --network closed busybox nc -w2 ${await gatewayOf('closed')} 7000`)).toContain(
+    'refused',
+  );
+});
+
 test('networks are isolated until a container connects, and an internal network has no way out', async () => {
   await docker('network create front');
   await docker('network create --internal --subnet 10.77.0.0/24 back');

@@ -93,7 +93,7 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
   }
 
   get all(): readonly BridgeNetwork[] {
-    return this.#options.store.all;
+    return this.#options.store.list(this.#foreignRanges());
   }
 
   /** Whether any local bridge is set up. */
@@ -129,6 +129,7 @@ export class ContainerNetworks implements ContainerNetworking, BridgeNetworkStor
       networks.restorePorts(sandbox.id as TaskId, sandbox.ports);
       await this.#describe(member);
     }
+    if (this.#membersOf(LOCAL_BRIDGE_ID).length === 0) await store.applyPoolsToDefaultBridge();
     for (const network of store.all)
       if (this.#membersOf(network.Id).length > 0)
         this.#active.set(network.Id, { bridge: toLocalBridge(network), last: [] });

@@ -25,7 +25,7 @@ export async function openNetworking(
   owner: string,
   onEvent: (event: ApiEvent) => void,
 ): Promise<EmbeddedNetworking> {
-  const { stateDirectory, runDirectory, publishAddresses, defaultNetwork } = configuration;
+  const { stateDirectory, runDirectory, publishAddresses, defaultNetwork, localAddressPools } = configuration;
   const run: CommandRunner = (...program) => engine.runProgram(...program);
   const unsupportedReason = overlayUnsupportedReason();
   const common = { run, owner, runDirectory, publishAddresses, clock, log, engine, unsupportedReason };
@@ -36,10 +36,11 @@ export async function openNetworking(
     );
   const tunnelKeys = unsupportedReason === undefined ? await openTunnelKeys(common) : undefined;
   const configNetworks = await ConfigNetworks.open(join(stateDirectory, 'config-networks.json'));
-  const store = await BridgeNetworks.open(join(stateDirectory, 'local-networks.json'));
+  const store = await BridgeNetworks.open(join(stateDirectory, 'local-networks.json'), localAddressPools);
   const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
     settingsOf: (name) => configNetworks.settingsOf(name),
     hostRoutes: () => [...hostRoutes(), ...store.subnets],
+    addressPools: localAddressPools,
     log,
   });
   const { tasks, dataPlane, status, networks, listNamespaces } = taskNamespaces({
