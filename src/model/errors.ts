@@ -61,7 +61,7 @@ export const modelError = defineErrors({
     () =>
       'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]',
   ),
-  'network-name-invalid': { kind: 'internal', message: ({ name }: { name: string }) => `invalid name: ${name}` },
+  'network-name-invalid': { kind: 'invalid', message: ({ name }: { name: string }) => `invalid name: ${name}` },
   'swarm-name-invalid': { kind: 'invalid', message: () => 'swarm spec must be named "default"' },
 
   // Services, in the order in which Swarm validates them.

@@ -37,6 +37,12 @@ export const networkDifferences: readonly Difference[] = [
   },
   {
     group: 'networks',
+    calls: ['network create: no name', 'network create: empty object'],
+    expectedMismatches: ['status: expected 500 got 400'],
+    reason: 'improvement: an invalid name is an error of the client',
+  },
+  {
+    group: 'networks',
     calls: ['network create: encrypted'],
     expectedMismatches: [
       /^\.Warning: expected "" got "tasks on this network will stay pending until a node has WireGuard; /,
