@@ -14,7 +14,7 @@ interface Feature {
 const container = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
 const hasMount = (spec: ServiceSpec, type: string) => (container(spec).Mounts ?? []).some(({ Type }) => Type === type);
 
-const unsupportedFeatures: readonly Feature[] = [
+export const unsupportedFeatures: readonly Feature[] = [
   {
     path: 'TaskTemplate.PluginSpec',
     option: 'plugin services',

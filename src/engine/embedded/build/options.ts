@@ -33,7 +33,8 @@ const LIMIT_FLAGS = {
   shmsize: 'shm-size',
 };
 const TEXT_FLAGS = { cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
-const UNSUPPORTED = {
+/** The query parameters that are rejected, and their names in the CLI. */
+export const UNSUPPORTED = {
   remote: 'a context URL',
   cachefrom: '--cache-from',
   cgroupparent: '--cgroup-parent',

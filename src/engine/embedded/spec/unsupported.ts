@@ -58,7 +58,7 @@ const noopValues: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 /** The CLI flag for each field, for error messages. Fields without an entry are reported by their API name. */
-const cliFlags: Readonly<Record<string, string>> = {
+export const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.Annotations': '--annotation',
   'HostConfig.BlkioDeviceReadBps': '--device-read-bps',
   'HostConfig.BlkioDeviceReadIOps': '--device-read-iops',
