@@ -188,6 +188,47 @@ test('logs --follow says that lines were skipped when it falls behind the rotati
   expect(stderr).toContain('log lines were skipped');
 });
 
+test.each([
+  ['cp', 'docker cp $id:/home -'],
+  ['export', 'docker export $id'],
+])('%s is complete or fails if its container is removed meanwhile', async (name, command) => {
+  const script = 'cp /data /home/1; cp /data /home/2; seq 300 | xargs -I{} touch /home/file{}; touch /ready; sleep 999';
+  const id = await ok(`docker run -d --network none -v $PWD/data:/data:ro busybox sh -c '${script}'`);
+  await eventually(`docker exec ${id} ls /ready`);
+  const reader = `{ head -c 10000000; timeout 20 docker rm -f $id >&2 || true; cat; }`;
+  const { status } = await sh(`id=${id}; ${command} | ${reader} > ${name}.tar`);
+  const files = await ok(`{ tar -tf ${name}.tar || true; } | grep -c 'home/.'`);
+  expect(status !== 0 || files === '302', `exit status ${status} with ${files} files`).toBe(true);
+});
+
+test('cp fails if its file shrinks while it is read', async () => {
+  await ok('docker exec task.1 cp /data /home/shrinking');
+  const reader = '{ head -c 1000; docker exec task.1 truncate -s 0 /home/shrinking; cat; }';
+  expect(await failure(`docker cp task.1:/home/shrinking - | ${reader} > /dev/null`)).toContain('unexpected EOF');
+});
+
+test('an upload that breaks off between two files fails', async () => {
+  const oneFile = 'head -c 1024 <(tar -c password)';
+  for (const path of ['/images/create?fromSrc=-\\&repo=broken', '/containers/task.1/archive?path=/tmp']) {
+    const method = path.startsWith('/images') ? 'POST' : 'PUT';
+    const request = `printf '%s %s HTTP/1.1\\r\\nHost: d\\r\\nContent-Length: 10240\\r\\n\\r\\n' ${method} ${path}`;
+    const response = await ok(`{ ${request}; ${oneFile}; sleep 1; } | socat -t5 - UNIX:${swarm.socketOf('node1')}`);
+    expect(response).toContain('400 Bad Request');
+  }
+  await failure('docker image inspect broken');
+});
+
+test('attach with logs returns the earlier output and then the new output, each once', async () => {
+  const script = 'trap "echo two; exit" USR1; echo one; sleep 999 & wait';
+  await ok(`docker run -d --name replayed --network none busybox sh -c '${script}'`);
+  const curl = `curl -sN -XPOST --unix-socket ${swarm.socketOf('node1')}`;
+  const attach = `${curl} 'http://d/containers/replayed/attach?logs=1&stream=1&stdout=1' | stdbuf -o0 tr -cd 'a-z\\n'`;
+  const signal = 'docker kill -s USR1 replayed > /dev/null';
+  expect(await ok(`${attach} | { head -n 1; ${signal}; cat; }`)).toBe('one\ntwo');
+  const restart = 'read line; read line; docker start replayed > /dev/null';
+  expect(await ok(`${attach} | { ${restart}; head -n 1; ${signal}; cat; }`)).toBe('one\ntwo');
+});
+
 test('streams from a worker fail if it is lost, even after the container has exited with 0', async () => {
   await startPrinter('last');
   const id = await ok('docker inspect -f {{.Id}} last.1');

@@ -1,16 +1,19 @@
+import { truncate } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { member } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { buildArchive, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { sendRegistryError, TestRegistry } from '../../../../../test/support/engine/embedded/images/registry.ts';
 import {
   buildLayer,
   neverAborted,
+  singleChunk,
   type TestStore,
   testStore,
 } from '../../../../../test/support/engine/embedded/images/store.ts';
 import { sleep } from '../../../../base/index.ts';
-import { computeDigest } from '../digest.ts';
+import { computeDigest, digestHex } from '../digest.ts';
 import type { Images } from '../images.ts';
 
 const TOKEN_SECONDS = 300;
@@ -57,6 +60,14 @@ async function push(password = 'secret'): Promise<object[]> {
   });
   return lines;
 }
+
+test('fails instead of compressing and pushing a stored layer that is damaged', async () => {
+  const archive = buildArchive([member('b')]);
+  await images.import(singleChunk(archive), { reference: `${registry.host}/app:v1`, signal: neverAborted });
+  await truncate(join(store.directory, 'blobs', 'sha256', digestHex(computeDigest(archive))), 512);
+  await expect(push()).rejects.toThrow('is damaged');
+  expect(received).toEqual([]);
+});
 
 /** Turns `repository:app:pull,push` into `app:pull` and `app:push`. */
 function permissionsOf(scope: string): string[] {
