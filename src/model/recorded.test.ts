@@ -126,6 +126,9 @@ describe('request bodies recorded against Docker', () => {
     ) {
       // Ruche deliberately rejects these although Docker accepts them. The next test lists them.
       expect(call.status).toBeLessThan(300);
+    } else if (outcome.code === 'network-name-invalid') {
+      // Docker returns 500 for this error of the client.
+      expect(outcome).toMatchObject({ status: 400, message: call.message });
     } else if (outcome.status === 200) {
       if (call.status >= 300) expect(call.message).toMatch(stateDependentError);
     } else if (
