@@ -114,6 +114,7 @@ function expandPlaceholder(feature: string): string | string[] {
     '--network …': '--network container:NAME',
     '--platform …': "--platform other than the node's",
     'RUN …': 'other flags of RUN, such as --network',
+    'the trigger "…" of …': 'a base image with an ONBUILD trigger that has a flag of RUN',
     'managing local networks (docker network)': [],
     'ContainerSpec.Privileges.CredentialSpec': [],
     'min-free-space': 'docker builder prune --min-free-space',

@@ -174,6 +174,19 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     await expectNoLeftovers();
   });
 
+  test('rejects a mount in a trigger of the base image', async () => {
+    const change = 'ONBUILD RUN --mount=type=bind,target=/context true';
+    const input = await archive(await context(''));
+    await succeed('docker', ['import', '--change', change, '-', 'trigger'], { env: env(), input });
+    await expect(docker(`build ${await context('FROM trigger')}`)).rejects.toThrow(/RUN --mount.* is not supported/);
+  });
+
+  test('gives RUN steps the capabilities of a container', async () => {
+    const command = 'grep CapEff /proc/self/status';
+    const expected = await docker(`run --rm --network none busybox ${command}`);
+    expect(await docker(`build ${await context(`FROM busybox\nRUN ${command}`)}`)).toContain(expected);
+  });
+
   test('keeps a context inside its directory', async () => {
     const directory = await context('FROM busybox', { evil: '', large: randomBytes(2 << 20) });
     await symlink('/etc/passwd', join(directory, 'link'));

@@ -14,10 +14,11 @@ import type { Images } from '../images/images.ts';
 import { pruneCutoff } from '../images/operations/filters.ts';
 import { parseReference } from '../images/reference.ts';
 import { selectRegistryAuth } from '../images/registry/credentials.ts';
+import { defaultCapabilities } from '../security/capabilities.ts';
 import { toEndpointRequest } from '../spec/endpoints.ts';
 import { type BuildahOptions, buildah, limitFlags, requireBuildah } from './buildah.ts';
 import { unpackContext } from './context.ts';
-import { type BaseImage, resolveImages } from './dockerfile.ts';
+import { type BaseImage, rejectUnsafeTriggers, resolveImages } from './dockerfile.ts';
 import { buildError } from './errors.ts';
 import { type BuildOptions, parseBuildOptions } from './options.ts';
 
@@ -157,6 +158,7 @@ export class Builder {
         ],
         ...[`--file=${directory}/Dockerfile`, `--ignorefile=${directory}/ignore`, `--iidfile=${directory}/id`],
         ...limitFlags(),
+        `--cap-add=${defaultCapabilities.join(',')}`,
         ...options.flags,
         ...(await this.#connect(build)),
         join(directory, 'context'),
@@ -181,6 +183,7 @@ export class Builder {
       image = await this.#images.pull(name, { credentials: { RegistryAuth }, platform, onProgress, signal });
     } else if (platform !== '') this.#images.requirePlatform(name, platform);
     const { id } = image;
+    rejectUnsafeTriggers(name, this.#images.inspect(id).Config.OnBuild ?? []);
     const marker = join(this.#cache, `base-${shortId(id)}`);
     await this.#lock.run(async () => {
       if (await pathExists(marker)) return;

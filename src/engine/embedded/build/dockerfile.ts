@@ -118,6 +118,13 @@ function rejectRunFlags(instruction: string, flags: string, rest: string): void 
   if (instruction === 'RUN' && flags !== '') throw buildError('build-unsupported', { what: `RUN ${flags.trim()}` });
 }
 
+/** Rejects an image whose `ONBUILD` triggers would run with flags, such as `RUN --mount`. */
+export function rejectUnsafeTriggers(name: string, triggers: readonly string[]): void {
+  // buildah parses a trigger as a Dockerfile, so it can have several lines and its own escape character.
+  const unsafe = triggers.find((trigger) => /[\r\n]|^\s*RUN\s+--/i.test(trigger));
+  if (unsafe !== undefined) throw buildError('build-unsupported', { what: `the trigger "${unsafe}" of ${name}` });
+}
+
 /** Removes comments and joins continued lines. */
 function logicalLines(dockerfile: string): string[] {
   return dockerfile
