@@ -46,6 +46,10 @@ export const modelError = defineErrors({
     message: ({ value }: { value: string }) =>
       `parsing time ${JSON.stringify(value)} as "2006-01-02T15:04:05Z07:00": cannot parse it`,
   },
+  'json-too-many-values': {
+    kind: 'invalid',
+    message: ({ limit }: { limit: number }) => `invalid JSON: the document has more than ${limit} values`,
+  },
   'json-too-deep': { kind: 'invalid', message: () => 'exceeded max depth' },
   'json-too-large': {
     kind: 'invalid',

@@ -51,8 +51,17 @@ export function expandFields(text: string, type: string, fields: StructValue['fi
   return new Evaluator(text, builtins, budget).evaluate(nodes, { type, fields });
 }
 
+/** All templates of a spec share one copy of its labels, because there can be thousands of both. */
+const labelMaps = new WeakMap<object, ReadonlyMap<string, string>>();
+
+function labelMap(labels: Readonly<Record<string, string>> = {}): ReadonlyMap<string, string> {
+  const map = labelMaps.get(labels) ?? new Map(Object.entries(labels));
+  labelMaps.set(labels, map);
+  return map;
+}
+
 function rootValue({ Service, Node, Task }: TemplateContext): StructValue {
-  const Labels = new Map(Object.entries(Service.Labels ?? {}));
+  const Labels = labelMap(Service.Labels);
   return {
     type: '*template.Context',
     fields: {

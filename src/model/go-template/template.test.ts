@@ -170,3 +170,12 @@ describe('rejects templates that would block the daemon', () => {
     expect(() => expandContainer({ Env: Env(150) }, context)).toThrow('too expensive to evaluate');
   });
 });
+
+// If each template copied the labels, this test would take minutes.
+test('expands many templates of a service that has many labels', () => {
+  const indexes = Array.from({ length: 20_000 }, (_, index) => index);
+  const Labels = Object.fromEntries(indexes.map((index) => [`k${index}`, `${index}`]));
+  const Env = indexes.map((index) => `V={{.Task.Slot}}${index}`);
+  const expanded = expandContainer({ Env }, { ...context, Service: { ...context.Service, Labels } });
+  expect(expanded.Env?.at(-1)).toBe('V=319999');
+});

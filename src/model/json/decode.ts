@@ -29,6 +29,10 @@ interface Position {
   readonly path: string;
 }
 
+/**
+ * Decodes one value. `before` is the result of an earlier occurrence of the same key. A struct or map is merged into it
+ * in place, because a copy for each occurrence would take quadratic time.
+ */
 function decode(info: GoTypeInfo, json: Json, position: Position, before: unknown): unknown {
   if (json.kind === 'null') return position.path === '' && info.properties !== undefined ? {} : undefined;
   if (info.properties !== undefined) return decodeStruct(info, info.properties, json, position, before);
@@ -53,7 +57,7 @@ function decodeStruct(
   before: unknown,
 ): unknown {
   if (json.kind !== 'object') throw mismatch(json, info, position);
-  const decoded: Record<string, unknown> = { ...asRecord(before) };
+  const decoded = asRecord(before);
   const struct = shortName(info);
   for (const [key, value] of json.members) {
     const name = findField(properties, key);
@@ -71,7 +75,7 @@ function decodeStruct(
 
 function decodeMap(info: GoTypeInfo, values: TSchema, json: Json, position: Position, before: unknown): unknown {
   if (json.kind !== 'object') throw mismatch(json, info, position);
-  const decoded = new Map(Object.entries(asRecord(before)));
+  const decoded = asRecord(before);
   const inner = goTypeInfo(values);
   for (const [key, value] of json.members) {
     // The Raft log's codec would rename this key when decoding it.
@@ -79,9 +83,9 @@ function decodeMap(info: GoTypeInfo, values: TSchema, json: Json, position: Posi
       throw modelError('spec-unusable', {
         reason: `the key "${key}" in ${position.path} is not supported: use a different key`,
       });
-    decoded.set(key, value.kind === 'null' ? zeroValue(inner) : decode(inner, value, position, undefined));
+    decoded[key] = value.kind === 'null' ? zeroValue(inner) : decode(inner, value, position, undefined);
   }
-  return Object.fromEntries(decoded);
+  return decoded;
 }
 
 function decodeScalar(info: GoTypeInfo, json: Json, position: Position): unknown {
@@ -130,11 +134,21 @@ function decodeFloat(goType: GoType, info: GoTypeInfo, json: Json, position: Pos
   return Number(rounded.toPrecision(9));
 }
 
+const namesByLowercase = new WeakMap<object, ReadonlyMap<string, string>>();
+
 /** Returns the field that a key refers to, preferring an exact match over a case-insensitive one. */
 function findField(properties: Readonly<Record<string, TSchema>>, key: string): string | undefined {
   if (Object.hasOwn(properties, key)) return key;
-  const lowered = key.toLowerCase();
-  return Object.keys(properties).find((name) => name.toLowerCase() === lowered);
+  let names = namesByLowercase.get(properties);
+  if (names === undefined) {
+    names = new Map(
+      Object.keys(properties)
+        .toReversed()
+        .map((name) => [name.toLowerCase(), name]),
+    );
+    namesByLowercase.set(properties, names);
+  }
+  return names.get(key.toLowerCase());
 }
 
 function mismatch(json: Json, info: GoTypeInfo, position: Position, digits?: string): RucheError {
@@ -168,8 +182,8 @@ function zeroValue(info: GoTypeInfo): unknown {
   return info.type === 'boolean' ? false : 0;
 }
 
-function asRecord(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {};
+function asRecord(value: unknown): Record<string, unknown> {
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
 }
 
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
@@ -181,8 +195,7 @@ const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
 function readBase64(text: string): string {
   const stripped = text.replaceAll(/[\r\n]/g, '');
   if (stripped.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(stripped)) return clearTrailingBits(stripped);
-  const offsets = [...text].flatMap((character, index) => (character === '\r' || character === '\n' ? [] : [index]));
-  const offsetOf = (index: number) => offsets[index] ?? text.length;
+  const offsetOf = (index: number) => offsetWithLineBreaks(text, index);
   const bad = stripped.search(/[^A-Za-z0-9+/]/);
   if (bad === -1) throw modelError('json-base64', { offset: offsetOf(stripped.length - (stripped.length % 4)) });
   const isPadding = stripped[bad] === '=' && bad % 4 >= 2;
@@ -191,6 +204,17 @@ function readBase64(text: string): string {
   if (padding === 2 && stripped[bad + 1] === undefined) throw modelError('json-base64', { offset: text.length });
   if (padding === 2 && stripped[bad + 1] !== '=') throw modelError('json-base64', { offset: offsetOf(bad + 1) - 1 });
   throw modelError('json-base64', { offset: offsetOf(bad + padding) });
+}
+
+/** Returns the offset in `text` of the character that is at `index` once line breaks are removed. */
+function offsetWithLineBreaks(text: string, index: number): number {
+  let seen = 0;
+  for (let offset = 0; offset < text.length; offset++) {
+    if (text[offset] === '\r' || text[offset] === '\n') continue;
+    if (seen === index) return offset;
+    seen++;
+  }
+  return text.length;
 }
 
 function clearTrailingBits(text: string): string {

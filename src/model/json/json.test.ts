@@ -199,3 +199,20 @@ describe('decoding', () => {
     expect(decodeJson(secretSpecSchema, '{"Data":"aGVsbG8="}')).toEqual({ Data: 'aGVsbG8=' });
   });
 });
+
+describe('the cost of decoding', () => {
+  // If each repetition copied the map, this test would take many minutes.
+  test('merges a map that is repeated many times, also inside a repeated struct', () => {
+    const Labels = Object.fromEntries(Array.from({ length: 30_000 }, (_, index) => [`k${index}`, '']));
+    const repeat = (first: object, again: string) => `${JSON.stringify(first).slice(0, -1)}${again.repeat(30_000)}}`;
+    const flat = decodeJson(serviceSpecSchema, repeat({ Labels }, ',"labels":{"k0":"last"}'));
+    expect(flat.Labels).toEqual({ ...Labels, k0: 'last' });
+    const TaskTemplate = { ContainerSpec: { Labels } };
+    const nested = repeat({ TaskTemplate }, ',"TaskTemplate":{"ContainerSpec":{"Labels":{}}}');
+    expect(decodeJson(serviceSpecSchema, nested)).toEqual({ TaskTemplate });
+  });
+
+  test('rejects a document with too many values, even in an unknown field', () => {
+    expect(decodeError(`{"Unknown":[${'0,'.repeat(200_000)}0]}`)).toContain('more than 200000 values');
+  });
+});

@@ -22,6 +22,12 @@ export type JsonSource = 'stream' | 'text';
 /** The nesting limit for the recursive parser, far deeper than any API object. Go's limit is 10,000. */
 const MAX_DEPTH = 200;
 
+/**
+ * The limit on the values in a document. Two megabytes can hold a million, and each costs far more than its bytes in
+ * every later step. A service that publishes a range of 20,000 ports has half this number.
+ */
+const MAX_VALUES = 200_000;
+
 /** Parses one JSON document. Invalid input is rejected (400) with the message of Go's scanner. */
 export function parseJson(text: string, source: JsonSource = 'stream'): Json {
   return new Reader(text, source).document();
@@ -39,6 +45,7 @@ class Reader {
   readonly #text: string;
   readonly #source: JsonSource;
   #offset = 0;
+  #values = 0;
 
   constructor(text: string, source: JsonSource) {
     this.#text = text;
@@ -60,6 +67,7 @@ class Reader {
 
   #value(depth: number): Json {
     if (depth > MAX_DEPTH) throw modelError('json-too-deep');
+    if (++this.#values > MAX_VALUES) throw modelError('json-too-many-values', { limit: MAX_VALUES });
     const first = this.#peek();
     if (first === '{') return this.#object(depth);
     if (first === '[') return this.#array(depth);

@@ -16,6 +16,9 @@ const log = (Options: Record<string, string>, Name = 'json-file'): TaskSpec => (
 
 test.each<[string, TaskSpec]>([
   ['at least 6MiB', { Resources: { Limits: { MemoryBytes: 5 * 1024 * 1024 } } }],
+  ['at most 256 placement constraints', { Placement: { Constraints: Array(257).fill('node.role==worker') } }],
+  ['at most 256 networks', { Networks: Array(257).fill({ Target: 'net' }) }],
+  ['at most 1024 characters', { Placement: { Constraints: [`node.id==${'a'.repeat(1024)}`] } }],
   ['at least 0.01', { Resources: { Limits: { NanoCPUs: 5_000_000 } } }],
   ['unknown log option max-files', log({ 'max-files': '3' }, 'local')],
   ['use a size such as 10m', log({ 'max-size': '-1' })],

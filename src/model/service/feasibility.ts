@@ -3,6 +3,7 @@ import { parseAddress } from '../network/address.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
+import { taskNetworks } from './policies.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
 const MAX_PORT = 65_535;
@@ -11,6 +12,9 @@ const MAX_PORT = 65_535;
  * times the size that the `scale` benchmark measures. Without it, a typo could exhaust the memory of all managers.
  */
 const MAX_REPLICAS = 100_000;
+/** The limits on the lists that the scheduler and the allocator go through for each node or task, and on their entries. */
+const MAX_LIST_ENTRIES = 256;
+const MAX_EXPRESSION_LENGTH = 1_024;
 /** The smallest limits that an engine can apply. Swarm's own checks allow smaller ones. */
 const MIN_MEMORY_LIMIT_BYTES = 6 * 1024 * 1024;
 const MIN_CPU_LIMIT_NANOS = 10_000_000;
@@ -36,6 +40,7 @@ export function checkFeasible(spec: ServiceSpec): void {
     if (PublishedPort > MAX_PORT) rejectSpec(`EndpointSpec: published port ${PublishedPort} is above ${MAX_PORT}`);
   }
   const task = spec.TaskTemplate ?? {};
+  checkListSizes(spec);
   checkRollback(spec);
   checkResources(task.Resources ?? {});
   checkLogDriver(task.LogDriver ?? {});
@@ -47,6 +52,23 @@ export function checkFeasible(spec: ServiceSpec): void {
 function checkLogDriver({ Name, Options = {} }: NonNullable<TaskSpec['LogDriver']>): void {
   const problem = Name === 'json-file' || Name === 'local' ? logOptionsProblem(Name, Options) : undefined;
   if (problem !== undefined) rejectSpec(`TaskSpec: ${problem}`);
+}
+
+function checkListSizes(spec: ServiceSpec): void {
+  const { Placement: { Constraints = [], Preferences = [], Platforms = [] } = {}, Resources } = spec.TaskTemplate ?? {};
+  const lists = {
+    'placement constraints': Constraints,
+    'placement preferences': Preferences,
+    platforms: Platforms,
+    'generic resources': Resources?.Reservations?.GenericResources ?? [],
+    networks: taskNetworks(spec),
+  };
+  for (const [what, { length }] of Object.entries(lists)) {
+    if (length > MAX_LIST_ENTRIES) rejectSpec(`a service may have at most ${MAX_LIST_ENTRIES} ${what}, not ${length}`);
+  }
+  const expressions = [...Constraints, ...Preferences.map(({ Spread }) => Spread?.SpreadDescriptor ?? '')];
+  if (expressions.some(({ length }) => length > MAX_EXPRESSION_LENGTH))
+    rejectSpec(`a placement constraint or preference may have at most ${MAX_EXPRESSION_LENGTH} characters`);
 }
 
 function rejectSpec(reason: string): never {

@@ -7,7 +7,7 @@ import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 const NON_LOCAL_TYPES: ReadonlySet<string> = new Set(['nfs', 'nfs4', 'cifs', 'smb3', 'ceph', 'glusterfs', 'tmpfs']);
 
 /** Matches a templated volume name that differs for every task, so that no replacement can reuse the volume. */
-const PER_TASK_NAME = /\{\{[^}]*\.Task\.(ID|Name)\b/;
+const PER_TASK_NAME = /\{\{[^{}]*\.Task\.(ID|Name)\b/;
 
 const none: readonly Mount[] = [];
 
