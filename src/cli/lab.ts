@@ -327,8 +327,12 @@ async function selectLab({ lab }: LabFlag): Promise<Lab> {
 
 /** Returns launch options that run lab daemons from this executable, with this host's registry settings. */
 async function daemonLaunchOptions(): Promise<DaemonLaunchOptions> {
-  const { group, insecureRegistries, registryMirrors, logLevel } = await readConfiguration(undefined);
-  return { program: selfCommand, common: { group, insecureRegistries, registryMirrors, logLevel } };
+  const { group, insecureRegistries, registryMirrors, registryAllowedAddresses, logLevel } =
+    await readConfiguration(undefined);
+  return {
+    program: selfCommand,
+    common: { group, insecureRegistries, registryMirrors, registryAllowedAddresses, logLevel },
+  };
 }
 
 function parseCount(flag: string, text: string): number {

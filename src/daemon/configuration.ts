@@ -60,6 +60,9 @@ const isHostname = (value: unknown): boolean =>
   (value === '' || /^(?=.{1,253}$)[\w]([\w-]{0,61}[\w])?(\.[\w]([\w-]{0,61}[\w])?)*$/.test(value));
 const isAddressOrSubnet = (value: string): boolean =>
   (value.includes('/') ? parsePrefix(value) : parseAddress(value)) !== undefined;
+const isServerOrSubnet = (value: unknown): boolean =>
+  typeof value === 'string' &&
+  (parsePrefix(value) !== undefined || /^([a-z0-9_.-]+|\[[0-9a-f:]+\]):[1-9]\d{0,4}$/.test(value));
 const isPath = (value: unknown): boolean => typeof value === 'string' && value.startsWith('/');
 const path = (fallback: string): Field => ({ default: fallback, expected: 'an absolute path', accepts: isPath });
 const optionalPath = (): Field => ({
@@ -133,6 +136,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   insecureRegistries: stringList('registries such as "registry.example:5000"'),
   registryMirrors: stringList('URLs such as "https://mirror.example"'),
+  registryAllowedAddresses: {
+    default: [],
+    expected: 'a list of servers such as "127.0.0.1:5001", or of subnets such as "169.254.10.0/24"',
+    accepts: (value) => Array.isArray(value) && value.every(isServerOrSubnet),
+  },
   preferLocalImages: flag(),
   diskPressurePercent: {
     default: 10,

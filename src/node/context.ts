@@ -27,6 +27,8 @@ export interface NodeConfig {
   readonly dockerSocketMount: 'ruche' | 'host';
   readonly insecureRegistries: readonly string[];
   readonly registryMirrors: readonly string[];
+  /** Loopback, link-local and other restricted servers (`host:port`) and CIDR ranges that registry requests may reach. */
+  readonly registryAllowedAddresses: readonly string[];
   readonly preferLocalImages: boolean;
   /** The node is under disk pressure while its free space is below both limits. A limit of 0 turns this off. */
   readonly diskPressurePercent: number;

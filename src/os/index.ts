@@ -42,6 +42,7 @@ export {
   type TaskOptions,
   type TaskOutput,
 } from './helper-task.ts';
+export { isListeningOn, readRoutes } from './host-network.ts';
 export { type Jail, type JailMount, jailCommand } from './jail.ts';
 export { tryLock, waitForLock } from './lock.ts';
 export {

@@ -27,7 +27,7 @@ export function errorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 
-function undefinedIfNotFound(cause: unknown): undefined {
+export function undefinedIfNotFound(cause: unknown): undefined {
   const code = errorCode(cause);
   if (code === 'ENOENT' || code === 'ESRCH' || code === 'ENOTDIR') return undefined;
   throw cause;

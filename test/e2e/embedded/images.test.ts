@@ -187,7 +187,8 @@ const importer = `
   const [directory, round] = process.argv.slice(2);
   const clock = { now: () => Date.now(), after: () => () => undefined };
   const log = { info() {}, warn(fields) { console.error(fields); } };
-  const registries = { insecureRegistries: [], mirrors: [], certificatesDirectory: '/nonexistent', proxy: {} };
+  const registries = { insecureRegistries: [], mirrors: [], allowedAddresses: [], isDaemonPort: async () => false,
+ readRoutes: async () => [], certificatesDirectory: '/nonexistent', proxy: {} };
   const images = await openImages({ directory, registries, clock, log, isRunning: () => false });
   async function* once(bytes) { yield bytes; }
   for (let at = 0; at < 200; at++) {

@@ -156,6 +156,11 @@ export const imageError = defineErrors({
     message: ({ url, status, reason }: { url: string; status: number; reason: string }) =>
       `received unexpected HTTP status ${status} from ${url}: ${reason}`,
   },
+  'registry-address-forbidden': {
+    kind: 'forbidden',
+    message: ({ server, reason }: { server: string; reason: string }) =>
+      `refusing to connect to ${server}, because ${reason}; an administrator can add "${server}" to registryAllowedAddresses in the node's configuration`,
+  },
   'registry-address-invalid': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>

@@ -12,7 +12,7 @@ import {
 } from '../../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
-import { readBoot } from '../../../os/index.ts';
+import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import type { HostEngine } from '../node-engine.ts';
@@ -39,6 +39,9 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     registries: {
       insecureRegistries,
       mirrors: registryMirrors,
+      allowedAddresses: configuration.registryAllowedAddresses,
+      isDaemonPort: isListeningOn,
+      readRoutes,
       certificatesDirectory: '/etc/ruche/certs.d',
       proxy: proxyFromEnvironment(process.env),
     },

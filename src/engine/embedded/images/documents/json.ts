@@ -2,7 +2,6 @@
 // optional, `null` means absent, and unknown fields are ignored.
 
 import { type Static, type TSchema, Unsafe } from 'typebox';
-import { messageOf } from '../../../../base/index.ts';
 import { findViolation } from '../../../../model/index.ts';
 import { imageError } from '../errors.ts';
 
@@ -53,8 +52,9 @@ export function parseDocument<T extends TSchema>(schema: T, bytes: Uint8Array | 
   let value: unknown;
   try {
     value = JSON.parse(typeof bytes === 'string' ? bytes : new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch (error) {
-    throw imageError('image-document-invalid', { where, reason: messageOf(error), cause: error });
+  } catch {
+    // The parser's message quotes the text, which may come from a server that the user must not read.
+    throw invalidDocument(where, 'it is not valid JSON');
   }
   return readDocument(schema, value, where);
 }

@@ -59,13 +59,15 @@ async function loginAt(endpoint: Endpoint, options: LoginOptions): Promise<strin
     options.transport.send({
       method: 'GET',
       url,
+      registry: endpoint.base,
       headers: authorization === undefined ? {} : { authorization },
       isInsecure: endpoint.isInsecure,
       signal: options.signal,
     });
   const first = await ping();
   await discard(first);
-  const challenge = first.status === 401 ? parseChallenge(first.headers.get('www-authenticate')) : undefined;
+  const isChallenged = first.status === 401 && first.isFromRegistry;
+  const challenge = isChallenged ? parseChallenge(first.headers.get('www-authenticate')) : undefined;
   // A registry that sends no challenge allows anonymous access, so any credentials are accepted.
   if (challenge === undefined) return requireSuccess(first, url, options.credentials.identityToken);
   if (challenge.scheme === 'basic') {

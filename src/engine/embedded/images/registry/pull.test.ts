@@ -404,6 +404,8 @@ describe('authorization', () => {
   });
 
   test('does not forward credentials on a redirect to another host', async () => {
+    await images.close();
+    images = await store.open({ registries: { ...NO_REGISTRIES, allowedAddresses: ['127.0.0.0/8'] } });
     const layer = buildLayer([member('a')]);
     registry.addImage('v1', [layer]);
     const otherRegistry = await TestRegistry.start();

@@ -15,7 +15,8 @@ export async function errorFromResponse(
   url: string,
   reference: Reference,
 ): Promise<RucheError> {
-  const reason = formatErrorDetail(await readSmallBody(response, url));
+  const body = await readSmallBody(response, url);
+  const reason = response.isFromRegistry ? formatErrorDetail(body) : '';
   const { status } = response;
   if (status === 429) return imageError('registry-rate-limited', { reason: rateLimitMessage(reason, response) });
   if (status === 401) {
@@ -66,14 +67,16 @@ export interface RegistryErrorDetail {
   readonly message: string;
 }
 
-/** Parses the first error in a body. Token servers may use `details`, and proxies and blob storage may send HTML. */
+/**
+ * Parses the first error in a body. Token servers may use `details`. A body in any other format yields no message,
+ * because a user can name a server that is not a registry, and must not learn what it responds.
+ */
 export function parseErrorDetail(body: string): RegistryErrorDetail {
   let document: unknown;
   try {
     document = JSON.parse(body);
   } catch {
-    // For HTML or plain text, use the first line.
-    return { code: '', message: body.trim().split('\n')[0]?.slice(0, 200) ?? '' };
+    return { code: '', message: '' };
   }
   if (typeof document !== 'object' || document === null) return { code: '', message: '' };
   if ('details' in document && typeof document.details === 'string') return { code: '', message: document.details };

@@ -55,7 +55,8 @@ export class RegistrySession {
     if (current === undefined && request.body !== undefined && this.#challenge !== undefined)
       current = await this.#authorize(this.#challenge, request);
     const response = await this.#sendWithAuthorization(request, current);
-    if (response.status !== 401 || this.#isForeign(request)) return response;
+    // The challenge of another server could name its own token server, which would receive the credentials.
+    if (response.status !== 401 || !response.isFromRegistry || this.#isForeign(request)) return response;
     const challenge = parseChallenge(response.headers.get('www-authenticate'));
     if (challenge === undefined) return response;
     const authorization = await this.#authorize(challenge, request);
@@ -76,12 +77,16 @@ export class RegistrySession {
 
   async #sendWithAuthorization(request: RegistryRequest, authorization: string | undefined): Promise<HttpResponse> {
     const isForeign = this.#isForeign(request);
+    const { base, isInsecure } = this.endpoint;
+    const url = URL.canParse(request.path) ? request.path : base + request.path;
     return await this.#transport.send({
       method: request.method,
-      url: URL.canParse(request.path) ? request.path : this.endpoint.base + request.path,
+      url,
+      registry: base,
       ...(request.body !== undefined && { body: request.body }),
       headers: { ...request.headers, ...(authorization === undefined || isForeign ? {} : { authorization }) },
-      isInsecure: this.endpoint.isInsecure,
+      // The insecure setting applies only to the registry's own host.
+      isInsecure: isInsecure && new URL(url).hostname === new URL(base).hostname,
       signal: request.signal,
     });
   }

@@ -4,6 +4,9 @@ import { proxyFor, type RegistrySettings, resolveEndpoints } from './settings.ts
 import { parseChallenge } from './token.ts';
 
 const settings: RegistrySettings = {
+  allowedAddresses: [],
+  isDaemonPort: async () => false,
+  readRoutes: async () => [],
   insecureRegistries: ['plain.local:5000', '10.1.0.0/16', 'fd00::/8'],
   mirrors: ['https://mirror.local/'],
   certificatesDirectory: '/nonexistent',

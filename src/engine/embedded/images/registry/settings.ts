@@ -8,6 +8,12 @@ export interface RegistrySettings {
   readonly insecureRegistries: readonly string[];
   /** Base URLs of mirrors to try in order before Docker Hub, such as `https://mirror.local`. */
   readonly mirrors: readonly string[];
+  /** Servers (`host:port`) and CIDR ranges that are exempt from the restrictions in `destinations.ts`. */
+  readonly allowedAddresses: readonly string[];
+  /** Reports whether the daemon itself listens on a TCP port. */
+  readonly isDaemonPort: (port: number) => Promise<boolean>;
+  /** Returns the host's routes, with destinations such as `10.0.0.0/24`. */
+  readonly readRoutes: () => Promise<ReadonlyArray<{ readonly device: string; readonly cidr: string }>>;
   /**
    * A directory laid out like /etc/docker/certs.d: `<host>/*.crt` are CA certificates, and `<host>/*.cert` with `*.key`
    * are client certificates.
@@ -33,7 +39,7 @@ export interface Endpoint {
 }
 
 /** The registry URL that serves `docker.io` images. */
-const DOCKER_HUB = 'https://registry-1.docker.io';
+export const DOCKER_HUB = 'https://registry-1.docker.io';
 
 /** Returns the endpoints to try for a domain, in order. */
 export function resolveEndpoints(domain: string, settings: RegistrySettings): Endpoint[] {
@@ -73,7 +79,12 @@ export function proxyFromEnvironment(env: Readonly<Record<string, string | undef
 function isInsecure(host: string, settings: RegistrySettings): boolean {
   const name = withoutPort(host);
   if (isLoopback(name)) return true;
-  return settings.insecureRegistries.some((entry) => entry === host || isInNetwork(name, entry));
+  return matchesHostList(settings.insecureRegistries, host, name);
+}
+
+/** Reports whether a list of hosts and CIDR ranges has the entry `host`, or a range that contains `address`. */
+export function matchesHostList(entries: readonly string[], host: string, address: string): boolean {
+  return entries.some((entry) => entry === host || isInNetwork(address, entry));
 }
 
 function isLoopback(hostname: string): boolean {

@@ -2,7 +2,7 @@ import { integer, invalidDocument, parseDocument, struct, text } from '../docume
 import { imageError } from '../errors.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
 import { parseErrorDetail, type RegistryErrorDetail } from './response-errors.ts';
-import type { Endpoint } from './settings.ts';
+import { DOCKER_HUB, type Endpoint } from './settings.ts';
 import { type HttpRequest, type HttpTransport, readSmallBody, redactUrl } from './transport.ts';
 
 /** Lifetime of a token without `expires_in`, as defined by the token specification. */
@@ -47,14 +47,20 @@ export async function fetchToken(transport: HttpTransport, tokenRequest: TokenRe
   }
   const request = buildRequest(realm, tokenRequest);
   const isInsecure = endpoint.isInsecure && realm.hostname === new URL(endpoint.base).hostname;
-  const { status, body } = await transport
-    .send({ ...request, isInsecure: isInsecure || isPlain, signal })
-    .then(async (response) => ({ status: response.status, body: await readSmallBody(response, request.url) }));
-  if (status === 401 || status === 403) return { kind: 'denied', status, detail: parseErrorDetail(body) };
-  if (status !== 200) {
-    throw imageError('registry-failed', { url: redactUrl(request.url), status, reason: body.slice(0, 200) });
-  }
-  return parseToken(body);
+  const response = await transport.send({
+    ...request,
+    registry: endpoint.base,
+    isInsecure: isInsecure || isPlain,
+    signal,
+  });
+  const { status } = response;
+  const body = await readSmallBody(response, request.url);
+  if (status === 200) return parseToken(body);
+  // Docker Hub explains a denial on a separate token server, and users cannot influence which server that is.
+  const detail = parseErrorDetail(response.isFromRegistry || endpoint.base === DOCKER_HUB ? body : '');
+  if (status === 401 || status === 403) return { kind: 'denied', status, detail };
+  const reason = detail.message || 'the token server issued no token';
+  throw imageError('registry-failed', { url: redactUrl(request.url), status, reason });
 }
 
 function buildRequest(
@@ -111,7 +117,7 @@ export function parseChallenge(header: string | undefined): Challenge | undefine
   if (bearer !== undefined) {
     const parameters = new Map<string, string>();
     for (const [, name = '', quoted, plain] of bearer.matchAll(
-      /([a-z_]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))/gi,
+      /(?<![a-z_])([a-z_]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))/gi,
     )) {
       parameters.set(name.toLowerCase(), quoted?.replace(/\\(.)/g, '$1') ?? plain ?? '');
     }

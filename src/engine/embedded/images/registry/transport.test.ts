@@ -75,7 +75,14 @@ async function proxyTo(port: number, requests: string[]): Promise<string> {
 }
 
 const get = async (url: string, isInsecure = false) => {
-  const response = await transport.send({ method: 'GET', url, headers: {}, isInsecure, signal: neverAborted });
+  const response = await transport.send({
+    method: 'GET',
+    url,
+    registry: url,
+    headers: {},
+    isInsecure,
+    signal: neverAborted,
+  });
   return await readSmallBody(response, url);
 };
 

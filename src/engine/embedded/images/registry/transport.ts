@@ -6,6 +6,7 @@ import type { Dispatcher } from 'undici';
 import { formatBytes, messageOf, RucheError } from '../../../../base/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { imageError } from '../errors.ts';
+import { checkDestination, checkedLookup, type Destination, isSameServer } from './destinations.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
 
 /** Registries redirect blob downloads to their storage backend. More redirects than this are treated as a loop. */
@@ -33,6 +34,8 @@ export const DEFAULT_TIMEOUTS: Timeouts = { connectMs: 15_000, headersMs: 30_000
 export interface HttpRequest {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT';
   readonly url: string;
+  /** The base URL of the registry that the user or an administrator named. Other servers are trusted less. */
+  readonly registry: string;
   readonly headers: Readonly<Record<string, string>>;
   /** A function is called each time that the request is sent. */
   readonly body?: string | (() => AsyncIterable<Buffer>);
@@ -43,6 +46,8 @@ export interface HttpRequest {
 
 export interface HttpResponse {
   readonly status: number;
+  /** False if another server sent the response, for example after a redirect. Errors must not quote its body. */
+  readonly isFromRegistry: boolean;
   /** The first value of each header, keyed by lowercase name. */
   readonly headers: ReadonlyMap<string, string>;
   /** The caller must read the body, destroy it, or call `discard`. */
@@ -86,7 +91,8 @@ export class HttpTransport {
   async #sendOnce(request: HttpRequest): Promise<HttpResponse> {
     try {
       const url = new URL(request.url);
-      const dispatcher = await this.#dispatcherFor(url, request.isInsecure);
+      const isFromRegistry = isSameServer(url, new URL(request.registry));
+      const dispatcher = await this.#dispatcherFor({ url, isReferred: !isFromRegistry }, request.isInsecure);
       const response = await dispatcher.request({
         origin: url.origin,
         path: url.pathname + url.search,
@@ -107,31 +113,36 @@ export class HttpTransport {
       }
       // An error on an unread body must not crash the process. Readers still receive the error when they read.
       response.body.on('error', () => undefined);
-      return { status: response.statusCode, headers, body: response.body };
+      return { status: response.statusCode, isFromRegistry, headers, body: response.body };
     } catch (error) {
       request.signal.throwIfAborted();
+      if (error instanceof RucheError) throw error;
       throw unreachableRegistry(request.method, request.url, error);
     }
   }
 
-  async #dispatcherFor(url: URL, isInsecure: boolean): Promise<Dispatcher> {
-    const key = `${url.origin} ${isInsecure}`;
+  async #dispatcherFor(destination: Destination, isInsecure: boolean): Promise<Dispatcher> {
+    // A referred request must not reuse a connection that was only checked for a registry that a user named.
+    const key = `${destination.url.origin} ${destination.isReferred} ${isInsecure}`;
     const cached = this.#dispatchers.get(key);
     if (cached !== undefined) return await cached;
-    await this.#evictOldestDispatcher();
-    const created = this.#createDispatcher(url, isInsecure);
+    this.#evictOldestDispatcher();
+    const created = this.#createDispatcher(destination, isInsecure);
     this.#dispatchers.set(key, created);
-    // Do not cache a failure to load certificates, so that the next pull retries.
+    // Do not cache a failure, so that the next pull retries.
     created.catch(() => this.#dispatchers.delete(key));
     return await created;
   }
 
-  async #createDispatcher(url: URL, isInsecure: boolean): Promise<Dispatcher> {
+  async #createDispatcher(destination: Destination, isInsecure: boolean): Promise<Dispatcher> {
+    const { url } = destination;
+    await checkDestination(destination, this.#settings);
     const tls = { ...(await this.#secureContextFor(url)), rejectUnauthorized: !isInsecure };
     const proxy = proxyFor(url, this.#settings.proxy);
     const { Agent, ProxyAgent } = await loadClient();
     const { connectMs } = this.#timeouts;
-    if (proxy === undefined) return new Agent({ connect: { ...tls, timeout: connectMs } });
+    const lookup = checkedLookup(destination, this.#settings);
+    if (proxy === undefined) return new Agent({ connect: { ...tls, lookup, timeout: connectMs } });
     return new ProxyAgent({
       uri: proxy,
       requestTls: { ...tls, timeout: connectMs },
@@ -146,14 +157,16 @@ export class HttpTransport {
     return { secureContext: createSecureContext({ ...clientCertificate, ca: [...ca] }) };
   }
 
-  async #evictOldestDispatcher(): Promise<void> {
+  #evictOldestDispatcher(): void {
     if (this.#dispatchers.size < MAX_DISPATCHERS) return;
     const [oldest] = this.#dispatchers;
     if (oldest === undefined) return;
     this.#dispatchers.delete(oldest[0]);
-    const dispatcher = await oldest[1];
-    // Let in-flight requests finish in the background.
-    void dispatcher.close().catch(() => dispatcher.destroy());
+    // In-flight requests finish in the background. A failure to create the dispatcher belongs to the request that caused it.
+    oldest[1].then(
+      (dispatcher) => dispatcher.close().catch(() => dispatcher.destroy()),
+      () => undefined,
+    );
   }
 }
 

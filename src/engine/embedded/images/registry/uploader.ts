@@ -59,7 +59,8 @@ export class RepositoryUploader {
     const location = (mounted ?? (await this.#send({ method: 'POST', path }, [202]))).headers.get('location');
     const { base, isInsecure } = this.#session.endpoint;
     const url = location === undefined ? null : URL.parse(location, base + path);
-    if (url === null || (url.protocol !== 'https:' && !isInsecure))
+    const protocols = isInsecure ? ['https:', 'http:'] : ['https:'];
+    if (url === null || !protocols.includes(url.protocol))
       throw imageError('registry-response-invalid', { url: base + path, reason: 'it has no HTTPS upload location' });
     url.search += `${url.search === '' ? '' : '&'}digest=${blob.digest}`;
     const headers = { 'content-type': 'application/octet-stream', 'content-length': String(blob.sizeBytes) };

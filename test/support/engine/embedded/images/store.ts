@@ -32,6 +32,10 @@ export class InstantClock implements Clock {
 export const NO_REGISTRIES: RegistrySettings = {
   insecureRegistries: [],
   mirrors: [],
+  allowedAddresses: [],
+  // Test registries listen in the process of the test.
+  isDaemonPort: async () => false,
+  readRoutes: async () => [],
   certificatesDirectory: '/nonexistent',
   proxy: {},
 };

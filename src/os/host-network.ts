@@ -1,0 +1,39 @@
+import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readIfExists, undefinedIfNotFound } from './processes.ts';
+
+/** The value of the column `st` in /proc/net/tcp for a listening socket. */
+const LISTEN_STATE = '0A';
+
+/** Reports whether any thread of this process listens on a TCP port, at any address. See proc_net(5). */
+export async function isListeningOn(port: number): Promise<boolean> {
+  const sockets = new Set<string>();
+  for (const table of ['tcp', 'tcp6']) {
+    for (const line of (await readIfExists(`/proc/self/net/${table}`))?.split('\n') ?? []) {
+      if (!line.includes(` ${LISTEN_STATE} `)) continue;
+      const columns = line.trim().split(/ +/);
+      const [address, state, inode] = [columns[1] ?? '', columns[3], columns[9]];
+      const localPort = Number.parseInt(address.slice(address.indexOf(':') + 1), 16);
+      if (state === LISTEN_STATE && localPort === port) sockets.add(`socket:[${inode}]`);
+    }
+  }
+  if (sockets.size === 0) return false;
+  // A descriptor may be closed between the listing and its lookup.
+  const descriptors = await readdir('/proc/self/fd');
+  const targets = await Promise.all(
+    descriptors.map((fd) => readlink(`/proc/self/fd/${fd}`).catch(undefinedIfNotFound)),
+  );
+  return targets.some((target) => target !== undefined && sockets.has(target));
+}
+
+/** Returns the IPv4 routes of the main table, with destinations such as `10.0.0.0/24`. */
+export async function readRoutes(): Promise<Array<{ readonly device: string; readonly cidr: string }>> {
+  const [, ...lines] = (await readFile('/proc/self/net/route', 'utf8')).trim().split('\n');
+  return lines.map((line) => {
+    const columns = line.split('\t');
+    const [device = '', destination = '', mask = ''] = [columns[0], columns[1], columns[7]];
+    // The kernel prints addresses in the host's byte order, which is little-endian on both supported architectures.
+    const address = Buffer.from(destination, 'hex').reverse().join('.');
+    const length = Number.parseInt(mask, 16).toString(2).replaceAll('0', '').length;
+    return { device, cidr: `${address}/${length}` };
+  });
+}
