@@ -176,6 +176,10 @@ export const embeddedError = defineErrors({
       `cannot start container ${name}: its network namespace ${path} was removed along with its task`,
   },
   'container-top-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'pattern-too-expensive': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `the patterns are too expensive to match: ${reason}`,
+  },
   'container-filter-invalid': {
     kind: 'invalid',
     message: ({ filter }: { filter: string }) => `Invalid filter '${filter}'`,

@@ -79,7 +79,7 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
     const [status] = await Promise.all([exited, read()]);
     signal.throwIfAborted();
     if (status.code === 0) return output;
-    const reason = /.*^Error: (.+)/ms.exec(`${output}\n${status.stderr}`)?.[1]?.trim();
+    const reason = /^(?:.*\n)?Error: (.+)/s.exec(`${output}\n${status.stderr}`)?.[1]?.trim();
     if (reason?.includes('could not find "netavark"'))
       throw embeddedError('engine-tool-missing', { tool: 'netavark', package: 'netavark' });
     throw buildError('build-failed', { reason: reason ?? `buildah: ${describeExit(status)}` });

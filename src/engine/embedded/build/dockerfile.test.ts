@@ -36,3 +36,7 @@ test('ignores the case of stage names', async () => {
   );
   expect(parseBuildOptions(new URLSearchParams('target=TWO')).flags).toEqual(['--target=two']);
 });
+
+test('looks for the escape directive without backtracking', async () => {
+  expect(await resolve(`${'# a=b=c=d\n'.repeat(100)}FROM a`, '')).toContain('<a>');
+});

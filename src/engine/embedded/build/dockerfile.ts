@@ -17,7 +17,7 @@ const INSTRUCTIONS =
   'ADD ARG CMD COPY ENTRYPOINT ENV EXPOSE FROM HEALTHCHECK LABEL MAINTAINER ONBUILD RUN SHELL STOPSIGNAL USER VOLUME WORKDIR'.split(
     ' ',
   );
-const BACKTICK_DIRECTIVE = /^(?:#.*=.*\r?\n)*#\s*escape\s*=\s*`/i;
+const BACKTICK_DIRECTIVE = /^(?:#[^=\r\n]*=.*\r?\n)*#\s*escape\s*=\s*`/i;
 
 /**
  * Returns the stages up to `target`, with each image replaced by the name that `provide` returns for it.

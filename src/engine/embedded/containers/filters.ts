@@ -2,6 +2,7 @@ import { compareTimestamps } from '../../../model/index.ts';
 import type { ContainerFilters } from '../../interface/local.ts';
 import { embeddedError } from '../errors.ts';
 import { hasLabel, parseFlagValues } from '../filters.ts';
+import { PatternMatcher } from '../patterns.ts';
 import type { Container } from './container.ts';
 import { toContainerState } from './inspect.ts';
 import { isInNetwork, type ListedPort, listedPorts } from './networks.ts';
@@ -11,19 +12,16 @@ import type { ContainerTable } from './table.ts';
 type Predicate = (container: Container) => boolean;
 
 /** Parses one value of a filter. Returns `undefined` if the value is invalid. */
-type FilterParser = (value: string, table: ContainerTable) => Predicate | undefined;
+type FilterParser = (value: string, table: ContainerTable, matcher: PatternMatcher) => Predicate | undefined;
 
 const statuses = ['created', 'restarting', 'running', 'removing', 'paused', 'exited', 'dead'];
 const healthStatuses = ['starting', 'healthy', 'unhealthy', 'none'];
 
-function nameFilter(pattern: string): Predicate {
-  try {
-    const expression = new RegExp(pattern);
-    return ({ record }) => expression.test(record.name) || expression.test(`/${record.name}`);
-  } catch {
-    // As in Docker, a pattern that is not a valid regular expression is compared literally.
-    return ({ record }) => record.name === pattern;
-  }
+function nameFilter(pattern: string, matcher: PatternMatcher): Predicate {
+  const matches = matcher.compile(pattern);
+  // As in Docker, a pattern that is not a valid regular expression is compared literally.
+  if (matches === undefined) return ({ record }) => record.name === pattern;
+  return ({ record }) => matches(record.name) || matches(`/${record.name}`);
 }
 
 /** Parses a port or a range with an optional protocol, such as `80` or `8000-8080/udp`. */
@@ -44,7 +42,7 @@ const parsers: Readonly<Record<string, FilterParser>> = {
     (value) =>
     ({ record }) =>
       record.id.startsWith(value),
-  name: nameFilter,
+  name: (value, _table, matcher) => nameFilter(value, matcher),
   status: (value) => (statuses.includes(value) ? ({ record }) => toContainerState(record).Status === value : undefined),
   exited: (value) =>
     /^-?\d+$/.test(value)
@@ -55,10 +53,13 @@ const parsers: Readonly<Record<string, FilterParser>> = {
     (value) =>
     ({ record }) =>
       record.image.id === value,
-  label:
-    (value) =>
-    ({ record }) =>
-      hasLabel({ ...record.image.config.Labels, ...record.create.Labels }, value),
+  label: (value) => {
+    const [name = ''] = value.split('=', 1);
+    return ({ record: { create, image } }) => {
+      const isOverridden = Object.hasOwn(create.Labels ?? {}, name);
+      return hasLabel((isOverridden ? create.Labels : image.config.Labels) ?? {}, value);
+    };
+  },
   volume:
     (value) =>
     ({ record }) =>
@@ -92,9 +93,10 @@ export function containerFilter(filters: ContainerFilters, table: ContainerTable
   const invalid = (filter: string) => embeddedError('container-filter-invalid', { filter });
   for (const name of Object.keys(filters)) if (!Object.hasOwn(parsers, name)) throw invalid(name);
   if (parseFlagValues(filters['is-task']) === 'invalid') throw invalid(`is-task=[${filters['is-task']?.join(' ')}]`);
+  const matcher = new PatternMatcher();
   const groups = Object.entries(filters).flatMap(([name, values]) => {
     const predicates = values.map((value) => {
-      const predicate = parsers[name]?.(value, table);
+      const predicate = parsers[name]?.(value, table, matcher);
       if (predicate === undefined) throw invalid(`${name}=${value}`);
       return predicate;
     });

@@ -32,7 +32,7 @@ export async function containerTop(
 
 /** A column titled PID must contain the process ID, because rows are filtered by it. */
 function checkArguments(psArguments: string): void {
-  for (const [, key = '', title = ''] of psArguments.matchAll(/\s+(\S*)=\s*(PID\S*)/g))
+  for (const [, key = '', title = ''] of psArguments.matchAll(/\s(\S*)=\s*(PID\S*)/g))
     if (key !== 'pid')
       throw embeddedError('container-top-failed', { reason: `specifying "${key}=${title}" is not allowed` });
 }

@@ -12,6 +12,7 @@ import {
 } from '../../../model/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
+import { PatternMatcher, type PatternTest } from '../patterns.ts';
 import type { ShippingSettings } from './shipping/target.ts';
 
 export interface LogSettings {
@@ -139,20 +140,20 @@ function logAttributes(options: Options, container: LoggedContainer): string {
 
 /** Returns the pairs whose names are listed in the option `kind`, or match the option `<kind>-regex`. */
 function select(pairs: readonly (readonly string[])[], options: Options, kind: 'labels' | 'env'): [string, string][] {
-  const names = options[kind]?.split(',') ?? [];
-  const pattern = parsePattern(options, `${kind}-regex`);
+  const names = new Set(options[kind]?.split(','));
+  const matches = parsePattern(options, `${kind}-regex`);
   return pairs.flatMap(([name = '', value]): [string, string][] =>
-    value !== undefined && (names.includes(name) || pattern?.test(name)) ? [[name, value]] : [],
+    value !== undefined && (names.has(name) || matches?.(name)) ? [[name, value]] : [],
   );
 }
 
-function parsePattern(options: Options, name: string): RegExp | undefined {
+function parsePattern(options: Options, name: string): PatternTest | undefined {
   const source = options[name] ?? '';
-  try {
-    return source === '' ? undefined : new RegExp(source);
-  } catch (cause) {
-    return rejectOptions(`invalid log option ${name}: ${messageOf(cause)}`);
-  }
+  if (source === '') return undefined;
+  return (
+    new PatternMatcher().compile(source) ??
+    rejectOptions(`invalid log option ${name}: ${JSON.stringify(source)} is not a regular expression in RE2 syntax`)
+  );
 }
 
 /** Expands the fields that Docker documents for log tags. */

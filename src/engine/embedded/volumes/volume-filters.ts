@@ -1,5 +1,6 @@
 import type { EngineFilters } from '../../interface/volumes.ts';
 import { hasLabel, parseFlagValues } from '../filters.ts';
+import { PatternMatcher, type PatternTest } from '../patterns.ts';
 import { volumeError } from './errors.ts';
 import { ANONYMOUS_LABEL, isPlainDirectory, type VolumeRecord } from './volume-record.ts';
 
@@ -12,12 +13,13 @@ export type VolumePredicate = (record: VolumeRecord) => boolean;
 export function listFilter(filters: EngineFilters, isUsed: VolumePredicate): VolumePredicate {
   validateFilterNames(filters, LIST_FILTERS);
   const dangling = parseBooleanFilter(filters, 'dangling');
-  const names = filters.get('name') ?? [];
-  const drivers = filters.get('driver') ?? [];
+  const matcher = new PatternMatcher();
+  const names = (filters.get('name') ?? []).map((pattern) => nameTest(pattern, matcher));
+  const drivers = (filters.get('driver') ?? []).map((pattern) => nameTest(pattern, matcher));
   return (record) =>
     (dangling === undefined || dangling === !isUsed(record)) &&
-    (names.length === 0 || names.some((name) => matches(record.name, name))) &&
-    (drivers.length === 0 || drivers.some((driver) => matches(record.driver ?? 'local', driver))) &&
+    (names.length === 0 || names.some((matches) => matches(record.name))) &&
+    (drivers.length === 0 || drivers.some((matches) => matches(record.driver ?? 'local'))) &&
     (filters.get('label') ?? []).every((label) => hasLabel(record.labels, label));
 }
 
@@ -36,14 +38,9 @@ export function pruneFilter(filters: EngineFilters): VolumePredicate {
 }
 
 /** Matches a name by substring or regular expression, as Docker does. */
-function matches(text: string, pattern: string): boolean {
-  if (text.includes(pattern)) return true;
-  try {
-    return new RegExp(pattern, 'u').test(text);
-  } catch {
-    // The pattern is neither a substring nor a valid regular expression.
-    return false;
-  }
+function nameTest(pattern: string, matcher: PatternMatcher): PatternTest {
+  const matches = matcher.compile(pattern);
+  return (text) => text.includes(pattern) || matches?.(text) === true;
 }
 
 function parseBooleanFilter(filters: EngineFilters, key: string): boolean | undefined {

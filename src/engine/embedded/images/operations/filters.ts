@@ -1,5 +1,6 @@
 import type { Instant } from '../../../../base/index.ts';
 import { hasLabel, parseFlagValues, parseUntilSeconds } from '../../filters.ts';
+import { PatternMatcher, type PatternTest } from '../../patterns.ts';
 import type { Digest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
@@ -18,7 +19,8 @@ export function listImages(content: ContentStore, filters: Filters, now: Instant
   validateFilterNames(filters, LIST_FILTERS);
   const matchesFilters = imageFilter(content, filters, now);
   const dangling = parseBooleanFilter(filters, 'dangling');
-  const patterns = filters.get('reference') ?? [];
+  const matcher = new PatternMatcher();
+  const patterns = (filters.get('reference') ?? []).map((pattern) => globPattern(pattern, matcher));
   const found: ImageSummary[] = [];
   for (const [id, image] of content.state.images) {
     if (image.isRemoved === true || !matchesFilters(id)) continue;
@@ -76,11 +78,13 @@ function imageFilter(content: ContentStore, filters: Filters, now: Instant): (id
   };
 }
 
-function matchNames(names: ReturnType<typeof imageNames>, patterns: readonly string[]): ReturnType<typeof imageNames> {
-  const tests = patterns.map(globPattern);
+function matchNames(
+  names: ReturnType<typeof imageNames>,
+  tests: readonly PatternTest[],
+): ReturnType<typeof imageNames> {
   const matches = (name: Reference) => {
     const forms = [name.digest === undefined ? familiarName(name) : digestName(name), familiarRepository(name)];
-    return tests.some((test) => forms.some((form) => test.test(form)));
+    return tests.some((test) => forms.some((form) => test(form)));
   };
   return { tags: names.tags.filter(matches), digests: names.digests.filter(matches) };
 }
@@ -89,7 +93,7 @@ function matchNames(names: ReturnType<typeof imageNames>, patterns: readonly str
  * Compiles a pattern in the syntax of Go's path.Match. `*` and `?` do not match a slash, `[a-z]` is a character class,
  * and a backslash escapes the next character.
  */
-function globPattern(pattern: string): RegExp {
+function globPattern(pattern: string, matcher: PatternMatcher): PatternTest {
   const syntaxError = () =>
     imageError('image-filter-invalid', { text: `syntax error in pattern ${JSON.stringify(pattern)}` });
   let source = '';
@@ -107,18 +111,13 @@ function globPattern(pattern: string): RegExp {
       source += escapeCharacter(pattern.charAt(at));
     } else source += escapeCharacter(character);
   }
-  try {
-    return new RegExp(`^${source}$`, 'u');
-  } catch (error) {
-    throw imageError('image-filter-invalid', {
-      text: `syntax error in pattern ${JSON.stringify(pattern)}`,
-      cause: error,
-    });
-  }
+  const test = matcher.compile(`^${source}$`);
+  if (test === undefined) throw syntaxError();
+  return test;
 }
 
 function escapeCharacter(character: string): string {
-  return /[\w-]/.test(character) ? character : `\\u{${character.charCodeAt(0).toString(16)}}`;
+  return /[\\^$.*+?()[\]{}|]/.test(character) ? `\\${character}` : character;
 }
 
 function parseBooleanFilter(filters: Filters, name: string): boolean | undefined {
