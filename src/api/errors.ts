@@ -152,6 +152,11 @@ export const apiError = defineErrors({
     kind: 'invalid',
     message: ({ name, value }: { name: string; value: string }) => `invalid value for ${name}: ${value}`,
   },
+  'filter-too-many-values': {
+    kind: 'invalid',
+    message: ({ key, limit }: { key: string; limit: number }) =>
+      `the filter ${key} has more than ${limit} values; send several requests`,
+  },
   'invalid-filter': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
   'invalid-filter-value': {
     kind: 'internal',

@@ -27,6 +27,7 @@ export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export { engineVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
+export { RequestQueue } from './http/request-queue.ts';
 export type {
   ApiEvent,
   ApiPorts,

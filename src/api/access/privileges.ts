@@ -118,7 +118,7 @@ function weakensSecurity({ Privileges = {}, OomScoreAdj = 0, Ulimits = [] }: Con
 }
 
 function* logRequirements({ LogDriver: { Name = 'default', Options = {} } = {} }: TaskSpec): Generator<Requirement> {
-  // The node matches these expressions against names of any length, and backtracking would block its daemon.
+  // A node with Ruche 0.2.0 matches these expressions by backtracking, which would block its daemon.
   const canBacktrack = ['env-regex', 'labels-regex'].some((name) =>
     /[(*+?{]/.test((Options[name] ?? '').replace(/\.[*+]$/, '')),
   );

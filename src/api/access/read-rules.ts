@@ -33,7 +33,7 @@ export function pin({ exchange, permissions }: RuleContext, id: string, stack: s
 const MAX_WILDCARDS = 2;
 const MAX_PATTERN_LENGTH = 1_024;
 
-/** Limits the patterns in list filters. The engine matches them by backtracking, so `(.*)*!` would block the daemon. */
+/** Limits the patterns in list filters. A Docker Engine does not bound their cost, as the embedded engine does. */
 export function withSimplePatterns(rule: Rule): Rule {
   return (context) => {
     const filters = parseFilters(context.exchange.query);

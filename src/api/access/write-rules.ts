@@ -28,15 +28,16 @@ import type { Rule, RuleContext } from './rules.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 
-/** Requires the operator role for the stack of a spec, and everything that the spec needs beyond that role. */
-function check(
-  { permissions }: RuleContext,
-  what: string,
-  Spec: Named,
-  requirements: Iterable<Requirement> = [],
-): undefined {
-  const stack = stackOf({ Spec });
+/** Rules call this before they read a body, so that a viewer cannot make a manager buffer and decode one. */
+function requireOperator({ permissions }: RuleContext): void {
   if (!permissions.operatesAnyStack) throw denied('this request requires the operator role');
+}
+
+/** Requires the operator role for the stack of a spec, and everything that the spec needs beyond that role. */
+function check(context: RuleContext, what: string, Spec: Named, requirements: Iterable<Requirement> = []): undefined {
+  const { permissions } = context;
+  const stack = stackOf({ Spec });
+  requireOperator(context);
   if (!permissions.operates(stack))
     throw denied(
       stack === undefined
@@ -86,11 +87,14 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
 }
 
 export const createService: Rule = async (context) => {
+  requireOperator(context);
   const spec = await submittedService(context);
   return checkNew(context, spec, serviceRequirements(context.view(), spec));
 };
 
 export const updateService: Rule = async (context) => {
+  // The stored service is checked again after the body has arrived, because it may change in the meantime.
+  check(context, 'the current spec of the service', findStored(context, 'service').Spec);
   const submitted = await submittedService(context);
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
@@ -135,12 +139,14 @@ export const removeService: Rule = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
 
 export const createPayload: Rule = async (context) => {
+  requireOperator(context);
   const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
   return checkNew(context, spec, payloadRequirements(spec));
 };
 
 export function updatePayload(table: 'secret' | 'config'): Rule {
   return async (context) => {
+    check(context, `the ${table}`, findStored(context, table).Spec);
     const submitted = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
     const stored = findStored(context, table);
     for (const spec of [stored.Spec, submitted]) check(context, `the ${table}`, spec);
@@ -153,6 +159,7 @@ export function removePayload(table: 'secret' | 'config'): Rule {
 }
 
 export const createNetwork: Rule = async (context) => {
+  requireOperator(context);
   const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
     return checkNew(context, spec, networkRequirements(spec));
@@ -192,6 +199,7 @@ export const enterContainer: Rule = async (context) => {
 };
 
 export const createExec: Rule = async (context) => {
+  await enterContainer(context);
   const { Privileged } = await readDocument(context.exchange, execCreateSchema, MAX_SPEC_BYTES);
   if (Privileged) throw denied('--privileged requires the admin role or the privilege containers');
   return enterContainer(context);

@@ -12,6 +12,7 @@ export interface DashboardBuild {
 /** Defined by the bundler, as the JSON of a `DashboardBuild`. Undefined when Ruche runs from source. */
 declare const BUNDLED_DASHBOARD: string | undefined;
 let build: DashboardBuild | undefined;
+const contents = new Map<string, Buffer>();
 
 const contentTypes: Readonly<Record<string, string>> = {
   js: 'text/javascript; charset=utf-8',
@@ -42,14 +43,25 @@ export function dashboardFile(path: string, acceptEncoding = '', mode: 'cluster'
   const name = /^\/ui\/assets\/(.*)/.exec(path)?.[1];
   if (name === undefined) return page(build.page.replace('{mode}', mode));
   if (!Object.hasOwn(build.assets, name)) return notFound('page not found');
-  const compressed = Buffer.from(build.assets[name] ?? '', 'base64');
   const acceptsGzip = /\bgzip\b/.test(acceptEncoding);
-  return respond(200, acceptsGzip ? compressed : gunzipSync(compressed), {
+  return respond(200, assetContent(build, name, acceptsGzip), {
     'Content-Type': contentTypes[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream',
     'Cache-Control': 'public, max-age=31536000, immutable',
     Vary: 'Accept-Encoding',
     ...(acceptsGzip && { 'Content-Encoding': 'gzip' }),
   });
+}
+
+/** Anyone can request an asset, so each form of it is decoded once, and all responses share that buffer. */
+function assetContent({ assets }: DashboardBuild, name: string, isCompressed: boolean): Buffer {
+  const key = `${name} ${isCompressed}`;
+  let content = contents.get(key);
+  if (content === undefined) {
+    const compressed = Buffer.from(assets[name] ?? '', 'base64');
+    content = isCompressed ? compressed : gunzipSync(compressed);
+    contents.set(key, content);
+  }
+  return content;
 }
 
 function page(html: string): FileResponse {
@@ -74,6 +86,6 @@ function notFound(message: string): FileResponse {
 }
 
 function respond(status: number, content: string | Buffer, headers: Record<string, string>): FileResponse {
-  const body = Buffer.from(content);
+  const body = typeof content === 'string' ? Buffer.from(content) : content;
   return { kind: 'bytes', status, body, headers: { ...headers, 'X-Content-Type-Options': 'nosniff' } };
 }

@@ -28,9 +28,13 @@ export function terminalRoute(engineRoutes: readonly Route[]): Route {
           // After a failed handshake, the engine gets the closed socket, so that it releases the process.
           if (socket.destroyed) return resolve(socket);
           socket.once('close', () => resolve(socket));
-          const server = new WebSocketServer({ noServer: true, maxPayload: MAX_MESSAGE_BYTES });
+          const server = new WebSocketServer({ noServer: true, maxPayload: MAX_MESSAGE_BYTES, autoPong: false });
           server.handleUpgrade(exchange.request, socket, head, (webSocket) => {
             const stream = createWebSocketStream(webSocket).on('error', () => socket.destroy());
+            // A client that sends pings and reads nothing would otherwise fill the memory with pongs.
+            webSocket.on('ping', (data) => {
+              if (!socket.writableNeedDrain) webSocket.pong(data);
+            });
             webSocket.once('close', () => stream.destroy());
             resolve(stream);
           });

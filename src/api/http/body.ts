@@ -37,19 +37,24 @@ export async function readJsonText(exchange: Exchange, limitBytes: number): Prom
 /** Reads the body of an ordinary request. Rejects as soon as it exceeds `limitBytes`. */
 export function readRequestBody(request: IncomingMessage, limitBytes: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    const chunks: Buffer[] = [];
+    // Chunks are not kept separately, because a client can send one byte in each, and each costs hundreds of bytes.
+    let buffer: Buffer = Buffer.alloc(0);
     let length = 0;
     const timer = setTimeout(() => finish(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
     const finish = (error?: Error) => {
       clearTimeout(timer);
       request.removeAllListeners('data');
-      if (error === undefined) resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
+      if (error === undefined) resolve(buffer.subarray(0, length));
       else reject(error);
     };
     request.on('data', (chunk: Buffer) => {
-      length += chunk.length;
-      if (length > limitBytes) finish(apiError('body-too-large', { limitBytes }));
-      else chunks.push(chunk);
+      const end = length + chunk.length;
+      if (end > limitBytes) return finish(apiError('body-too-large', { limitBytes }));
+      if (length === 0) buffer = chunk;
+      else if (end > buffer.length)
+        buffer = Buffer.concat([buffer.subarray(0, length), chunk], Math.min(2 * end, limitBytes));
+      else chunk.copy(buffer, length);
+      length = end;
     });
     request.once('end', () => finish());
     request.once('error', finish);

@@ -12,6 +12,9 @@ const none: Filters = new Map();
 /** The size limit for `filters`, in bytes. Docker clients send far less. */
 const MAX_FILTER_BYTES = 64 * 1024;
 
+/** The limit on the values of one filter. Each value is compared with every object or event. */
+const MAX_FILTER_VALUES = 1_000;
+
 /**
  * Parses the `filters` parameter in the form `{"key":{"value":true}}` or the legacy form `{"key":["value"]}`. As in
  * Docker, the booleans are ignored. Malformed input is rejected with Go's error message for the current form.
@@ -28,7 +31,11 @@ export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 
   if (parsed.kind === 'null') return none;
   if (parsed.kind !== 'object') throw mismatch(malformed, parsed, 'map[string]map[string]bool');
   const isLegacyForm = parsed.members.every(([, values]) => values.kind === 'null' || isStringList(values));
-  return new Map(parsed.members.map(([key, values]) => [key, parseValues(values, isLegacyForm, malformed)]));
+  const filters = new Map(parsed.members.map(([key, values]) => [key, parseValues(values, isLegacyForm, malformed)]));
+  for (const [key, values] of filters) {
+    if (values.length > MAX_FILTER_VALUES) throw apiError('filter-too-many-values', { key, limit: MAX_FILTER_VALUES });
+  }
+  return filters;
 }
 
 /** Throws if `filters` has a key that is not in `allowed`. */
@@ -47,6 +54,9 @@ export function matchesNamePattern(name: string, pattern: string): boolean {
   return `^${name}$`.includes(pattern);
 }
 
+/** The values of a label filter are split once, not once for each object of a list. */
+const requiredLabels = new WeakMap<readonly string[], ReadonlyMap<string, string>>();
+
 /**
  * Returns whether `labels` match every value of `key`. `name` requires the label to exist, and `name=value` requires
  * that value. If a name is repeated, the last value wins, as in Swarm.
@@ -54,7 +64,8 @@ export function matchesNamePattern(name: string, pattern: string): boolean {
 export function labelsMatch(filters: Filters, key: string, labels: Readonly<Record<string, string>> = {}): boolean {
   const values = filters.get(key);
   if (values === undefined || values.length === 0) return true;
-  const required = new Map(values.map((value) => splitLabel(value)));
+  const required = requiredLabels.get(values) ?? new Map(values.map((value) => splitLabel(value)));
+  requiredLabels.set(values, required);
   for (const [name, value] of required) {
     if (!Object.hasOwn(labels, name)) return false;
     if (value !== '' && labels[name] !== value) return false;

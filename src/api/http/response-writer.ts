@@ -32,6 +32,7 @@ export function writeResponse(
 ): Promise<void> | undefined {
   if (result.kind === 'list') return writeList(response, result, standard);
   if (result.kind === 'stream') return writeStream(response, result, standard);
+  if (result.kind === 'bytes' && result.body.length > SLICE_BYTES) return writeSlices(response, result, standard);
   return writeSerialized(response, serialize(result, standard));
 }
 
@@ -77,6 +78,21 @@ function writeSerialized(response: ServerResponse, { status, headers, body }: Se
   response.end(body);
   if (response.writableLength > 0) closeIfStalled(response);
   return undefined;
+}
+
+/** Writes a large buffer piece by piece. TLS encrypts all of a write at once, so each connection would hold a copy. */
+async function writeSlices(
+  response: ServerResponse,
+  { status, headers, body }: Extract<ApiResponse, { kind: 'bytes' }>,
+  standard: ResponseHeaders,
+): Promise<void> {
+  response.writeHead(status, { ...standard, ...headers });
+  for (let offset = 0; offset < body.length; offset += SLICE_BYTES) {
+    const slice = body.subarray(offset, offset + SLICE_BYTES);
+    if (!response.write(slice) && !(await waitForDrain(response, STALLED_READER_MS))) return;
+  }
+  response.end();
+  if (response.writableLength > 0) closeIfStalled(response);
 }
 
 async function writeList(response: ServerResponse, result: ListResponse, standard: ResponseHeaders): Promise<void> {

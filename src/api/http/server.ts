@@ -9,6 +9,7 @@ import { readUpgradeBody } from './body.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming } from './exchange.ts';
 import { type Pipeline, resolveRequest, runPipeline } from './pipeline.ts';
+import { RequestQueue } from './request-queue.ts';
 import type { ApiResponse, ResponseHeaders } from './response.ts';
 import { serialize, writeResponse } from './response-writer.ts';
 import { destroyAfterLinger, endWithResponse, formatHead, handleClientError } from './socket-errors.ts';
@@ -45,6 +46,7 @@ export interface HttpOptions extends Pipeline {
 export function createHttpServer(options: HttpOptions): Server {
   const { transport, router } = options;
   const settings = {
+    ...RequestQueue.serverOptions,
     maxHeaderSize: MAX_HEADER_BYTES,
     headersTimeout: HEADERS_TIMEOUT_MS,
     connectionsCheckingInterval: HEADERS_CHECK_MS,
@@ -72,9 +74,8 @@ export function createHttpServer(options: HttpOptions): Server {
   // A client without input half-closes a raw stream and then reads the output. Only plain HTTP allows that by default.
   const tlsSettings = { ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, allowHalfOpen: true };
   const server =
-    'tls' in transport
-      ? https.createServer({ ...tlsSettings, ...transport.tls }, listener)
-      : http.createServer(settings, listener);
+    'tls' in transport ? https.createServer({ ...tlsSettings, ...transport.tls }) : http.createServer(settings);
+  const queue = new RequestQueue(server, listener);
   server.maxConnections = MAX_SOCKETS;
   server.on('tls' in transport ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
   // During a renegotiation, a socket reports a certificate before the client has proved that it has the key.
@@ -88,6 +89,8 @@ export function createHttpServer(options: HttpOptions): Server {
     handleClientError(error, socket, { isResponding, standard: options.standard });
   });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // A raw stream cannot start before the responses to earlier requests.
+    if (queue.hasWaiting(socket)) return void socket.destroy();
     limiter.markBusy(socket);
     void serveUpgrade(options, request, socket, head);
   });
@@ -139,7 +142,10 @@ function handle(options: HttpOptions, incoming: Omit<Incoming, 'caller'>): Promi
 /** Serves an ordinary request. It never rejects. */
 async function serve(options: HttpOptions, request: IncomingMessage, output: ServerResponse): Promise<void> {
   try {
-    await writeResponse(output, await handle(options, { request, output }), options.standard);
+    const response = await handle(options, { request, output });
+    // Node would keep an unread body until the client has read the response. Only a stream may still consume one.
+    if (response.kind !== 'stream' || request.method === 'GET') request.resume();
+    await writeResponse(output, response, options.standard);
   } catch (error) {
     if (output.destroyed) return;
     // The status may have been sent. Closing the connection keeps the client from taking a partial body as complete.

@@ -63,7 +63,7 @@ export function selectTasks(view: View, filters: Filters): Selection {
       (services.size === 0 || services.has(task.ServiceID)) &&
       (states.length === 0 || states.includes(task.DesiredState)) &&
       anyValue(filters, 'id', (prefix) => task.ID.startsWith(prefix)) &&
-      anyValue(filters, 'name', (prefix) => taskName(currentView, task).startsWith(prefix)) &&
+      (!filters.has('name') || hasNamePrefix(filters, taskName(currentView, task))) &&
       templateMatches(currentView, task, filters, runtimes) &&
       (!wantsUpToDate || countsTowardConvergence(currentView, task)),
   };
@@ -124,4 +124,8 @@ export function countsTowardConvergence(view: View, task: Task): boolean {
   if (service === undefined || !isInCurrentIteration(service, task) || isDirty(view, service, task)) return false;
   if (serviceModeKind(service.Spec) !== 'global' || isLive(task)) return true;
   return mayRunGlobal(service, view.get('node', task.NodeID ?? ''));
+}
+
+function hasNamePrefix(filters: Filters, name: string): boolean {
+  return anyValue(filters, 'name', (prefix) => name.startsWith(prefix));
 }

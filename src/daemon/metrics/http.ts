@@ -1,4 +1,5 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { RequestQueue } from '../../api/index.ts';
 import type { Problem } from './readiness.ts';
 import { CONTENT_TYPE } from './text-format.ts';
 
@@ -27,7 +28,8 @@ interface HttpResult {
 /** Creates an unbound HTTP server for `/metrics`, `/health` and `/ready`, which are read-only and have no secrets. */
 export function createMonitoringServer(handlers: MonitoringHandlers, onError: (error: unknown) => void): Server {
   const options = { keepAliveTimeout: KEEP_ALIVE_MS, requestTimeout: REQUEST_TIMEOUT_MS };
-  const server = createServer(options, (request, response) => {
+  const server = createServer({ ...options, ...RequestQueue.serverOptions });
+  new RequestQueue(server, (request, response) => {
     handleRequest(handlers, request).then(
       (result) => write(response, result),
       (error: unknown) => {
