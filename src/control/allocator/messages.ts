@@ -1,4 +1,4 @@
-import type { Network, NetworkId } from '../../model/index.ts';
+import { type Network, type NetworkId, type NetworkSpec, STACK_LABEL } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** Status message of a task that is waiting for allocation. The task's `Err` field gives the reason. */
@@ -37,4 +37,16 @@ export function enlargementAdvice({ Spec }: Network): string {
     'scale down services that publish ports, or remove all published ports and recreate the network with ' +
     '"docker network create --driver overlay --ingress" and a larger --subnet'
   );
+}
+
+/** Names the object that holds what `waiting` needs, unless the users of the waiting object's stack may not see it. */
+export function describeOwner(
+  kind: 'service' | 'network',
+  owner: Pick<NetworkSpec, 'Name' | 'Labels'> | undefined,
+  waiting: Pick<NetworkSpec, 'Labels'>,
+): string {
+  const stack = waiting.Labels?.[STACK_LABEL];
+  if (owner === undefined) return `another ${kind}`;
+  if (stack !== undefined && stack !== owner.Labels?.[STACK_LABEL]) return `a ${kind} outside the stack`;
+  return `${kind} ${owner.Name}`;
 }

@@ -13,6 +13,7 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
+import { describeOwner } from './messages.ts';
 import type { NetworkState } from './network-state.ts';
 import {
   addressPools,
@@ -57,7 +58,7 @@ function planAllocation(view: View, { Spec }: Network, state: NetworkState): Res
       if (subnet === undefined) return { waiting: poolsExhaustedReason(pools, requested, blocks) };
       config.push({ Subnet: formatPrefix(subnet), Gateway: SubnetPool.defaultGateway({ subnet }) });
     } else {
-      const conflict = subnetConflict(view, requested, state, blocks);
+      const conflict = subnetConflict(view, Spec, requested, state, blocks);
       if (conflict !== undefined) return { waiting: conflict };
       config.push(withGateway(requested));
     }
@@ -92,6 +93,7 @@ function removedSubnets(view: View): readonly Prefix[] {
 
 function subnetConflict(
   view: View,
+  spec: NetworkSpec,
   { Subnet: text = '' }: SubnetConfig,
   state: NetworkState,
   blocks: readonly NodeBlock[],
@@ -100,7 +102,7 @@ function subnetConflict(
   if (subnet === undefined) return `${text} is not a valid subnet`;
   const owner = state.ownerOf(subnet);
   if (owner !== undefined)
-    return `subnet ${text} overlaps a subnet of network ${view.get('network', owner)?.Spec.Name ?? owner}`;
+    return `subnet ${text} overlaps a subnet of ${describeOwner('network', view.get('network', owner)?.Spec, spec)}`;
   const block = findOverlappingBlock(subnet, blocks);
   return block === undefined ? undefined : `subnet ${text} overlaps ${block.description} on node ${block.node}`;
 }

@@ -1,5 +1,6 @@
 import { type PortConfig, portKey, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { describeOwner } from './messages.ts';
 import type { PortState } from './port-state.ts';
 
 /** A service's published ports with their numbers, or the reason why it must wait. */
@@ -36,8 +37,8 @@ export function publishedPorts(view: View, service: Service, state: PortState): 
     } else if ((port.PublishedPort ?? 0) !== 0) {
       const owner = state.ownerOf(port);
       if (owner !== undefined && owner !== service.ID) {
-        const name = view.get('service', owner)?.Spec.Name ?? owner;
-        return wait(`port ${port.PublishedPort}/${port.Protocol ?? 'tcp'} is published by service ${name}`);
+        const publisher = describeOwner('service', view.get('service', owner)?.Spec, service.Spec);
+        return wait(`port ${port.PublishedPort}/${port.Protocol ?? 'tcp'} is published by ${publisher}`);
       }
       ports.push(port);
     } else {
