@@ -11,7 +11,7 @@ import {
   worldWith,
 } from '../../test/support/agent/world.ts';
 import { eachRecord } from '../../test/support/engine/log-records.ts';
-import type { NetworkId, TaskId } from '../model/index.ts';
+import { type NetworkId, STACK_LABEL, type TaskId } from '../model/index.ts';
 import { type DataPlane, noNetwork } from './dependencies.ts';
 
 describe('task lifecycle', () => {
@@ -124,6 +124,25 @@ describe('tasks that cannot run', () => {
     await world.start();
     await world.advance(3000);
     expect(world.manager.statusOf('t1')).toMatchObject({ State: 'rejected', Err: error });
+  });
+
+  test("rejects a task whose volume another stack has created during the container's creation", async () => {
+    const world = new AgentWorld();
+    const createContainer = world.engine.createContainer.bind(world.engine);
+    world.engine.createContainer = (...args) => {
+      world.engine.volumes.set('shop_data', { driver: 'local', options: {}, labels: { [STACK_LABEL]: 'bank' } });
+      return createContainer(...args);
+    };
+    const VolumeOptions = { Labels: { [STACK_LABEL]: 'shop' } };
+    const Mounts = [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions }] as const;
+    world.manager.assign(complete(1, [task('t1')], [template({ Mounts: [...Mounts] })]));
+    await world.start();
+    await world.advance(3000);
+    expect(world.manager.statusOf('t1')).toMatchObject({
+      State: 'rejected',
+      Err: expect.stringContaining('another stack'),
+    });
+    expect(world.engine.containers()).toEqual([]);
   });
 });
 

@@ -24,6 +24,7 @@ export {
   type User,
 } from './access/kinds.ts';
 export { Permissions } from './access/permissions.ts';
+export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export {
   backupRequestSchema,
   type Cluster,

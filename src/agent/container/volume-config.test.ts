@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { STACK_LABEL, VOLUME_CLAIM_LABEL } from '../../model/index.ts';
 import { checkExistingVolume, checkStackVolume, configuredVolumes, stackVolumes } from './volume-config.ts';
 
 const cifs = { type: 'cifs', device: '//a/b', o: 'password=old' };
@@ -34,16 +35,38 @@ test("accepts a plugin's volume that another node created", () => {
 test("a stack cannot claim another stack's volume, or one that leads to the host", () => {
   const labels = (stack: string) => ({ 'com.docker.stack.namespace': stack });
   const mount = { Type: 'volume', Source: 'shop_eu_data', VolumeOptions: { Labels: labels('shop') } } as const;
-  expect(stackVolumes([mount, { ...mount, VolumeOptions: {} }, { ...mount, Source: 'shared' }])).toEqual([mount]);
+  expect(stackVolumes([mount, { ...mount, VolumeOptions: {} }, { ...mount, Source: '' }])).toEqual([mount]);
   const check = (existing: object) => () => checkStackVolume(mount, { driver: 'local', options: {}, ...existing });
-  expect(check({ labels: labels('shop_eu') })).toThrow('belongs to stack shop_eu');
+  expect(check({ labels: labels('shop_eu') })).toThrow('belongs to another stack');
   expect(check({ options: { type: 'none', o: 'bind', device: '/' } })).toThrow('host path');
   expect(check({ labels: labels('shop'), options: cifs })).not.toThrow();
 });
 
+test.each([
+  ['shop_payments', 'shop', 'bank', 'another stack'],
+  ['shop_payments', 'bank', 'shop', 'another stack'],
+  ['shop_payments', 'shop', undefined, 'no stack'],
+  ['shop_payments', 'shop', 'shop', undefined],
+  ['shared', 'shop', 'bank', undefined],
+])('the label decides whether the volume %s of %s can be one that is labeled %s', (Source, stack, owner, problem) => {
+  const Labels = { [STACK_LABEL]: stack, [VOLUME_CLAIM_LABEL]: 'true' };
+  const existing = { driver: 'local', options: {}, labels: owner === undefined ? {} : { [STACK_LABEL]: owner } };
+  const check = () => checkStackVolume({ Source, VolumeOptions: { Labels } }, existing);
+  if (problem === undefined) expect(check).not.toThrow();
+  else expect(check).toThrow(`belongs to ${problem}`);
+});
+
+test("an administrator's stack can use a volume that was created without labels", () => {
+  const mount = { Source: 'shop_data', VolumeOptions: { Labels: { [STACK_LABEL]: 'shop' } } };
+  expect(() => checkStackVolume(mount, { driver: 'local', options: {} })).not.toThrow();
+});
+
 test("does not let a stack mount a plugin's volume without naming the driver", () => {
   const existing = { driver: 'rclone', options: { remote: '/' } };
-  expect(() => checkStackVolume({ Source: 'shop_data' }, existing)).toThrow('has the driver rclone');
-  const declared = { Source: 'shop_data', VolumeOptions: { DriverConfig: { Name: 'rclone' } } };
+  const Labels = { [STACK_LABEL]: 'shop' };
+  expect(() => checkStackVolume({ Source: 'shop_data', VolumeOptions: { Labels } }, existing)).toThrow(
+    'has the driver rclone',
+  );
+  const declared = { Source: 'shop_data', VolumeOptions: { Labels, DriverConfig: { Name: 'rclone' } } };
   expect(() => checkStackVolume(declared, existing)).not.toThrow();
 });

@@ -1,5 +1,5 @@
 import type { EngineVolume } from '../../engine/index.ts';
-import { type Mount, STACK_LABEL } from '../../model/index.ts';
+import { claimingStack, type Mount, STACK_LABEL, VOLUME_CLAIM_LABEL } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 
 type DriverConfig = NonNullable<NonNullable<Mount['VolumeOptions']>['DriverConfig']>;
@@ -30,20 +30,22 @@ export function checkExistingVolume(name: string, { Name, Options }: DriverConfi
     throw agentError('volume-config-changed', { name, difference: `different driver options (${changed.join(', ')})` });
 }
 
-/** Returns the volumes that a stack claims by name and label. Its operators can mount these without a privilege. */
+/** Returns the named volumes that a stack declares as its own. An external volume has no label in the spec. */
 export function stackVolumes(mounts: readonly Mount[]): readonly Mount[] {
-  return mounts.filter(({ Source, VolumeOptions }) => {
-    const stack = VolumeOptions?.Labels?.[STACK_LABEL];
-    return stack !== undefined && Source?.startsWith(`${stack}_`);
-  });
+  return mounts.filter(({ Source, VolumeOptions }) => Source && VolumeOptions?.Labels?.[STACK_LABEL] !== undefined);
 }
 
 /** Throws if an existing volume would give a stack more than its spec declares: another stack's data, or a host path. */
-export function checkStackVolume({ Source: name = '', VolumeOptions = {} }: Mount, existing: EngineVolume): void {
+export function checkStackVolume(mount: Mount, existing: EngineVolume): void {
+  const { Source: name = '', VolumeOptions = {} } = mount;
+  const { Labels = {} } = VolumeOptions;
   const owner = existing.labels?.[STACK_LABEL];
-  // The name `shop_eu_data` fits both of the stacks `shop` and `shop_eu`.
-  if (owner !== undefined && name.startsWith(`${owner}_`) && owner !== VolumeOptions.Labels?.[STACK_LABEL])
-    throw agentError('volume-not-of-stack', { name, reason: `belongs to stack ${owner}` });
+  const isClaim = claimingStack(mount) !== undefined;
+  // The operators of a stack can mount the names that start with it. Stacks can share any other name, as in Swarm, because
+  // that takes a privilege on both sides.
+  if (owner !== undefined && owner !== Labels[STACK_LABEL] && (isClaim || name.startsWith(`${owner}_`)))
+    throw agentError('volume-not-of-stack', { name, reason: 'belongs to another stack' });
+  if (!isClaim) return;
   // A plugin can expose any path or remote storage, and naming its driver requires a privilege.
   if (existing.driver !== 'local' && !VolumeOptions.DriverConfig?.Name)
     throw agentError('volume-not-of-stack', {
@@ -53,6 +55,9 @@ export function checkStackVolume({ Source: name = '', VolumeOptions = {} }: Moun
   const { device, type = '' } = existing.options;
   if (device !== undefined && !/^(nfs4?|cifs|tmpfs)$/.test(type) && VolumeOptions.DriverConfig?.Options === undefined)
     throw agentError('volume-not-of-stack', { name, reason: 'mounts a host path that the service does not declare' });
+  // An engine does not know the labels of a plugin's volume that another node created.
+  if (owner === undefined && existing.driver === 'local' && Labels[VOLUME_CLAIM_LABEL] !== undefined)
+    throw agentError('volume-not-of-stack', { name, reason: 'belongs to no stack' });
 }
 
 const PLUGIN_SLOT_TIMEOUT_MS = 100;

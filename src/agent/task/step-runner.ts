@@ -178,7 +178,7 @@ export class StepRunner {
     const plan = planContainer(target.task, template, await describe(signal));
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     return this.#enqueue('create', template, signal, async () => {
-      await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
+      const newVolumes = await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
       const mounted =
         plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
       const sandbox = await this.#prepareNetwork(target, signal);
@@ -188,8 +188,22 @@ export class StepRunner {
       );
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
-      return this.#createInSandbox(target, plan.name, create, sandbox, signal);
+      const container = await this.#createInSandbox(target, plan.name, create, sandbox, signal);
+      await this.#checkNewVolumes(container, newVolumes, signal);
+      return container;
     });
+  }
+
+  /** Removes a new container and throws if a task of another stack has created one of its volumes in the meantime. */
+  async #checkNewVolumes({ id }: ContainerInfo, mounts: readonly Mount[], signal: AbortSignal): Promise<void> {
+    const { clock, engine } = this.#options;
+    try {
+      await this.#checkVolumes(mounts, signal);
+    } catch (error) {
+      const deadline = { what: `removing container ${id}`, timeoutMs: REMOVE_TIMEOUT_MS, signal };
+      await withDeadline(clock, deadline, (inner) => engine.removeContainer(id, inner));
+      throw error;
+    }
   }
 
   async #createInSandbox(
@@ -344,20 +358,24 @@ export class StepRunner {
     return this.#options.network.prepare(taskId, ...request);
   }
 
-  async #checkVolumes(mounts: readonly Mount[], signal: AbortSignal): Promise<void> {
+  /** Throws if an existing volume does not fit its mount. Returns the mounts of a stack's volumes that do not exist yet. */
+  async #checkVolumes(mounts: readonly Mount[], signal: AbortSignal): Promise<readonly Mount[]> {
     const { clock, engine } = this.#options;
     const find = (name: string) => {
       const deadline = { what: `inspecting volume ${name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
       return withDeadline(clock, deadline, (inner) => engine.findVolume(name, inner));
     };
+    const missing: Mount[] = [];
     for (const mount of stackVolumes(mounts)) {
       const existing = await find(mount.Source ?? '');
-      if (existing !== undefined) checkStackVolume(mount, existing);
+      if (existing === undefined) missing.push(mount);
+      else checkStackVolume(mount, existing);
     }
     for (const [name, config] of configuredVolumes(mounts)) {
       const existing = await find(name);
       if (existing !== undefined) checkExistingVolume(name, config, existing);
     }
+    return missing;
   }
 
   async #checkBindSources(sources: readonly string[]): Promise<void> {
