@@ -7,7 +7,7 @@
  *   Nodes without a store verify against the root only.
  * - Keys and tokens never appear in errors, logs, process arguments or environment variables.
  */
-export { createRoot, type KeyedCertificate, trustInfo } from './authority.ts';
+export { createRoot, crossSign, type KeyedCertificate, trustInfo } from './authority.ts';
 export { type BackupMetadata, encryptBackup, openBackup } from './backup-file.ts';
 export { type CertificateInfo, parseNodeCertificate, validUntil } from './certificate-info.ts';
 export { initialIssuer, parseCustomRoot } from './custom-root.ts';

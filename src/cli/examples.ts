@@ -25,6 +25,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche endpoint enable --name swarm.example.com',
     'ruche endpoint enable --cert chain.pem --key key.pem',
   ],
+  'ruche endpoint rotate-ca': ['ruche endpoint rotate-ca', 'ruche endpoint rotate-ca --grace 0'],
   'ruche login': [
     'ruche login https://swarm.example.com:2378 -u alice',
     'ruche login manager1 --fingerprint sha256:... --token-file token',

@@ -135,10 +135,11 @@ function send(
 }
 
 function unreachable(daemon: DaemonAddress, cause: unknown): Error {
-  return new Error(
-    `cannot reach the daemon at ${formatAddress(daemon)} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
-    { cause },
-  );
+  const isUnknownCa = cause instanceof Error && 'code' in cause && /^UNABLE_TO_|^SELF_SIGNED_/.test(String(cause.code));
+  const advice = isUnknownCa
+    ? 'if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint show" prints'
+    : 'check that it is running, or select another daemon with --host';
+  return new Error(`cannot reach the daemon at ${formatAddress(daemon)} (${messageOf(cause)}); ${advice}`, { cause });
 }
 
 function errorMessage(received: string): string {

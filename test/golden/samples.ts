@@ -210,6 +210,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Revision: 1,
       CACert: 'certificate',
       CAKey: 'key',
+      Rotation: { Generation: 1, At: 1_000, GraceUntil: 2_000, CrossCertificates: ['cross'] },
       Tls: { Certificate: 'certificate', Key: 'key' },
       Sso: {
         Issuer: 'https://id.example',

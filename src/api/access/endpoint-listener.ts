@@ -3,8 +3,9 @@ import type { Server } from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import { messageOf, Semaphore } from '../../base/index.ts';
+import { type Instant, messageOf, Semaphore } from '../../base/index.ts';
 import { newSigningRequest, signEndpointCertificate } from '../../ca/index.ts';
+import type { HttpsEndpoint } from '../../model/index.ts';
 import type { ApiPorts } from '../ports.ts';
 import { endpointOf, wallTime } from './identity.ts';
 
@@ -80,18 +81,20 @@ export class EndpointListener {
     server.close(cancel);
   }
 
-  async #tlsOptions({ issuer, supplied, hosts }: Settings): Promise<TlsOptions> {
+  async #tlsOptions({ issuer, crossCertificates, supplied, hosts }: Settings): Promise<TlsOptions> {
     // Naming the CA keeps browsers from offering unrelated client certificates.
     const common = { ca: issuer.certificate, minVersion: 'TLSv1.2' } as const;
     if (supplied !== undefined) return { ...common, cert: supplied.Certificate, key: supplied.Key };
     const { request, privateKey: key } = await newSigningRequest();
     const now = wallTime(this.#ports);
-    return {
-      ...common,
-      key,
-      cert: await signEndpointCertificate(issuer, request, { hosts }, { now, expiresAt: now + 3 * RENEWAL_MS }),
-    };
+    const leaf = await signEndpointCertificate(issuer, request, { hosts }, { now, expiresAt: now + 3 * RENEWAL_MS });
+    return { ...common, key, cert: [leaf, ...crossCertificates].join('\n') };
   }
+}
+
+/** Returns the certificates that link the CA to its predecessors. There are none after the grace period of a rotation. */
+export function crossCertificatesOf({ Internal: { Rotation } }: HttpsEndpoint, now: Instant): readonly string[] {
+  return Rotation !== undefined && now < Rotation.GraceUntil ? Rotation.CrossCertificates : [];
 }
 
 function desiredSettings(ports: ApiPorts) {
@@ -106,6 +109,7 @@ function desiredSettings(ports: ApiPorts) {
   return {
     port: Spec.Port,
     issuer: { certificate: Internal.CACert, privateKey: Internal.CAKey },
+    crossCertificates: crossCertificatesOf(endpoint, wallTime(ports)),
     supplied: Internal.Tls,
     hosts: [...Spec.Names, nodeAddr, hostname, 'localhost', '127.0.0.1'].filter(isHostName),
     renewalPeriod: Math.floor(wallTime(ports) / RENEWAL_MS),

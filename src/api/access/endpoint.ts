@@ -2,8 +2,8 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import { type Instant, messageOf } from '../../base/index.ts';
-import { createRoot } from '../../ca/index.ts';
-import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint } from '../../model/index.ts';
+import { createRoot, crossSign } from '../../ca/index.ts';
+import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint, timestamp } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { json } from '../http/response.ts';
@@ -11,18 +11,25 @@ import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { commit, consistentView } from '../swarm/manager-access.ts';
 import type { Operation } from '../v1/openapi.ts';
-import { type EndpointListener, isHostName } from './endpoint-listener.ts';
+import { crossCertificatesOf, type EndpointListener, isHostName } from './endpoint-listener.ts';
 import { invalid } from './errors.ts';
 import { endpointOf, wallTime } from './identity.ts';
 import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from './requests.ts';
-import { type EndpointUpdate, endpointSchema, endpointUpdateSchema } from './schemas.ts';
+import { caRotationSchema, type EndpointUpdate, endpointSchema, endpointUpdateSchema } from './schemas.ts';
 import { discover } from './sso.ts';
+
+const CA_NAME = 'ruche-endpoint-ca';
+/** Rotations within a grace period extend the chain of the server's certificate. Clients limit its length. */
+const MAX_CROSS_CERTIFICATES = 4;
 
 const defaultSpec: HttpsEndpoint['Spec'] = { Enabled: false, Port: DEFAULT_HTTPS_PORT, Names: [], GroupGrants: [] };
 
 export function endpointOperations(ports: ApiPorts, listener: EndpointListener): readonly Operation[] {
   const inspect = async ({ signal }: Exchange) =>
-    json({ ...describeEndpoint(await consistentView(ports.swarm, signal)), Error: await listener.reconcile() });
+    json({
+      ...describeEndpoint(await consistentView(ports.swarm, signal), wallTime(ports)),
+      Error: await listener.reconcile(),
+    });
   return [
     {
       id: 'getEndpoint',
@@ -40,11 +47,23 @@ export function endpointOperations(ports: ApiPorts, listener: EndpointListener):
         return inspect(exchange);
       }),
     },
+    {
+      id: 'rotateEndpointCA',
+      summary: 'Replace the CA of the HTTPS endpoint, which ends all logins that use a certificate',
+      request: caRotationSchema,
+      response: endpointSchema,
+      route: route('POST /ruche/v1/endpoint/rotate-ca', 'endpoint', 'update', async (exchange) => {
+        const { GraceSeconds } = await readRequest(exchange, caRotationSchema);
+        await rotateCa(ports, GraceSeconds * 1_000, exchange.signal);
+        return inspect(exchange);
+      }),
+    },
   ];
 }
 
-function describeEndpoint(view: View): object {
+function describeEndpoint(view: View, now: Instant): object {
   const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
+  const rotation = Internal?.Rotation;
   const names = Spec.Names.filter((name) => !name.startsWith('*')).map((name) => (isIPv6(name) ? `[${name}]` : name));
   const managers = Array.from(view.find('node', 'has', 'managerStatus'), (node) =>
     node.ManagerStatus?.Addr.replace(/:\d+$/, ''),
@@ -54,6 +73,11 @@ function describeEndpoint(view: View): object {
     ...Spec,
     URLs: Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [],
     CACertificate: Internal?.Tls ? undefined : Internal?.CACert,
+    Rotation: rotation && {
+      At: timestamp(rotation.At),
+      // Clients verify a supplied certificate without the CA.
+      GraceUntil: now < rotation.GraceUntil && !Internal?.Tls ? timestamp(rotation.GraceUntil) : undefined,
+    },
     Sso: Internal?.Sso && { ...Internal.Sso, ClientSecret: undefined },
   };
 }
@@ -86,8 +110,35 @@ async function updateEndpoint(ports: ApiPorts, update: EndpointUpdate, signal: A
   });
 }
 
+/**
+ * Replaces the CA and deletes its key. Managers stop accepting its client certificates with this commit. The old CA signs
+ * the new one, so that its clients can still connect for `graceMs` and read the error that tells them to log in again.
+ */
+async function rotateCa(ports: ApiPorts, graceMs: number, signal: AbortSignal): Promise<void> {
+  const before = endpointOf(await consistentView(ports.swarm, signal));
+  if (before === undefined) throw invalid('the HTTPS endpoint has no CA yet; run: ruche endpoint enable');
+  const now = wallTime(ports);
+  const Generation = (before.Internal.Rotation?.Generation ?? 0) + 1;
+  // Each CA has its own name, because some clients take a certificate whose issuer is its subject for a root.
+  const { certificate: CACert, privateKey: CAKey } = await createRoot(now, `${CA_NAME}-${Generation}`);
+  const link = await crossSign(CACert, { certificate: before.Internal.CACert, privateKey: before.Internal.CAKey });
+  const CrossCertificates = [link, ...crossCertificatesOf(before, now)].slice(0, MAX_CROSS_CERTIFICATES);
+  // Without a grace period, no link is stored, so that a manager whose clock is behind cannot present one.
+  const Rotation = {
+    Generation,
+    At: now,
+    GraceUntil: now + graceMs,
+    CrossCertificates: graceMs > 0 ? CrossCertificates : [],
+  };
+  const object = { ...before, Internal: { ...before.Internal, CACert, CAKey, Rotation } };
+  await commit(ports.swarm, signal, 'the endpoint', () => ({
+    preconditions: [{ kind: 'version', table: 'endpoint', id: before.ID, index: before.Version.Index }],
+    changes: [{ kind: 'put', table: 'endpoint', object, newVersion: true }],
+  }));
+}
+
 async function newEndpoint(now: Instant): Promise<HttpsEndpoint> {
-  const { certificate: CACert, privateKey: CAKey } = await createRoot(now, 'ruche-endpoint-ca');
+  const { certificate: CACert, privateKey: CAKey } = await createRoot(now, CA_NAME);
   return { ID: HTTPS_ENDPOINT_ID, ...unsavedMeta, Spec: defaultSpec, Internal: { Revision: 0, CACert, CAKey } };
 }
 

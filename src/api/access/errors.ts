@@ -1,15 +1,24 @@
 import { type CodeOf, defineErrors, RucheError } from '../../base/index.ts';
 import type { Denial } from '../http/exchange.ts';
 
+type Rotated = { rotatedAt: string | undefined };
+
+/** The advice has no fingerprint, because the holder of a leaked CA key could send the same text with their own. */
+function loginAdvice(action: string, rotatedAt: string | undefined): string {
+  if (rotatedAt === undefined) return `to ${action}, run: ruche login URL`;
+  return `the endpoint's CA was rotated at ${rotatedAt}, which ended all earlier logins; to ${action}, ask an administrator for the "ruche login" command that "ruche endpoint show" prints`;
+}
+
 /** Errors of authentication, authorization and user management. They never contain a credential. */
 export const accessError = defineErrors({
   'login-required': {
     kind: 'unauthorized',
-    message: () => 'authentication is required; to log in, run: ruche login URL',
+    message: ({ rotatedAt }: Rotated) => `authentication is required; ${loginAdvice('log in', rotatedAt)}`,
   },
   'credential-invalid': {
     kind: 'unauthorized',
-    message: () => 'the credential is unknown, expired or revoked; to log in again, run: ruche login URL',
+    message: ({ rotatedAt }: Rotated) =>
+      `the credential is unknown, expired or revoked; ${loginAdvice('log in again', rotatedAt)}`,
   },
   'login-failed': { kind: 'unauthorized', message: () => 'the user name or the password is incorrect' },
   'login-rate-limited': {

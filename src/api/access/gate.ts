@@ -8,9 +8,18 @@ import type { ContainerLocator } from '../remote/locator.ts';
 import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter } from './filters.ts';
-import { endpointOf, findIdentity, type Presented, presentedBy, requireIdentity, wallTime } from './identity.ts';
+import {
+  endpointOf,
+  findIdentity,
+  type Presented,
+  presentedBy,
+  recentRotation,
+  requireIdentity,
+  wallTime,
+} from './identity.ts';
 import { adminOnly, type Rule, ruleFor } from './rules.ts';
 import { ViewerSocket } from './viewer-socket.ts';
+import { visibleView, withoutHiddenNames } from './visibility.ts';
 
 /** A manager that has had no leader for this long may have missed a revocation. An election takes much less time. */
 export const MAX_LEADERLESS_MS = 10_000;
@@ -64,7 +73,11 @@ export class AccessGate {
     if (origin !== undefined && URL.parse(origin)?.host !== host) throw denied('the request comes from another origin');
     if (rule === 'public') return next();
     const presented = presentedBy(exchange);
-    if (presented === undefined) throw accessError('login-required');
+    if (presented === undefined) {
+      // A client does not send a certificate of a CA that the server no longer names.
+      const rotatedAt = recentRotation(this.#ports.swarm.manager()?.view(), wallTime(this.#ports));
+      throw accessError('login-required', { rotatedAt });
+    }
     checkBrowser(exchange, presented);
 
     const { swarm } = this.#ports;

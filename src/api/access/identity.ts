@@ -13,6 +13,9 @@ import type { Exchange, Identity } from '../http/exchange.ts';
 import type { ApiPorts } from '../ports.ts';
 import { accessError } from './errors.ts';
 
+/** The lifetime of a client certificate. */
+export const CERTIFICATE_MS = 30 * 24 * 3_600_000;
+
 /** The prefix makes browsers reject the cookie from other hosts of the domain. */
 export const SESSION_COOKIE = '__Host-ruche-session';
 const sessionPattern = new RegExp(`(?:^|; *)${SESSION_COOKIE}=([\\w-]+)`);
@@ -61,11 +64,22 @@ export function findIdentity(view: View, { type, digest }: Presented, now: Insta
 /** Like `findIdentity`, but throws `credential-invalid`. */
 export function requireIdentity(view: View, presented: Presented, now: Instant): Identity {
   const identity = findIdentity(view, presented, now);
-  if (identity === undefined) throw accessError('credential-invalid');
-  return identity;
+  if (identity !== undefined) return identity;
+  const rotatedAt = presented.type === 'certificate' ? recentRotation(view, now) : undefined;
+  throw accessError('credential-invalid', { rotatedAt });
 }
 
-export function isLive(view: View, { Spec: { ExpiresAt, TokenID } }: Credential, now: Instant): boolean {
+/** Returns the time at which the endpoint's CA was rotated, while clients may still have a login from before. */
+export function recentRotation(view: View | undefined, now: Instant): string | undefined {
+  const rotation = view && endpointOf(view)?.Internal.Rotation;
+  if (rotation === undefined || now > Math.max(rotation.At + CERTIFICATE_MS, rotation.GraceUntil)) return undefined;
+  return new Date(rotation.At).toISOString().replace(/\.\d+/, '');
+}
+
+/** Reports whether a credential has not expired, and has outlived neither its token nor its CA. */
+export function isLive(view: View, { Spec }: Credential, now: Instant): boolean {
+  const { Type, ExpiresAt, TokenID, CAGeneration } = Spec;
+  if (Type === 'certificate' && CAGeneration !== endpointOf(view)?.Internal.Rotation?.Generation) return false;
   return now < ExpiresAt && (TokenID === undefined || view.get('credential', TokenID) !== undefined);
 }
 

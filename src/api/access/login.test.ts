@@ -49,6 +49,36 @@ test.each<[string, (client: RequestOptions) => unknown]>([
   expect((await api.send(client, 'GET', '/services')).denial).toBeDefined();
 });
 
+const rotateCa = async (GraceSeconds: number): Promise<string> =>
+  (await api.root('POST', '/ruche/v1/endpoint/rotate-ca', { GraceSeconds })).CACertificate;
+
+test('rotating the CA ends its certificates and their streams, and tells their users what to do', async () => {
+  const [old, token] = [await certificateLogin(), bearer((await newToken()).Token)];
+  const ended = expect(text(await api.open(old, 'GET', '/events'))).rejects.toThrow('aborted');
+  await rotateCa(60);
+  const ca = await rotateCa(60);
+  api.clock.advance(1_000);
+  await ended;
+  // These clients still trust the first CA.
+  for (const client of [old, {}])
+    expect(await api.send({ ...client, agent: false }, 'GET', '/services')).toMatchObject({
+      status: 401,
+      raw: expect.stringMatching(/CA was rotated.*ruche endpoint show/),
+    });
+  expect(await statusOf({ ...token, agent: false })).toBe(200);
+  expect(await api.root('GET', CREDENTIALS)).toMatchObject([{ Type: 'token' }]);
+  expect(await statusOf({ ...(await certificateLogin()), ca })).toBe(200);
+});
+
+test.each([0, 60])('after a grace period of %i s, only the new CA verifies the endpoint', async (seconds) => {
+  const token = { ...bearer((await newToken()).Token), agent: false };
+  const ca = await rotateCa(seconds);
+  api.state.skewMs = seconds * 1_000;
+  expect((await api.root('GET', '/ruche/v1/endpoint')).Rotation).toEqual({ At: expect.any(String) });
+  await expect(statusOf(token)).rejects.toThrow('certificate');
+  expect(await statusOf({ ...token, ca })).toBe(200);
+});
+
 test.each(['expiry', 'revocation'])('the %s of a token also applies to the logins with it', async (cause) => {
   const { Token, ID } = await newToken();
   const clients = [bearer(Token), await certificateLogin({ Token })];

@@ -11,6 +11,7 @@ import type { Operation } from '../v1/openapi.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
 import { accessError, invalid } from './errors.ts';
 import {
+  CERTIFICATE_MS,
   digestOf,
   endpointOf,
   grantsOf,
@@ -36,7 +37,6 @@ import { describeUser, findUser, savePassword } from './users.ts';
 
 /** The lifetime of a browser session, and of every single sign-on. */
 const SESSION_MS = 12 * 3_600_000;
-const CERTIFICATE_MS = 30 * 24 * 3_600_000;
 /** Anyone can send a login, so its body is kept small. */
 const MAX_LOGIN_BYTES = 16 * 1024;
 
@@ -118,17 +118,25 @@ async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange)
   const { signal } = exchange;
   const request = await readRequest(exchange, loginSchema, MAX_LOGIN_BYTES);
   const manager = requireManager(ports.swarm);
-  const { CACert, CAKey } = requireEndpoint(manager.view()).Internal;
+  requireEndpoint(manager.view());
   exchange.loginName = manager.view().byName('user', request.Username ?? '')[0]?.Spec.Name;
   const address = addressOf(exchange);
   const { user, token } = await limiter.run(address, request.Username, () => authenticate(ports, request, signal));
 
+  // The authentication has waited for all earlier commits, so this is not a CA that has already been replaced.
+  const { CACert, CAKey, Rotation } = requireEndpoint(manager.view()).Internal;
   const { SigningRequest } = request;
   const now = wallTime(ports);
   const lifetimeMs = SigningRequest && user.Internal.Sso === undefined ? CERTIFICATE_MS : SESSION_MS;
   const expiresAt = Math.min(now + lifetimeMs, token?.Spec.ExpiresAt ?? Number.POSITIVE_INFINITY);
   const issue = async (Type: 'session' | 'certificate', proof: string | Buffer) => {
-    const fields = { Type, Name: `login from ${address}`, ExpiresAt: expiresAt, ...(token && { TokenID: token.ID }) };
+    const fields = {
+      Type,
+      Name: `login from ${address}`,
+      ExpiresAt: expiresAt,
+      ...(token && { TokenID: token.ID }),
+      ...(Type === 'certificate' && Rotation && { CAGeneration: Rotation.Generation }),
+    };
     const credential = await issueCredential(ports, user, { ...fields, Digest: digestOf(proof) }, signal);
     exchange.identity = { user, credential, permissions: new Permissions(grantsOf(manager.view(), user)) };
     return describeSession(manager.view(), exchange.identity);

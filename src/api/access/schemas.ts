@@ -109,6 +109,17 @@ export const endpointSchema = response('Endpoint', {
   Names: list(text()),
   URLs: Type.Array(text()),
   CACertificate: loginOptionsSchema.properties.CACertificate,
+  Rotation: optional(
+    response('EndpointRotation', {
+      At: time,
+      GraceUntil: optional(
+        Type.String({
+          format: 'date-time',
+          description: 'Present while clients that trust the previous CA can connect.',
+        }),
+      ),
+    }),
+  ),
   Sso: optional(response('SsoProvider', ssoFields)),
   GroupGrants: groupGrants,
   Error: optional(Type.String({ description: 'The reason why the responding manager cannot serve the endpoint.' })),
@@ -131,3 +142,7 @@ export const endpointUpdateSchema = request('EndpointUpdate', {
   GroupGrants: optional(groupGrants),
 });
 export type EndpointUpdate = Type.Static<typeof endpointUpdateSchema>;
+
+export const caRotationSchema = request('CARotation', {
+  GraceSeconds: Type.Integer({ minimum: 0, maximum: 366 * 86_400, description: 'between zero and 366 days' }),
+});

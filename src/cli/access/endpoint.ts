@@ -13,6 +13,7 @@ import {
   fingerprintOf,
   formatGrants,
   type GrantFlags,
+  parseSeconds,
   print,
   removeGrants,
   withGrantOptions,
@@ -64,6 +65,17 @@ export function registerEndpoint(program: Command): void {
   apiCommand(endpoint, 'disable', 'Close the endpoint, keeping its settings and users').action((flags: CommonFlags) =>
     update(flags, () => ({ Enabled: false })),
   );
+  apiCommand(endpoint, 'rotate-ca', "Replace the endpoint's CA, after which all users must log in again")
+    .option('--grace <duration>', 'Time for which clients that trust the old CA can still connect', '30d')
+    .action(async (flags: CommonFlags & { readonly grace: string }) => {
+      const body = { GraceSeconds: parseSeconds('--grace', flags.grace) };
+      const info = await fetchApi<EndpointInfo>(await resolveDaemon(flags), `${ENDPOINT}/rotate-ca`, { body });
+      process.stderr.write(
+        'The CA was replaced, and the contexts from "ruche login" no longer work. Send the new login command to all users.\n' +
+          'Tokens remain valid, but programs that use one must trust the new CA.\n\n',
+      );
+      show(flags, info);
+    });
   apiCommand(endpoint, 'show', 'Print the addresses, the single sign-on settings and the login command').action(
     async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), ENDPOINT)),
   );
@@ -111,9 +123,11 @@ async function update(flags: CommonFlags, change: (current: EndpointInfo) => End
 }
 
 function show(flags: CommonFlags, info: EndpointInfo): void {
-  const { Enabled, URLs, CACertificate, Sso, GroupGrants } = info;
+  const { Enabled, URLs, CACertificate, Rotation, Sso, GroupGrants } = info;
   const rows = [
     ['Endpoint:', Enabled ? URLs.join(', ') : 'disabled'],
+    ...(Rotation ? [['CA rotated:', Rotation.At]] : []),
+    ...(Rotation?.GraceUntil ? [['Grace period ends:', Rotation.GraceUntil]] : []),
     ['Single sign-on:', Sso?.Issuer ?? 'disabled'],
     ...GroupGrants.map(({ Group, Grants }) => [`Group ${Group}:`, formatGrants(Grants)]),
   ];

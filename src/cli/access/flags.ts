@@ -1,6 +1,6 @@
 import { hash, X509Certificate } from 'node:crypto';
 import { type Command, Option } from 'commander';
-import { type Grant, type Role, roles } from '../../model/index.ts';
+import { type Grant, parseDuration, type Role, roles } from '../../model/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
 import { collect } from '../options.ts';
 
@@ -24,6 +24,14 @@ export function print({ json }: CommonFlags, result: unknown, ...lines: readonly
 }
 
 export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
+
+/** Converts the duration in an option to whole seconds. Unlike Go, it also accepts days. */
+export function parseSeconds(option: string, value: string): number {
+  if (/^\d+d$/.test(value)) return Number.parseInt(value, 10) * 86_400;
+  const nanoseconds = parseDuration(value);
+  if (nanoseconds === undefined) throw new Error(`invalid ${option} "${value}"; use a duration such as 12h or 90d`);
+  return Math.ceil(nanoseconds / 1e9);
+}
 
 export function withGrantOptions(command: Command): Command {
   return command

@@ -89,8 +89,8 @@ async function chooseCa(
   { caFile, fingerprint }: LoginFlags,
   context: LoginContext,
 ): Promise<string | undefined> {
-  if (caFile !== undefined) return readFile(caFile, 'utf8');
   const { CACertificate } = await fetchApi<LoginOptions>({ url, tls: { rejectUnauthorized: false } }, LOGIN);
+  if (caFile !== undefined) return readCaFile(caFile, CACertificate);
   if (CACertificate === undefined) {
     if (fingerprint === undefined) return undefined;
     throw new Error("the endpoint does not use the cluster's CA; omit --fingerprint, or use --ca-file");
@@ -104,11 +104,22 @@ async function chooseCa(
   if (fingerprint !== undefined) throw new Error(`the endpoint has another fingerprint; ${advice}`);
   if (known !== undefined)
     throw new Error(
-      `the context "${context.name}" trusts another CA; use --name for a second cluster, or --fingerprint to replace it`,
+      `the context "${context.name}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint show", and for a second cluster, use --name`,
     );
   process.stderr.write(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
   if (/^y(es)?$/i.test(await prompt('Trust it? [y/N] ', '--fingerprint'))) return ca;
   throw new Error('the login was canceled');
+}
+
+/** After a rotation, the old CA still verifies the endpoint for a while. A new login must not go on trusting it. */
+async function readCaFile(file: string, currentCa: string | undefined): Promise<string> {
+  const content = await readFile(file, 'utf8');
+  if (currentCa === undefined) return content;
+  const encoded = new X509Certificate(currentCa).raw.toString('base64');
+  if (content.replace(/\s/g, '').includes(encoded)) return content;
+  throw new Error(
+    `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
+  );
 }
 
 async function collectProof(

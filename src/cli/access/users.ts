@@ -1,7 +1,6 @@
 import { type Command, Option } from 'commander';
 import type { CredentialInfo, UserInfo } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
-import { parseDuration } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { alignColumns } from '../output.ts';
 import {
@@ -10,6 +9,7 @@ import {
   type CommonFlags,
   formatGrants,
   type GrantFlags,
+  parseSeconds,
   print,
   removeGrants,
   withGrantOptions,
@@ -69,7 +69,7 @@ export function registerToken(program: Command): void {
     .option('--user <name>', 'Owner of the token, whose roles it has (default: you)')
     .option('--ttl <duration>', 'Lifetime, such as 12h or 90d', '30d')
     .action(async (Name: string, flags: CommonFlags & { user?: string; ttl: string }) => {
-      const body = { Name, User: flags.user, TTLSeconds: parseTtl(flags.ttl) };
+      const body = { Name, User: flags.user, TTLSeconds: parseSeconds('--ttl', flags.ttl) };
       const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
       print(flags, created, created.Token);
     });
@@ -113,12 +113,4 @@ function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {
     .flat()
     .map(({ Name, Login, Disabled, Grants }) => [Name, Disabled ? 'disabled' : Login, formatGrants(Grants)]);
   print(flags, result, ...alignColumns([['NAME', 'LOGIN', 'GRANTS'], ...rows]));
-}
-
-/** Converts a duration, or a number of days, to seconds. */
-function parseTtl(value: string): number {
-  if (/^\d+d$/.test(value)) return Number.parseInt(value, 10) * 86_400;
-  const nanoseconds = parseDuration(value);
-  if (nanoseconds === undefined) throw new Error(`invalid --ttl "${value}"; use a duration such as 12h or 90d`);
-  return Math.ceil(nanoseconds / 1e9);
 }

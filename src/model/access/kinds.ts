@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { Grant } from './grant.ts';
@@ -34,6 +34,8 @@ export interface Credential extends Meta {
     readonly ExpiresAt: Instant;
     /** The token that was used to log in. This credential is valid only while that token exists. */
     readonly TokenID?: string;
+    /** For a certificate, the `Generation` of the CA that has signed it. It is absent for the first CA. */
+    readonly CAGeneration?: number;
   };
   readonly Internal: InternalMeta & {
     /** The SHA-256 digest, in hex, of the secret or of the certificate's DER form. */
@@ -64,10 +66,22 @@ export interface HttpsEndpoint extends Meta {
     /** This CA is unrelated to the CA of the nodes, so a user's certificate can never pass as a node's. */
     readonly CACert: string;
     readonly CAKey: string;
+    readonly Rotation?: EndpointRotation;
     /** A server certificate that an administrator has supplied. */
     readonly Tls?: { readonly Certificate: string; readonly Key: string };
     readonly Sso?: SsoProvider;
   };
+}
+
+/** The last replacement of the endpoint's CA. Its times are wall-clock times. */
+export interface EndpointRotation {
+  /** The number of rotations so far. */
+  readonly Generation: number;
+  readonly At: Instant;
+  /** Until this time, managers present `CrossCertificates`, so that clients that trust an earlier CA can connect. */
+  readonly GraceUntil: Instant;
+  /** The current CA as signed by the previous one, then that CA as signed by its predecessor, and so on. */
+  readonly CrossCertificates: readonly string[];
 }
 
 /** An OpenID Connect provider and the cluster's registration with it. */
@@ -81,4 +95,10 @@ export interface SsoProvider {
   readonly GroupsClaim: string;
 }
 
-export const httpsEndpointKind: Kind<HttpsEndpoint> = { level: LEVEL_0_2, indexes: {} };
+export const httpsEndpointKind: Kind<HttpsEndpoint> = {
+  level: LEVEL_0_2,
+  // An older manager would keep accepting the certificates of the previous CA.
+  features: ({ Internal }) =>
+    Internal.Rotation ? [{ name: "the rotation of the endpoint's CA", level: LEVEL_0_3 }] : [],
+  indexes: {},
+};
