@@ -65,12 +65,13 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
     router: new Router(createRoutes(ports, journal, endpoint).map((route) => withRemoteTasks(ports, locator, route))),
     middleware: [
       ...(ports.middleware ?? []),
-      ...(ports.audit ? [auditRequests(ports, ports.audit, locator)] : []),
+      ...(ports.audit ? [auditRequests(ports, ports.audit)] : []),
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
       gate.middleware,
     ],
-    explainError: (error, signal) => explainNoLeader(ports.swarm, error, signal),
+    explainError: (error, exchange) =>
+      explainNoLeader(ports.swarm, gate.concealError(error, exchange), exchange.signal),
     log: ports.log,
     stopping: stopping.signal,
   };

@@ -422,6 +422,11 @@ export const apiError = defineErrors({
     kind: 'invalid',
     message: () => 'tasks with and without a TTY have different log formats: request their logs separately',
   },
+  'form-body': {
+    kind: 'invalid',
+    message: () =>
+      'forms are not supported: put parameters in the URL, and set Content-Type to application/json or application/x-tar',
+  },
   'query-invalid': {
     kind: 'invalid',
     message: ({ name, value, expected }: { name: string; value: string; expected: string }) =>

@@ -65,9 +65,11 @@ function toRow(record: AuditRecord): string[] {
     Details = {},
     Reason,
   } = record;
-  const details = Object.entries(Details).map(([name, value]) => `${name}=${value}`);
+  const details = Object.entries(Details).map(
+    ([name, value]) => `${name}=${/[\s"]/.test(value) ? JSON.stringify(value) : value}`,
+  );
   // One action covers several requests, such as `stop` and `kill`.
-  const step = /^(container|image|cluster|network)\.(update|exec|export)$/.test(Action)
+  const step = /^(container|image|cluster|network|endpoint)\.(update|exec|export)$/.test(Action)
     ? Request.split('/').at(-1)
     : undefined;
   return [
@@ -75,7 +77,7 @@ function toRow(record: AuditRecord): string[] {
     Node,
     User ?? `(${Via === 'https' ? 'anonymous' : Via})`,
     Address,
-    step === undefined || Action.endsWith(step) ? Action : `${Action} (${step})`,
+    step === undefined || Action.split('.').includes(step) ? Action : `${Action} (${step})`,
     record.Object ?? '-',
     `${Result}${Result === 'failure' ? ` (${Status})` : ''}${Count > 1 ? ` x${Count}` : ''}`,
     [...details, Reason ?? ''].join(' '),

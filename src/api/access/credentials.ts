@@ -70,6 +70,7 @@ export async function revokeCredential({ swarm }: ApiPorts, exchange: Exchange, 
   await commit(swarm, exchange.signal, 'the credential', (view) => {
     const credential = view.get('credential', id);
     if (credential === undefined) throw controlError('object-not-found', { object: 'credential', id });
+    exchange.subject = { id, name: id };
     if (owner !== undefined && owner.ID !== credential.Spec.UserID) throw hidden(exchange);
     return { preconditions: [], changes: [revocation(credential)] };
   });

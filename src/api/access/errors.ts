@@ -38,8 +38,10 @@ export const accessError = defineErrors({
   /** The message is the same as for an object that does not exist. */
   'object-hidden': {
     kind: 'notFound',
-    message: ({ object, id }: { object: string; id: string }) =>
-      object === 'container' || object === 'image' ? `No such ${object}: ${id}` : `${object} ${id} not found`,
+    message: ({ object, id }: { object: string; id: string }) => {
+      if (object === 'volume') return `get ${id}: no such volume`;
+      return object === 'container' || object === 'image' ? `No such ${object}: ${id}` : `${object} ${id} not found`;
+    },
   },
   'access-unconfirmed': {
     kind: 'unavailable',

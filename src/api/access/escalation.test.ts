@@ -46,6 +46,7 @@ describe('an operator', () => {
     ['volume:blog_data', volume('blog_data')],
     ['volume:{{"blog"}}_data', volume('{{"blog"}}_data')],
     ['volume:shop_unlabeled', volume('shop_unlabeled', { Labels: {} })],
+    ['label:com.docker.stack.namespace', volume('', { Labels: inStack('blog') })],
     ['label:ruche.api.role', label('ruche.api.role', 'viewer')],
     ['label:ruche.network.forwarding', label('ruche.network.forwarding', 'true')],
     ['label:com.docker.stack.namespace', spec({ Labels: inStack('blog') })],

@@ -45,15 +45,18 @@ async function documentOf(response: ApiResponse): Promise<unknown> {
   return JSON.parse((await buffer(response.chunks)).toString());
 }
 
-/** Copies a document without environment values and the options of volume and log drivers, which can have passwords. */
+/** The fields whose maps hold the options of a volume, network, IPAM, log, secret or storage driver, or of an external CA. */
+const optionFields = new Set(['Options', 'DriverOpts', 'StorageOpt']);
+
+/** Copies a document without environment values and the values of driver options, which can have passwords. */
 export function redact(value: unknown, parent = ''): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value))
     return value.map((item) => (parent === 'Env' ? String(item).replace(/=.*/s, `=${REDACTED}`) : redact(item)));
   if (parent === 'Labels') return value;
-  const isDriver = parent === 'DriverConfig' || parent === 'LogDriver' || parent === 'LogConfig';
+  if (optionFields.has(parent)) return redactValues(value);
   const copy: Record<string, unknown> = { ...value };
-  for (const key in copy) copy[key] = isDriver ? redactValues(copy[key]) : redact(copy[key], key);
+  for (const key in copy) copy[key] = parent === 'LogConfig' ? redactValues(copy[key]) : redact(copy[key], key);
   return copy;
 }
 

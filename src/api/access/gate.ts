@@ -66,6 +66,13 @@ export class AccessGate {
     }
   }
 
+  /** Removes the names of the objects that the user of a request may not see from an error. */
+  concealError(error: unknown, { identity }: Exchange): unknown {
+    if (identity === undefined || identity.permissions.viewsAllStacks) return error;
+    const view = this.#ports.swarm.manager()?.view();
+    return view === undefined ? error : withoutHiddenNames(error, visibleView(view, identity.permissions));
+  }
+
   async #serve(exchange: Exchange, next: () => Promise<ApiResponse>): Promise<ApiResponse> {
     if (exchange.caller.kind === 'viewer') return this.#viewer.serve(exchange, exchange.caller.nodeId, next);
     const rule = ruleFor(exchange.route) ?? adminOnly;
@@ -110,7 +117,11 @@ export class AccessGate {
     if (permissions.grants.length === 0 && exchange.route.resource !== 'session')
       throw denied(`user ${user.Spec.Name} has no role; ask an administrator for one`);
     if (AMBIGUOUS_PATH.test(exchange.target.path)) throw denied('the path contains reserved characters');
-    const filter = await rule({ exchange, permissions, view: () => manager.view(), locator: this.#locator });
+    const view = () => manager.view();
+    const visible = () => visibleView(view(), permissions);
+    const membership = this.#ports.swarm.membership();
+    const nodeId = 'nodeId' in membership ? membership.nodeId : undefined;
+    const filter = await rule({ exchange, permissions, view, visible, nodeId, locator: this.#locator });
     // The rule may have waited for the body, which a client can delay until after a revocation.
     if (exchange.hasBody && !isDeepStrictEqual(identify().permissions.grants, permissions.grants))
       throw denied('your grants changed during the request; try again');

@@ -4,6 +4,7 @@
  */
 import {
   type ContainerSpec,
+  claimingStack,
   classifyContainerLabels,
   configReferences,
   DEFAULT_DATA_PATH_PORT,
@@ -29,6 +30,12 @@ import { endpointOf } from './identity.ts';
 
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */
 export type Requirement = Privilege | { readonly field: string };
+
+/** The full state, and the part of it that the user may see. */
+interface Views {
+  readonly view: () => View;
+  readonly visible: () => View;
+}
 
 const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
 
@@ -60,7 +67,7 @@ const WELL_KNOWN_PORTS = [2375, 2376, 2377, 9323, 10_053];
  * @param current The stored spec that `spec` is, or replaces. The container labels that it ignores require nothing.
  */
 export function* serviceRequirements(
-  view: View,
+  views: Views,
   spec: ServiceSpec,
   isStored = false,
   current?: ServiceSpec,
@@ -80,8 +87,8 @@ export function* serviceRequirements(
   yield* logRequirements(task);
   for (const mount of container.Mounts ?? []) yield* mountRequirements(mount, stack);
   for (const { PublishedPort: port = 0 } of spec.EndpointSpec?.Ports ?? [])
-    if (port !== 0 && isReservedPort(view, port)) yield `port:${port}`;
-  yield* referenceRequirements(view, spec, isStored);
+    if (port !== 0 && isReservedPort(views.view(), port)) yield `port:${port}`;
+  yield* referenceRequirements(views, spec, isStored, current);
 }
 
 /** Yields the requirements of a new network. Other drivers and chosen subnets can capture the traffic of a node. */
@@ -136,12 +143,21 @@ function* mountRequirements(mount: Mount, stack: string | undefined): Generator<
   const { Name: driver = 'local', Options = {} } = VolumeOptions.DriverConfig ?? {};
   if (driver !== 'local' || Object.keys(Options).length > 0) yield 'volume-options';
   // Managers do not know the volumes of a node. The label makes the agent check a volume that already exists.
-  const isOwn =
-    STACK_NAME.test(stack ?? '') && Source.startsWith(`${stack}_`) && VolumeOptions.Labels?.[STACK_LABEL] === stack;
+  const isOwn = STACK_NAME.test(stack ?? '') && claimingStack(mount) === stack;
+  // The label decides who owns a volume, so an anonymous one must not be given to another stack.
+  if (Source === '' && (VolumeOptions.Labels?.[STACK_LABEL] ?? stack) !== stack) yield `label:${STACK_LABEL}`;
   if (Type === 'volume' && Source !== '' && !isOwn) yield `volume:${Source}`;
 }
 
-function* referenceRequirements(view: View, spec: ServiceSpec, isStored: boolean): Generator<Requirement> {
+function* referenceRequirements(
+  views: Views,
+  spec: ServiceSpec,
+  isStored: boolean,
+  current: ServiceSpec = {},
+): Generator<Requirement> {
+  const [view, visible] = [views.view(), views.visible()];
+  // The user can see the networks of a stored spec in its tasks. Any other network must be visible to be found.
+  const attached = new Set(taskNetworks(current).map(({ Target }) => Target));
   const stack = stackOf({ Spec: spec });
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
   for (const table of ['secret', 'config'] as const) {
@@ -152,7 +168,9 @@ function* referenceRequirements(view: View, spec: ServiceSpec, isStored: boolean
     }
   }
   for (const { Target = '' } of taskNetworks(spec)) {
-    const network = isPredefinedNetwork(Target) ? undefined : findNetwork(view, Target);
+    const network = isPredefinedNetwork(Target)
+      ? undefined
+      : findNetwork(attached.has(Target) ? view : visible, Target);
     if (network === undefined && isStored && !isPredefinedNetwork(Target)) continue;
     if (network === undefined || stackOf(network) !== stack) yield `network:${network?.Spec.Name ?? Target}`;
     else if (!isClusterWide(network.Spec)) yield 'network-options';

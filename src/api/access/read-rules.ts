@@ -1,22 +1,30 @@
-/** The rules for reading. An object outside the user's stacks is left out of lists, and is otherwise not found. */
+/**
+ * The rules for reading. An object outside the user's stacks is left out of lists, and any other request for it gets the
+ * same response as if it did not exist.
+ */
 import { RucheError } from '../../base/index.ts';
 import { type Permissions, SERVICE_ID_LABEL, type SecretSpec, type Service } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { parseFilters } from '../http/filters.ts';
 import type { ContainerLocation } from '../remote/locator.ts';
 import { findObject } from '../swarm/lookup.ts';
+import { findNetwork } from '../swarm/networks/find.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { findNewestTask } from '../v1/find-task.ts';
 import type { ClusterStatus, ClusterUsage, DrainEffect, NodeUsage } from '../v1/schemas.ts';
 import { denied } from './errors.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext } from './rules.ts';
+import { hasHiddenContainers } from './visibility.ts';
 
 /** A network, a volume, or an entry of the container list. */
 interface Labeled {
   readonly Name?: string;
   readonly Labels?: Readonly<Record<string, string>> | null;
   readonly Options?: unknown;
+  readonly Status?: unknown;
+  readonly Scope?: string;
 }
 
 function visiblePart(permissions: Permissions, stack: string | undefined, document: unknown): unknown {
@@ -24,10 +32,33 @@ function visiblePart(permissions: Permissions, stack: string | undefined, docume
   return permissions.views(stack) ? redact(document) : undefined;
 }
 
-/** Requires that the user sees a stack, and makes the handler act on the object that was checked. */
-export function pin({ exchange, permissions }: RuleContext, id: string, stack: string | undefined): undefined {
-  if (!permissions.views(stack)) throw hidden(exchange);
-  exchange.replaceParam('id', id);
+/** Finds the object of a request among those that the user may see, and makes the handler act on that object. */
+export function pin<T extends { readonly ID: string }>(
+  { exchange, view, visible }: RuleContext,
+  find: (view: View, reference: string) => T,
+): T {
+  const reference = exchange.param('id');
+  const object = unlessMissing(() => find(visible(), reference));
+  if (object !== undefined) {
+    exchange.replaceParam('id', object.ID);
+    return object;
+  }
+  // The client gets the same response either way, but the audit log records only a hidden object as a denial.
+  try {
+    find(view(), reference);
+  } catch (error) {
+    if (!(error instanceof RucheError) || error.code === 'object-not-found') throw error;
+  }
+  throw hidden(exchange);
+}
+
+function unlessMissing<T>(find: () => T): T | undefined {
+  try {
+    return find();
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'object-not-found') return undefined;
+    throw error;
+  }
 }
 
 const MAX_WILDCARDS = 2;
@@ -52,41 +83,79 @@ export const services: Rule =
   (document: Service) =>
     visiblePart(permissions, stackOf(document), document);
 
-export const service: Rule = (context) => {
-  const found = findObject(context.view(), 'service', context.exchange.param('id'));
-  return pin(context, found.ID, stackOf(found));
+export const service: Rule = (context) => void pin(context, (view, id) => findObject(view, 'service', id));
+
+export const serviceDocument: Rule = (context) => {
+  pin(context, (view, id) => findObject(view, 'service', id));
+  return services(context);
 };
+
+interface TaskDocument {
+  readonly ID: string;
+  readonly NetworksAttachments?: ReadonlyArray<{ readonly Network: { readonly Spec?: Labeled } }>;
+}
 
 export const tasks: Rule =
   ({ permissions, view }) =>
-  (document: { readonly ID: string }) =>
-    visiblePart(permissions, stackOfTaskId(view(), document.ID), document);
+  (document: TaskDocument) => {
+    // A task contains its networks, which can belong to other stacks.
+    const NetworksAttachments = document.NetworksAttachments?.map((attachment) =>
+      permissions.operates(attachment.Network.Spec?.Labels?.[STACK_LABEL]) ? attachment : redact(attachment),
+    );
+    return visiblePart(permissions, stackOfTaskId(view(), document.ID), { ...document, NetworksAttachments });
+  };
 
-export const task: Rule = (context) => {
-  const { ID } = findNewestTask(context.view(), context.exchange.param('id'));
-  return pin(context, ID, stackOfTaskId(context.view(), ID));
+export const task: Rule = (context) => void pin(context, findNewestTask);
+
+export const taskDocument: Rule = (context) => {
+  pin(context, (view, id) => findObject(view, 'task', id));
+  return tasks(context);
 };
 
 export function payloads(table: 'secret' | 'config'): Rule {
   return ({ permissions }) =>
     (document: { readonly Spec: SecretSpec }) => {
       const stack = stackOf(document);
-      if (permissions.operates(stack) || permissions.allows(`${table}:${document.Spec.Name}`)) return document;
-      return permissions.views(stack) ? { ...document, Spec: { ...document.Spec, Data: undefined } } : undefined;
+      if (permissions.operates(stack)) return document;
+      if (permissions.allows(`${table}:${document.Spec.Name}`)) return redact(document);
+      return visiblePart(permissions, stack, { ...document, Spec: { ...document.Spec, Data: undefined } });
     };
+}
+
+export function payload(table: 'secret' | 'config'): Rule {
+  return (context) => {
+    pin(context, (view, id) => findObject(view, table, id));
+    return payloads(table)(context);
+  };
 }
 
 export const networks: Rule =
   ({ permissions }) =>
-  (network: Labeled) =>
-    permissions.views(network.Labels?.[STACK_LABEL]) || permissions.allows(`network:${network.Name}`)
-      ? network
-      : undefined;
+  (found: Labeled) => {
+    const stack = found.Labels?.[STACK_LABEL];
+    if (!permissions.views(stack) && !permissions.allows(`network:${found.Name}`)) return undefined;
+    // The engine lists the containers of all stacks. For a swarm network, the handler lists only the visible ones.
+    const hidesContainers = found.Scope !== 'swarm' && hasHiddenContainers(permissions);
+    const document = hidesContainers ? { ...found, Containers: {} } : found;
+    return permissions.operates(stack) ? document : redact(document);
+  };
+
+export const network: Rule = (context) => {
+  const { exchange, permissions, visible } = context;
+  const reference = exchange.param('id');
+  // Any other reference would go to the engine, whose errors reveal the networks that an ID prefix matches.
+  if (hasHiddenContainers(permissions) && !permissions.allows(`network:${reference}`)) {
+    const found = findNetwork(visible(), reference);
+    if (found === undefined) throw hidden(exchange);
+    exchange.replaceParam('id', found.ID);
+  }
+  return networks(context);
+};
 
 function visibleVolume(permissions: Permissions, found: Labeled): Labeled | undefined {
-  return permissions.views(found.Labels?.[STACK_LABEL])
-    ? { ...found, Options: redactValues(found.Options) }
-    : undefined;
+  if (!permissions.views(found.Labels?.[STACK_LABEL])) return undefined;
+  // A plugin can repeat its options in the status.
+  return { ...found, Options: redactValues(found.Options), Status: redactValues(found.Status) };
 }
 
 export const volume: Rule = ({ permissions, exchange }) => {
@@ -99,28 +168,55 @@ export const volumes: Rule =
   ({ permissions }) =>
   (document: { readonly Volumes?: readonly Labeled[] | null }) => ({
     ...document,
+    // A warning can name any volume.
+    ...(hasHiddenContainers(permissions) && { Warnings: null }),
     Volumes: (document.Volumes ?? []).flatMap((found) => visibleVolume(permissions, found) ?? []),
   });
 
-export const images: Rule = ({ permissions }) =>
-  permissions.allows('images') ? undefined : (image: unknown) => visiblePart(permissions, undefined, image);
+/** Images belong to no stack. */
+const seesImages = (permissions: Permissions) => permissions.viewsAllStacks || permissions.allows('images');
 
-export const containers: Rule =
-  ({ permissions, view }) =>
-  (entry: Labeled) =>
-    visiblePart(permissions, stackOfServiceId(view(), entry.Labels?.[SERVICE_ID_LABEL]), entry);
+export const images: Rule = ({ permissions, exchange }) => {
+  // The filters `before` and `since` fail unless their image exists.
+  if (!seesImages(permissions)) exchange.replaceQuery(new URLSearchParams());
+  return permissions.allows('images') ? undefined : (found: unknown) => visiblePart(permissions, undefined, found);
+};
+
+export const image: Rule = (context) => {
+  if (!seesImages(context.permissions)) throw hidden(context.exchange);
+  return images(context);
+};
+
+export const containers: Rule = (context) => {
+  const { permissions, view } = context;
+  let remaining = permissions.viewsAllStacks ? Number.POSITIVE_INFINITY : takeContainerLimit(context);
+  return (entry: Labeled) => {
+    const visible = visiblePart(permissions, stackOfServiceId(view(), entry.Labels?.[SERVICE_ID_LABEL]), entry);
+    return visible !== undefined && remaining-- > 0 ? visible : undefined;
+  };
+};
+
+/** Removes `limit` from a request and returns it, because the engine would count hidden containers too. */
+function takeContainerLimit({ exchange }: RuleContext): number {
+  const query = new URLSearchParams(exchange.query);
+  const filters = parseFilters(query);
+  // The engine resolves these values among all containers.
+  if (['before', 'since'].some((name) => filters.has(name) || query.get(name)))
+    throw denied('the filters before and since require a role for all stacks');
+  const limit = Number(query.get('limit'));
+  if (!Number.isInteger(limit) || limit <= 0) return Number.POSITIVE_INFINITY;
+  query.delete('limit');
+  query.set('all', '1');
+  exchange.replaceQuery(query);
+  return limit;
+}
 
 /** Locates the container of a request, and requires that the user sees its stack. */
 export async function locateVisible({ exchange, permissions, view, locator }: RuleContext): Promise<{
   readonly location: ContainerLocation | undefined;
   readonly stack: string | undefined;
 }> {
-  const location = await locator.locate(exchange).catch((error: unknown) => {
-    if (!(error instanceof RucheError && error.code === 'not-a-container')) throw error;
-    // This error suggests the names of tasks.
-    const [named] = view().byName('service', exchange.param('id').split('.')[0] ?? '');
-    throw permissions.views(named && stackOf(named)) ? error : hidden(exchange);
-  });
+  const location = await locator.locate(exchange);
   const stack = location?.task && stackOfTaskId(view(), location.task.id);
   if (!permissions.views(stack)) throw hidden(exchange);
   return { location, stack };
@@ -138,21 +234,41 @@ export const processes: Rule = (context) => {
   throw denied('options for ps require the admin role or the privilege containers');
 };
 
-export const swarm: Rule = () => (document: object) => ({ ...document, JoinTokens: undefined });
+export const swarm: Rule = () => (document: object) => redact({ ...document, JoinTokens: undefined });
 
-/** The warnings name the networks of all stacks. */
-export const info: Rule = ({ permissions }) =>
-  permissions.viewsAllStacks ? undefined : (document: object) => ({ ...document, Warnings: null });
+export const info: Rule = (context) => (document: object) => {
+  // The document contains the options of external CAs.
+  if (context.permissions.viewsAllStacks) return redact(document);
+  // The warnings name the networks of all stacks, and the daemon's counters follow the work of all stacks.
+  return redact({
+    ...document,
+    ...(hasHiddenContainers(context.permissions) && countContainers(context)),
+    ...(!seesImages(context.permissions) && { Images: 0 }),
+    NFd: 0,
+    NGoroutines: 0,
+    NEventsListener: 0,
+    Warnings: null,
+  });
+};
 
+/** Counts the containers of the visible tasks on this node. A paused one counts as running, as its task does. */
+function countContainers({ visible, nodeId }: RuleContext) {
+  const local = nodeId === undefined ? [] : [...visible().tasksOfNode(nodeId)];
+  const created = local.filter(({ Status }) => Status.ContainerStatus?.ContainerID);
+  const running = created.filter(({ Status }) => Status.State === 'running' || Status.State === 'starting');
+  return {
+    Containers: created.length,
+    ContainersRunning: running.length,
+    ContainersPaused: 0,
+    ContainersStopped: created.length - running.length,
+  };
+}
+
+/** The handler has already left out the services of other stacks. */
 export const status: Rule =
   ({ permissions }) =>
   (document: ClusterStatus): ClusterStatus => ({
     ...document,
-    Services: {
-      ...document.Services,
-      Unconverged: document.Services.Unconverged.filter(({ Service }) => permissions.views(Service.Stack)),
-    },
-    Rollouts: document.Rollouts.filter(({ Stack }) => permissions.views(Stack)),
     Warnings: document.Warnings.filter(({ Stack }) => permissions.views(Stack)),
   });
 

@@ -19,6 +19,7 @@ export async function readRequest<T extends TSchema>(
   const body = readObject(await exchange.readBody(limitBytes));
   const violation = findViolation(schema, body);
   if (violation !== undefined) throw invalid(`${violation.at.slice(1) || 'the request'} ${violation.problem}`);
+  exchange.decodedBody = body;
   return body as Static<T>;
 }
 

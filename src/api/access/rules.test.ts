@@ -60,6 +60,9 @@ async function reaches(client: RequestOptions, { method, path, resource }: Route
     network: 'shop_net',
   };
   let id = ids[resource] ?? 'shop_data';
+  // Docker's own routes do not resolve the name of a slot.
+  if (path.startsWith('/tasks/'))
+    id = (await api.root('GET', `/tasks?filters=${encodeURIComponent('{"service":["shop_web"]}')}`))[0].ID;
   if (path.startsWith('/exec/{id}')) {
     const create = ['POST', `/containers/${id}/exec`, {}] as const;
     id = (await api.send(client, ...create)).body.Id ?? (await api.root(...create)).Id;
@@ -90,17 +93,21 @@ test.each([
   ['admin', undefined],
 ] as const)('%s (stack: %s) reaches exactly the routes of that role', async (Role, Stack) => {
   const client = Role === 'anonymous' ? {} : await api.user(`${Role}-${Stack}`, { Role, ...(Stack && { Stack }) });
-  const expected = api.state.routes.filter((route) => levels.indexOf(lowestLevel(route)) <= levels.indexOf(Role));
+  // Images belong to no stack.
+  const isHidden = (route: Route) => Stack !== undefined && route.resource === 'image' && route.verb === 'read';
+  const expected = api.state.routes.filter(
+    (route) => levels.indexOf(lowestLevel(route)) <= levels.indexOf(Role) && !isHidden(route),
+  );
   expect(await reachedRoutes(client, api.state.routes)).toEqual(expected.map(nameOf));
 });
 
-test('an operator of another stack reaches only those routes for an object that filter their response', async () => {
+test('an operator of another stack reaches no route for an object', async () => {
   const routes = api.state.routes.filter(
     ({ resource, verb }) =>
       [...stackKinds, 'task', 'container'].includes(resource) && verb !== 'list' && verb !== 'unknown',
   );
   const reached = await reachedRoutes(await api.user('blogger', { Role: 'operator', Stack: 'blog' }), routes);
-  expect(reached).toEqual(['service', 'task', 'secret', 'config', 'network'].map((kind) => `GET /${kind}s/{id}`));
+  expect(reached).toEqual([]);
 });
 
 test('a user without a grant reaches only their own session', async () => {

@@ -1,5 +1,5 @@
 /** What viewers and operators may do. Administrators pass every rule. */
-import type { Permissions, Privilege } from '../../model/index.ts';
+import type { NodeId, Permissions, Privilege } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { Resource, RouteInfo, Verb } from '../http/route.ts';
@@ -13,6 +13,10 @@ export interface RuleContext {
   readonly exchange: Exchange;
   readonly permissions: Permissions;
   readonly view: () => View;
+  /** The part of `view` that the user may see. Names and ID prefixes are resolved in it. */
+  readonly visible: () => View;
+  /** The manager that serves the request. */
+  readonly nodeId: NodeId | undefined;
   readonly locator: ContainerLocator;
 }
 
@@ -42,7 +46,7 @@ const containersOr =
 
 const payloadRules = (table: 'secret' | 'config') => ({
   list: read.payloads(table),
-  read: read.payloads(table),
+  read: read.payload(table),
   create: write.createPayload,
   update: write.updatePayload(table),
   delete: write.removePayload(table),
@@ -62,7 +66,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   config: payloadRules('config'),
   network: {
     list: read.networks,
-    read: read.networks,
+    read: read.network,
     create: write.createNetwork,
     update: containers,
     delete: write.removeNetwork,
@@ -85,7 +89,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   },
   image: {
     list: read.withSimplePatterns(read.images),
-    read: read.images,
+    read: read.image,
     create: images,
     update: images,
     delete: images,
@@ -118,8 +122,8 @@ export const byEndpoint: Rules<string> = {
   'GET /ruche/v1/usage': read.clusterUsage,
   'GET /ruche/v1/nodes/{id}/usage': read.nodeUsage,
   'GET /ruche/v1/nodes/{id}/drain-preview': read.drainPreview,
-  'GET /services/{id}': read.services,
-  'GET /tasks/{id}': read.tasks,
+  'GET /services/{id}': read.serviceDocument,
+  'GET /tasks/{id}': read.taskDocument,
   'POST /services/create': write.createService,
   'POST /services/{id}/update': write.updateService,
   'POST /networks/prune': adminOnly,

@@ -53,6 +53,7 @@ export function userOperations(ports: ApiPorts): readonly Operation[] {
       route: route('DELETE /ruche/v1/users/{id}', 'user', 'delete', async (exchange) => {
         await commit(ports.swarm, exchange.signal, 'the user', (view) => {
           const user = findUser(view, exchange.param('id'));
+          exchange.subject = { id: user.ID, name: user.Spec.Name };
           const revocations = [...view.find('credential', 'user', user.ID)].map(revocation);
           return { ...saveUser(user), changes: [{ kind: 'remove', table: 'user', id: user.ID }, ...revocations] };
         });
@@ -118,6 +119,7 @@ async function updateUser({ swarm }: ApiPorts, exchange: Exchange): Promise<ApiR
   const hash = Password && (await hashPassword(Password, exchange.signal));
   await commit(swarm, exchange.signal, 'the user', (view) => {
     const stored = findUser(view, exchange.param('id'));
+    exchange.subject = { id: stored.ID, name: stored.Spec.Name };
     checkUnchanged(stored, Version);
     if (stored.Internal.Sso && (hash || fields.Grants))
       throw invalid('a single sign-on user has no password, and gets roles from groups; see: ruche sso grant --help');

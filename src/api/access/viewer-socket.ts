@@ -16,7 +16,7 @@ import type { ApiEvent, ApiPorts, TunnelsPort } from '../ports.ts';
 import { send } from '../remote/forward.ts';
 import { tryCatchUp } from '../swarm/manager-access.ts';
 import { accessError, denied } from './errors.ts';
-import { applyFilter, type Filter } from './filters.ts';
+import { applyFilter, type Filter, redact } from './filters.ts';
 
 /** A worker tries the next manager if the response has not started after this time. */
 const ATTEMPT_TIMEOUT_MS = 5_000;
@@ -90,7 +90,7 @@ export class ViewerSocket {
     else if (tunnels !== undefined && resource !== 'system' && swarm.manager() === undefined)
       return this.#forward(tunnels, exchange);
     const filter = served.get(path);
-    return filter === undefined ? next() : applyFilter(await next(), filter, exchange);
+    return filter === undefined ? next() : applyFilter(await next(), (document) => redact(filter(document)), exchange);
   }
 
   /** Disconnects the nodes that no longer have a task with the socket. */

@@ -11,7 +11,6 @@ import {
   secretSpecSchema,
   updatePolicy,
 } from '../../model/index.ts';
-import type { Tables } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import { parseVersionParam } from '../http/query.ts';
@@ -67,14 +66,11 @@ function checkNew(context: RuleContext, Spec: Named, requirements: Iterable<Requ
 
 /** Checks a spec that is already stored. */
 function checkService(context: RuleContext, what: string, spec: ServiceSpec): undefined {
-  check(context, what, spec, serviceRequirements(context.view(), spec, false, spec));
+  check(context, what, spec, serviceRequirements(context, spec, false, spec));
 }
 
 function findStored<T extends 'service' | 'secret' | 'config'>(context: RuleContext, table: T) {
-  const stored = findObject(context.view(), table, context.exchange.param('id'));
-  const object: Tables['service' | 'secret' | 'config'] = stored;
-  pin(context, object.ID, stackOf(object));
-  return stored;
+  return pin(context, (view, id) => findObject(view, table, id));
 }
 
 /** The handler commits only at the client's version. That must be the version that was checked. */
@@ -89,7 +85,7 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
 export const createService: Rule = async (context) => {
   requireOperator(context);
   const spec = await submittedService(context);
-  return checkNew(context, spec, serviceRequirements(context.view(), spec));
+  return checkNew(context, spec, serviceRequirements(context, spec));
 };
 
 export const updateService: Rule = async (context) => {
@@ -98,7 +94,7 @@ export const updateService: Rule = async (context) => {
   const submitted = await submittedService(context);
   const stored = findStored(context, 'service');
   checkService(context, 'the current spec of the service', stored.Spec);
-  check(context, 'the service', submitted, serviceRequirements(context.view(), submitted, false, stored.Spec));
+  check(context, 'the service', submitted, serviceRequirements(context, submitted, false, stored.Spec));
   if (context.exchange.query.get('rollback') === 'previous' && stored.PreviousSpec !== undefined)
     checkService(context, 'the previous spec of the service', stored.PreviousSpec);
   else {
@@ -112,7 +108,7 @@ export const updateService: Rule = async (context) => {
 function checkAutomaticRollback(context: RuleContext, { PreviousSpec }: Service, submitted: ServiceSpec): void {
   if (PreviousSpec === undefined || updatePolicy(submitted).failureAction !== 'rollback') return;
   const what = 'the failure action rollback can restore the previous spec (use pause for this update), which';
-  check(context, what, PreviousSpec, serviceRequirements(context.view(), PreviousSpec, true, PreviousSpec));
+  check(context, what, PreviousSpec, serviceRequirements(context, PreviousSpec, true, PreviousSpec));
 }
 
 /** An update keeps the stored registry credentials, which may be someone else's. They must not go to another registry. */
@@ -168,13 +164,14 @@ export const createNetwork: Rule = async (context) => {
 };
 
 export const removeNetwork: Rule = (context) => {
-  const { exchange, permissions, view } = context;
-  const network = findNetwork(view(), exchange.param('id'));
+  const { exchange, permissions, view, visible } = context;
+  const network = findNetwork(visible(), exchange.param('id'));
   if (network === undefined) {
-    if (permissions.allows('containers')) return undefined;
+    // The handler prefers any swarm network to a local one.
+    if (permissions.allows('containers') && findNetwork(view(), exchange.param('id')) === undefined) return undefined;
     throw hidden(exchange);
   }
-  pin(context, network.ID, stackOf(network));
+  exchange.replaceParam('id', network.ID);
   return check(context, 'the network', network.Spec, networkRequirements(network.Spec));
 };
 

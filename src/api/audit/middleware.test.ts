@@ -51,6 +51,61 @@ test('records a request whose body is invalid or deeply nested', async () => {
   expect(await records('user=admin')).toHaveLength(3);
 });
 
+test('records the values that the handler has decoded, and no decoys', async () => {
+  const eve = await api.user('eve', { Role: 'operator', Stack: 'shop' });
+  const labels = '"Labels":{"com.docker.stack.namespace":"shop"}';
+  const image = (name: string) => `{"ContainerSpec":{"Image":"${name}"}}`;
+  const { body } = await api.send(
+    eve,
+    'POST',
+    '/services/create?path=decoy&fromImage=decoy',
+    `{"Name":"shop_decoy","TaskTemplate":${image('decoy')},"name":"shop_real","tasktemplate":${image('first')},${labels}}`,
+  );
+  const update = async (query: string, Image: string) => {
+    const path = `/services/${body.ID.slice(0, 8)}/update?version=${(await api.root('GET', '/services/shop_real')).Version.Index}`;
+    await api.send(eve, 'POST', path + query, stackService('shop_real', { Image }));
+  };
+  await update('', 'second');
+  await update('&rollback=previous&rollback=decoy', 'decoy');
+  const exec = '{"Cmd":["decoy"],"User":"decoy","cmd":["id"],"user":"0","Image":"decoy","Uſer":"decoy"}';
+  await api.send(eve, 'POST', '/containers/shop_web.1/exec', exec);
+  // Go's decoder would take the last key for `User`.
+  expect(JSON.parse(String(await api.state.last?.readBody(100)))).toEqual({ Cmd: ['id'], User: '0' });
+  await api.send(eve, 'GET', '/containers/shop_web.1/export?path=decoy');
+
+  const found = await records('user=eve');
+  const service = { Object: 'shop_real', ObjectID: body.ID };
+  expect(found).toMatchObject([
+    { ...service, Details: { image: 'first' } },
+    { ...service, Details: { image: 'second' } },
+    { ...service, Details: { image: 'first', rollback: 'previous' } },
+    { Details: { program: 'id', user: '0' } },
+    { Request: 'GET /containers/{id}/export' },
+  ]);
+  expect(JSON.stringify(found)).not.toContain('decoy');
+});
+
+test("records every access to a container's files, with the whole path", async () => {
+  const mallory = await api.user('mallory', { Role: 'admin' });
+  const padding = './'.repeat(1_500);
+  for (const method of ['HEAD', 'GET', 'PUT'])
+    await api.send(mallory, method, `/containers/solo/archive?%70ath=/${padding}secret/${padding}&path=/decoy`);
+  for (const action of ['export', 'changes']) await api.send(mallory, 'GET', `/containers/solo/${action}`);
+  await api.send(mallory, 'POST', '/commit?container=solo');
+  expect(await records('user=mallory')).toMatchObject([
+    ...Array(3).fill({ Object: 'solo', Details: { path: '/secret/' } }),
+    ...Array(2).fill({ Object: 'solo', ObjectID: 'solo' }),
+    { Details: { container: 'solo' } },
+  ]);
+});
+
+test('records all grants in an unambiguous form', async () => {
+  const padding = Array.from({ length: 150 }, (_, n) => ({ Stack: `${'s'.repeat(50)}${n}`, Role: 'viewer' }));
+  const Grants = padding.toSpliced(75, 0, { Stack: 'viewer', Role: 'operator' });
+  await api.root('POST', '/ruche/v1/users', { Name: 'padded', Grants });
+  expect((await records('object=padded'))[0].Details.grants).toContain(',operator:viewer,');
+});
+
 test.each(['limit=0', 'since=yesterday', 'result=ok'])('rejects the query %s', async (query) => {
   await expect(records(query)).rejects.toThrow();
 });

@@ -1,23 +1,23 @@
 /**
- * Turns requests into audit records. A record copies only the fields and parameters that this file names. It has no error
- * message either, because one can quote the request.
+ * Turns requests into audit records. A record copies only the values that `details.ts` names. It has no error message
+ * either, because one can quote the request.
  */
 import { RucheError } from '../../base/index.ts';
-import { getField } from '../../engine/docker/index.ts';
 import { nameOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { wallTime } from '../access/identity.ts';
 import { readObject } from '../http/body.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
+import type { ApiResponse } from '../http/response.ts';
 import type { RouteInfo } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import type { ContainerLocator } from '../remote/locator.ts';
-import { findObject, taskName } from '../swarm/lookup.ts';
+import { detailsOf, MAX_VALUE_LENGTH } from './details.ts';
 import type { AuditLog } from './log.ts';
 import type { AuditRecord } from './schemas.ts';
 
-const MAX_VALUE_LENGTH = 256;
+/** The limit for the values of a denied request, which anyone can send. */
+const MAX_DENIED_VALUE_LENGTH = 256;
 
 const connections: Readonly<Partial<Record<Caller['kind'], string>>> = {
   unix: 'socket',
@@ -27,53 +27,22 @@ const connections: Readonly<Partial<Record<Caller['kind'], string>>> = {
 const actions: Readonly<Record<string, string>> = { 'session.create': 'login', 'session.delete': 'logout' };
 const namedTables = ['service', 'node', 'network', 'secret', 'config', 'user'] as const;
 
-const recordedParameters = [
-  'fromImage',
-  'repo',
-  'tag',
-  'path',
-  'port',
-  'node',
-  'signal',
-  'rollback',
-  'rotateWorkerToken',
-  'rotateManagerToken',
-  'rotateManagerUnlockKey',
-];
-const recordedFields: Readonly<Partial<Record<RouteInfo['resource'], Readonly<Record<string, string>>>>> = {
-  service: { image: 'TaskTemplate.ContainerSpec.Image', replicas: 'Mode.Replicated.Replicas' },
-  container: { image: 'Image', user: 'User' },
-  node: { role: 'Role', availability: 'Availability' },
-  user: { grants: 'Grants', disabled: 'Disabled' },
-  credential: { user: 'User' },
-  endpoint: { enabled: 'Enabled', groups: 'GroupGrants' },
-};
-
 /** Returns middleware that records changes, execs, exports, logins and denials. It must run before access control. */
-export function auditRequests(ports: ApiPorts, audit: AuditLog, locator: ContainerLocator): Middleware {
-  const view = () => ports.swarm.manager()?.view();
+export function auditRequests(ports: ApiPorts, audit: AuditLog): Middleware {
   return async (exchange, next) => {
     const { caller, route } = exchange;
     // The manager that forwards a request records it, because only that manager knows the user.
     if (caller.kind === 'node') return next();
-    const isAlwaysRecorded = isSensitive(route);
-    // An object that the request deletes has no name afterward.
-    const nameBefore = isAlwaysRecorded ? objectName(view(), exchange) : undefined;
     const response = await next();
     const { denial, identity } = exchange;
-    if (!isAlwaysRecorded && denial === undefined) return response;
+    if (!isSensitive(route) && denial === undefined) return response;
 
-    const isSuccess = response.status < 400;
-    // The handler has already located the container of a successful request.
-    const taskId = isSuccess ? (await locator.locate(exchange))?.task?.id : undefined;
-    const current = view();
-    const task = taskId && current?.get('task', taskId);
-    const name = current && task ? taskName(current, task) : (nameBefore ?? objectName(current, exchange));
+    const view = ports.swarm.manager()?.view();
     const record: AuditRecord = {
       Time: new Date(wallTime(ports)).toISOString(),
-      ...describeCaller(current, exchange),
-      ...describeRequest(exchange, name),
-      Result: denial ? 'denied' : isSuccess ? 'success' : 'failure',
+      ...describeCaller(view, exchange),
+      ...describeRequest(view, exchange, response),
+      Result: denial ? 'denied' : response.status < 400 ? 'success' : 'failure',
       Status: response.status,
       ...(denial && { Reason: shorten(denial.reason) }),
     };
@@ -85,9 +54,9 @@ export function auditRequests(ports: ApiPorts, audit: AuditLog, locator: Contain
   };
 }
 
-function isSensitive({ method, path, verb }: RouteInfo): boolean {
-  // These requests only accompany an exec or a copy.
-  if (verb === 'exec') return method !== 'HEAD' && !path.endsWith('/resize') && path !== '/exec/{id}/json';
+function isSensitive({ path, verb }: RouteInfo): boolean {
+  // These requests only accompany an exec.
+  if (verb === 'exec') return !path.endsWith('/resize') && path !== '/exec/{id}/json';
   return verb !== 'list' && verb !== 'read' && verb !== 'logs' && verb !== 'unknown';
 }
 
@@ -104,54 +73,73 @@ function describeCaller(view: View | undefined, { caller, identity, loginName }:
   };
 }
 
-function describeRequest({ route, query, bufferedBody }: Exchange, name: string | undefined) {
-  const body = bufferedBody && unlessInvalid(() => readObject(bufferedBody));
-  const field = (path: string) => path.split('.').reduce<unknown>(getField, body);
-  const command = route.path === '/containers/{id}/exec' ? field('Cmd.0') : undefined;
-  const details = [
-    ...recordedParameters.map((key) => [key, query.get(key)] as const).filter(([, value]) => value !== 'false'),
-    ...Object.entries(recordedFields[route.resource] ?? {}).map(([key, path]) => [key, field(path)] as const),
-    // Arguments often contain passwords, and so can a command line that was quoted by mistake.
-    ['program', typeof command === 'string' ? command.split(/[\s=]/, 1)[0] : undefined] as const,
-  ].flatMap(([key, value]) => ((value ?? '') === '' ? [] : [[key, shorten(value)] as const]));
-  const object = name ?? (route.resource === 'container' ? query.get('name') : field('Name'));
+function describeRequest(view: View | undefined, exchange: Exchange, response: ApiResponse) {
+  const { route, subject } = exchange;
+  const limit = valueLimit(exchange);
+  const created = route.verb === 'create' ? createdObject(route, response) : {};
+  const name = subject?.name || created.name || requestedName(view, exchange);
+  const id = subject?.id ?? created.id;
+  const details = detailsOf(exchange).map(([key, value]) => [key, shorten(value, limit)]);
   const action = `${route.resource}.${route.verb}`;
   return {
     Action: actions[action] ?? action,
     Request: `${route.method} ${route.path}`,
-    ...(typeof object === 'string' && object !== '' && { Object: shorten(object) }),
+    ...(name && { Object: shorten(name, limit) }),
+    ...(id && { ObjectID: shorten(id) }),
     ...(details.length > 0 && { Details: Object.fromEntries(details) }),
   };
 }
 
-function objectName(view: View | undefined, { route: { resource }, params }: Exchange): string | undefined {
-  const reference = params.id ?? params.name;
-  if (reference === undefined) return undefined;
-  // A user may pass a token instead of its ID.
-  if (resource === 'credential') return view?.byIdPrefix(resource, reference)[0]?.ID;
-  const table = namedTables.find((name) => name === resource);
-  return (view && table && unlessInvalid(() => nameOf(table, findObject(view, table, reference)))) || reference;
+function valueLimit({ denial, route: { resource } }: Exchange): number {
+  if (denial !== undefined) return MAX_DENIED_VALUE_LENGTH;
+  // A long list must not hide a grant. Only administrators can send these bodies, and their size is limited.
+  return resource === 'user' || resource === 'endpoint' ? Number.POSITIVE_INFINITY : MAX_VALUE_LENGTH;
 }
 
-/** An invalid request is recorded too. Its handler reports the error. */
-function unlessInvalid<T>(read: () => T): T | undefined {
+/** Returns the ID or the name with which a handler or an engine has answered the creation of an object. */
+function createdObject(
+  route: RouteInfo,
+  response: ApiResponse,
+): { id?: string | undefined; name?: string | undefined } {
+  if (response.status >= 300) return {};
+  const { ID, Id, Name } = documentOf(response);
+  return { id: textOf(ID ?? Id), name: route.resource === 'volume' ? textOf(Name) : undefined };
+}
+
+function documentOf(response: ApiResponse): Readonly<Record<string, unknown>> {
+  if (response.kind === 'json') return { ...(response.body as object) }; // Handlers answer a creation with an object.
   try {
-    return read();
+    return response.kind === 'bytes' ? readObject(response.body) : {};
   } catch (error) {
-    if (error instanceof RucheError) return undefined;
+    // A node's invalid response must not prevent the record.
+    if (error instanceof RucheError) return {};
     throw error;
   }
 }
 
-function shorten(value: unknown): string {
-  const text = format(value, 4);
-  return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}...` : text;
+/**
+ * Returns the name in a request whose handler has not reported an object. An ID prefix is not resolved here, because the
+ * result could differ from the handler's.
+ */
+function requestedName(view: View | undefined, exchange: Exchange): string | undefined {
+  const { route, params, query, decodedBody } = exchange;
+  const { resource } = route;
+  const reference = params.id ?? params.name;
+  if (reference === undefined) {
+    if (route.path === '/containers/create') return query.get('name') ?? undefined;
+    return textOf((decodedBody as { readonly Name?: unknown } | undefined)?.Name);
+  }
+  // A user may pass a token instead of its ID.
+  if (resource === 'credential') return view?.get(resource, reference)?.ID;
+  const table = namedTables.find((name) => name === resource);
+  const object = table && view?.get(table, reference);
+  return (table && object && nameOf(table, object)) || reference;
 }
 
-/** Formats a value compactly. The depth is limited, so that a deeply nested body cannot prevent its record. */
-function format(value: unknown, depth: number): string {
-  if (typeof value !== 'object' || value === null) return String(value);
-  if (depth < 0) return '...';
-  const parts = Object.values(value).map((part) => format(part, depth - 1));
-  return Array.isArray(value) ? `[${parts.join(',')}]` : parts.join(':');
+const textOf = (value: unknown) => (typeof value === 'string' ? value : undefined);
+
+/** Keeps both ends of a long value, and states how much is missing. */
+function shorten(text: string, limit = MAX_DENIED_VALUE_LENGTH): string {
+  if (text.length <= limit) return text;
+  return `${text.slice(0, limit / 2)}[${text.length - limit} characters omitted]${text.slice(-limit / 2)}`;
 }

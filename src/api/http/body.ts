@@ -24,7 +24,9 @@ export async function readDocument<T extends TSchema>(
   schema: T,
   limitBytes: number,
 ): Promise<Static<T>> {
-  return decodeJson(schema, utf8.decode(await exchange.readBody(limitBytes)));
+  const document = decodeJson(schema, utf8.decode(await exchange.readBody(limitBytes)));
+  exchange.decodedBody = document;
+  return document;
 }
 
 /** Reads a body to be forwarded as text. Invalid JSON is rejected with Go's error message. */

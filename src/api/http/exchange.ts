@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable, type Writable } from 'node:stream';
-import type { Credential, NodeId, Permissions, User } from '../../model/index.ts';
+import type { Credential, NodeId, Permissions, ServiceSpec, User } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { readRequestBody } from './body.ts';
 import type { Target } from './path.ts';
@@ -39,6 +39,14 @@ export interface Denial {
   readonly reason: string;
 }
 
+/** The object that a request acts on. */
+export interface Subject {
+  readonly id: string | undefined;
+  readonly name: string | undefined;
+  /** The spec that the rollback of a service restores. */
+  readonly restoredSpec?: ServiceSpec;
+}
+
 /** The result of routing a request. */
 export interface ResolvedRequest {
   readonly target: Target;
@@ -74,6 +82,10 @@ export class Exchange {
   denial: Denial | undefined;
   /** The body, once `readBody` has returned it. */
   bufferedBody: Buffer | undefined;
+  /** The body as it was last decoded. The audit log takes its values from here. */
+  decodedBody: unknown;
+  /** Set by the code that resolves the object of the request, so that the audit log names that object. */
+  subject: Subject | undefined;
   readonly #output: Writable;
   readonly #readUpgradeBody: Incoming['readUpgradeBody'];
   #query: URLSearchParams | undefined;
@@ -148,6 +160,26 @@ export class Exchange {
     this.params = { ...this.params, [name]: value };
     const rawPath = this.route.path.replace(/\{(\w+)\}/g, (_match, key: string) => encodeURIComponent(this.param(key)));
     this.target = { ...this.target, rawPath, path: decodeURIComponent(rawPath) };
+  }
+
+  /** Changes the query, and the target with it. */
+  replaceQuery(query: URLSearchParams): void {
+    this.target = { ...this.target, query: query.toString() };
+    this.#query = undefined;
+  }
+
+  /** Replaces a body that has been read with a JSON document, and adjusts the headers that describe it. */
+  replaceBody(json: string): void {
+    const body = Buffer.from(json);
+    const { headers, headersDistinct } = this.request;
+    const description = { 'content-type': 'application/json', 'content-length': String(body.length) };
+    for (const [name, value] of Object.entries(description)) {
+      headers[name] = value;
+      headersDistinct[name] = [value];
+    }
+    delete headers['transfer-encoding'];
+    delete headersDistinct['transfer-encoding'];
+    this.#body = Promise.resolve(body);
   }
 
   header(name: string): string | undefined {

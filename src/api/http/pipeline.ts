@@ -40,8 +40,8 @@ export interface Pipeline {
   readonly router: Router;
   /** The first middleware is the outermost one. */
   readonly middleware: readonly Middleware[];
-  /** Adds details to an error before it is sent to the client. It must not reject. */
-  readonly explainError?: (error: unknown, signal: AbortSignal) => Promise<unknown>;
+  /** Adds details to an error, or removes those that the client may not see. It must not reject. */
+  readonly explainError?: (error: unknown, exchange: Exchange) => Promise<unknown>;
   readonly log: ApiLog;
   /** Aborted when the API stops. */
   readonly stopping: AbortSignal;
@@ -85,7 +85,7 @@ export function runPipeline(pipeline: Pipeline, route: Route, exchange: Exchange
       return await middleware(exchange, () => run(index + 1));
     } catch (error) {
       exchange.denial ??= denialOf(error);
-      const explained = (await pipeline.explainError?.(error, exchange.signal)) ?? error;
+      const explained = (await pipeline.explainError?.(error, exchange)) ?? error;
       return errorResponse(explained, exchange, pipeline.log);
     }
   };

@@ -72,6 +72,27 @@ async function fetchText(port: number, path: string, options: RequestOptions = {
 
 const errorMessage = (text: string): string => JSON.parse(text).message;
 
+describe('parameters', () => {
+  test('escapes a query that Go would read differently, and rejects a form', async () => {
+    const urls: unknown[] = [];
+    const port = await serve({
+      handle: (request, response) => {
+        urls.push(request.path.split('archive')[1]);
+        sendJson(response, 200, {});
+      },
+    });
+    await fetchText(port, '/containers/a/archive??path=/a;b%zz%20&path=/c');
+    expect(urls).toEqual(['?path=/a%3Bb%25zz%20&path=/c']);
+    const form = {
+      method: 'POST',
+      body: 'signal=KILL',
+      headers: { 'content-type': 'application/x-www-form-urlencoded' },
+    };
+    expect((await fetchText(port, '/containers/a/kill?signal=HUP', form)).status).toBe(400);
+    expect(urls).toHaveLength(1);
+  });
+});
+
 describe('versions', () => {
   test.each([
     ['1.50', '1.41', '1.12', 41],

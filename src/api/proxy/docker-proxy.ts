@@ -19,7 +19,7 @@ import { ClusterNetworkIds } from './cluster-network-ids.ts';
 import { adaptContainerRead } from './containers.ts';
 import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
 import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
-import { translateQuery } from './query-rules.ts';
+import { rejectForm, translateQuery, unambiguousQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
 import { hasResponseRules, translateResponse } from './response-rules.ts';
 import { resize, resizeAfterStart, translatedStreamType } from './stream-rules.ts';
@@ -215,7 +215,9 @@ async function proxyUpgrade(
   };
 }
 
-function enginePath(translation: Translation, { target }: Exchange, requestedQuery = target.query): string {
-  const query = translateQuery(translation, requestedQuery);
+function enginePath(translation: Translation, exchange: Exchange, requestedQuery = exchange.target.query): string {
+  const { target } = exchange;
+  rejectForm(exchange);
+  const query = translateQuery(translation, unambiguousQuery(requestedQuery));
   return `/v${formatApiVersion(translation.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
 }

@@ -2,6 +2,7 @@ import type { RucheError } from '../../base/index.ts';
 import { formatApiVersion } from '../../engine/docker/index.ts';
 import { engineError } from '../../engine/index.ts';
 import { apiError } from '../errors.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
 /**
@@ -39,6 +40,20 @@ const RESERVED_SPACE_API_MINOR = 48;
 
 /** Values that Docker treats as an unset flag. */
 const falseWords = new Set(['', '0', 'false', 'no', 'none']);
+
+/**
+ * Escapes what Go's parser and `URLSearchParams` read differently, so that the engine acts on the values that were
+ * authorized and audited. Go drops or splits a pair with a semicolon or an invalid escape, and it keeps a leading `?`.
+ */
+export function unambiguousQuery(query: string): string {
+  return query.replace(/^\?/, '').replace(/[;#]|%(?![0-9a-f]{2})/gi, encodeURIComponent);
+}
+
+/** Throws if a request has a form. The engine would prefer its fields to the query, and the audit log would miss them. */
+export function rejectForm({ request, hasBody }: Exchange): void {
+  const types = request.headersDistinct['content-type'] ?? [];
+  if (hasBody && types.some((type) => /x-www-form-urlencoded|multipart\//i.test(type))) throw apiError('form-body');
+}
 
 /** Translates a query string for the engine. Throws an error that names any parameter the engine is too old for. */
 export function translateQuery(translation: Translation, query: string): string {

@@ -1,5 +1,8 @@
 import { type NodeId, type ServiceId, TASK_ID_LABEL, type Task, type TaskId } from '../../model/index.ts';
-import type { Exchange } from '../http/exchange.ts';
+import type { View } from '../../store/index.ts';
+import { hasHiddenContainers, visibleView } from '../access/visibility.ts';
+import { apiError } from '../errors.ts';
+import type { Exchange, Subject } from '../http/exchange.ts';
 import type { RouteInfo } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { taskName } from '../swarm/lookup.ts';
@@ -8,10 +11,15 @@ import { findTask } from './task-names.ts';
 /** How many exec instances a manager remembers. It forgets the least recently used one first. */
 export const MAX_EXECS = 10_000;
 
+/** An ID prefix that is shorter than those that `docker ps` prints. */
+const SHORT_ID = /^[0-9a-f]{1,11}$/;
+
 /** The container that a request refers to. */
 export interface ContainerLocation {
   /** The name or ID under which the container's own engine knows it. */
   readonly container: string;
+  /** The container's name and, if it is known, its ID. */
+  readonly subject: Subject;
   /** The container's node, unless that is this node. */
   readonly remoteNode: NodeId | undefined;
   /** The task according to the store. A standalone container has none. */
@@ -48,7 +56,12 @@ export class ContainerLocator {
    * @throws {RucheError} The errors of `findTask`, or the engine's error if it cannot look for a local container.
    */
   locate(exchange: Exchange): Promise<ContainerLocation | undefined> {
-    const location = this.#located.get(exchange) ?? this.#find(exchange);
+    const location =
+      this.#located.get(exchange) ??
+      this.#find(exchange).then((found) => {
+        exchange.subject = found?.subject;
+        return found;
+      });
     this.#located.set(exchange, location);
     return location;
   }
@@ -66,10 +79,10 @@ export class ContainerLocator {
 
   async #find(exchange: Exchange): Promise<ContainerLocation | undefined> {
     const { swarm, containers } = this.#ports;
-    const subject = subjectOf(exchange.route);
+    const kind = subjectOf(exchange.route);
     const reference = exchange.param('id');
-    if (subject === undefined || containers === undefined || exchange.caller.kind === 'node') return undefined;
-    if (subject === 'exec') {
+    if (kind === undefined || containers === undefined || exchange.caller.kind === 'node') return undefined;
+    if (kind === 'exec') {
       const location = this.#execs.get(reference);
       if (location !== undefined) this.rememberExec(reference, location);
       return location;
@@ -78,25 +91,42 @@ export class ContainerLocator {
     const membership = swarm.membership();
     if (manager === undefined || membership.kind !== 'active') return undefined;
 
-    const local = await containers.inspect(reference, exchange.signal);
+    const permissions = exchange.identity?.permissions;
+    const isLimited = hasHiddenContainers(permissions);
+    const currentView = () => (isLimited ? visibleView(manager.view(), permissions) : manager.view());
+    // The engine would match a short ID prefix against hidden containers too.
+    const isShortId = isLimited && SHORT_ID.test(reference);
+    const localReference = isShortId ? completeId(currentView(), membership.nodeId, reference) : reference;
+    const local = localReference === undefined ? undefined : await containers.inspect(localReference, exchange.signal);
     // There is no read barrier, because tasks must stay reachable while the cluster has no leader.
-    const view = manager.view();
+    const view = currentView();
     if (local !== undefined) {
       // Any container can have the label, for example from its image, but only one can have the task's name.
       const labeled = view.get('task', local.Config.Labels?.[TASK_ID_LABEL] ?? '');
       const isTask = labeled?.NodeID === membership.nodeId && local.Name === `/${taskName(view, labeled)}`;
       // A user's request must reach the container that was authorized, even if the name is reused in the meantime.
       const container = exchange.identity === undefined ? reference : local.Id;
-      return { container, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
+      const subject = { id: local.Id, name: local.Name.slice(1) };
+      if (isTask || !isLimited)
+        return { container, subject, remoteNode: undefined, task: isTask ? identify(labeled) : undefined };
     }
     const task = findTask(view, reference);
     if (task === undefined) return undefined;
     return {
       container: task.Status.ContainerStatus?.ContainerID || taskName(view, task),
+      subject: { id: task.Status.ContainerStatus?.ContainerID || undefined, name: taskName(view, task) },
       remoteNode: task.NodeID === membership.nodeId ? undefined : task.NodeID,
       task: identify(task),
     };
   }
+}
+
+/** Returns the container ID of the only task on a node whose ID starts with `prefix`. */
+function completeId(view: View, nodeId: NodeId, prefix: string): string | undefined {
+  const ids = Array.from(view.tasksOfNode(nodeId), ({ Status }) => Status.ContainerStatus?.ContainerID ?? '');
+  const [id, ...others] = ids.filter((candidate) => candidate.startsWith(prefix));
+  if (others.length === 0) return id;
+  throw apiError('not-a-container', { reference: prefix, hint: 'several tasks match this ID; use a task name' });
 }
 
 const identify = ({ ID, ServiceID }: Task) => ({ id: ID, serviceId: ServiceID });

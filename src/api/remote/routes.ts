@@ -1,7 +1,8 @@
 import { engineError } from '../../engine/index.ts';
+import { encodeJson, execCreateSchema } from '../../model/index.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { MAX_SPEC_BYTES, readObject } from '../http/body.ts';
+import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith, type Handler, type Route, unboundedRoute } from '../http/route.ts';
@@ -20,8 +21,9 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
   const isStream = isStreamingEndpoint(route);
 
   const serve = async (exchange: Exchange, handleLocally: Handler, upgradeBody?: Buffer): Promise<ApiResponse> => {
-    // The audit log names the program, so this body is not passed on as a stream.
-    if (route.path === '/containers/{id}/exec') await exchange.readBody(MAX_SPEC_BYTES);
+    // An engine's decoder may read other values from the same text, so it gets those that were authorized and audited.
+    if (route.path === '/containers/{id}/exec' && exchange.hasBody)
+      exchange.replaceBody(encodeJson(await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES)));
     const location = await locator.locate(exchange);
     if (location === undefined) return handleLocally(exchange);
     // The docker CLI requests the exit code when the stream ends. It must not report success for truncated output.

@@ -3,6 +3,7 @@ import { controlError } from '../../control/index.ts';
 import { kinds, nameOf, taskDisplayName } from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
+import type { Exchange } from '../http/exchange.ts';
 
 /**
  * Resolves a client's reference to an object as Docker does: by full ID, then by full name, then by ID prefix. Names
@@ -16,6 +17,18 @@ export function findObject<T extends TableName>(view: View, table: T, id: string
   const named = findByName(view, table, id);
   if (named.length > 0) return requireSingle(table, id, named);
   return requireSingle(table, id, id === '' ? [] : view.byIdPrefix(table, id));
+}
+
+/** Finds the object that the `id` parameter of a request names, like `findObject`, and reports it to the audit log. */
+export function findSubject<T extends 'service' | 'node' | 'secret' | 'config'>(
+  view: View,
+  table: T,
+  exchange: Exchange,
+): Tables[T] {
+  const object = findObject(view, table, exchange.param('id'));
+  const { ID }: Tables['service' | 'node' | 'secret' | 'config'] = object;
+  exchange.subject = { id: ID, name: nameOf(table, object) };
+  return object;
 }
 
 function findByName<T extends TableName>(view: View, table: T, name: string): ReadonlyArray<Tables[T]> {

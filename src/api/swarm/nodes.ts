@@ -10,7 +10,7 @@ import { flag, parseVersionParam } from '../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { findObject } from './lookup.ts';
+import { findObject, findSubject } from './lookup.ts';
 import { commit, consistentView, requireManager } from './manager-access.ts';
 import { toApiNode } from './representation.ts';
 
@@ -45,7 +45,7 @@ async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
   const version = parseVersionParam(exchange.query, 'node');
   if (requested.Role === 'worker') await waitForRoleChange(ports, exchange, awaitsSuccessor);
   await commit(ports.swarm, exchange.signal, 'the node', (view) => {
-    const node = findObject(view, 'node', exchange.param('id'));
+    const node = findSubject(view, 'node', exchange);
     return buildNodeUpdate(view, node, requested as NodeSpec, version); // NodeSpec is derived from the schema that decoded the body.
   });
   return empty();
@@ -59,7 +59,7 @@ async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
     (_view, { Spec, Internal }) => Spec.Role === 'worker' && Internal.Role === 'manager',
   );
   await commit(ports.swarm, exchange.signal, 'the node', (view, now) =>
-    nodeRemoval(view, findObject(view, 'node', exchange.param('id')), isForced, now),
+    nodeRemoval(view, findSubject(view, 'node', exchange), isForced, now),
   );
   return empty();
 }

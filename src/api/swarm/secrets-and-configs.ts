@@ -26,7 +26,7 @@ import { parseVersionParam } from '../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { findObject } from './lookup.ts';
+import { findObject, findSubject } from './lookup.ts';
 import { commit, consistentView, requireManager } from './manager-access.ts';
 
 /** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
@@ -91,7 +91,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   const requested = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
   const index = parseVersionParam(exchange.query, table);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
-    const stored = findObject(view, table, exchange.param('id'));
+    const stored = findSubject(view, table, exchange);
     checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
     const { Labels: _before, ...unchanged } = stored.Spec;
@@ -106,7 +106,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
-    const { ID: id, Spec } = findObject(view, table, exchange.param('id'));
+    const { ID: id, Spec } = findSubject(view, table, exchange);
     checkUnused(table, { id, name: Spec.Name ?? '' }, view.find('service', table, id));
     return {
       preconditions: [

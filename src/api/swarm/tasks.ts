@@ -3,6 +3,7 @@ import { isInCurrentIteration, isLive } from '../../control/tasks/index.ts';
 import { isDirty } from '../../control/update/index.ts';
 import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { visibleView } from '../access/visibility.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
@@ -25,7 +26,7 @@ async function listTasks(ports: ApiPorts, exchange: Exchange): Promise<ApiRespon
   const filters = parseFilters(exchange.query);
   const view = await consistentView(ports.swarm, exchange.signal);
   const manager = requireManager(ports.swarm);
-  const selection = selectTasks(view, filters);
+  const selection = selectTasks(visibleView(view, exchange.identity?.permissions), filters);
   const conflicts = findPortConflicts(view);
   return list(selection.tasks, (task) => {
     // Get a new view for each task, because a long list may yield to other work between items.

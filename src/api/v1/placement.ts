@@ -6,6 +6,8 @@ import {
   type VolumeExplanation,
 } from '../../control/index.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
+import { visibleView } from '../access/visibility.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, json, list } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
@@ -25,7 +27,7 @@ export function placementOperations(ports: ApiPorts): readonly Operation[] {
       route: route('GET /ruche/v1/services/{id}/placement', 'service', 'read', async (exchange) => {
         const view = await consistentView(ports.swarm, exchange.signal);
         const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
-        return placementResponse(ports, { serviceId: ID, specVersion: Internal.SpecVersion });
+        return placementResponse(ports, exchange, { serviceId: ID, specVersion: Internal.SpecVersion });
       }),
     },
     {
@@ -35,7 +37,7 @@ export function placementOperations(ports: ApiPorts): readonly Operation[] {
       route: route('GET /ruche/v1/tasks/{id}/placement', 'task', 'read', async (exchange) => {
         const view = await consistentView(ports.swarm, exchange.signal);
         const { ServiceID, Slot, Internal } = findNewestTask(view, exchange.param('id'));
-        return placementResponse(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
+        return placementResponse(ports, exchange, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
       }),
     },
     {
@@ -59,6 +61,7 @@ export function placementOperations(ports: ApiPorts): readonly Operation[] {
 
 function placementResponse(
   ports: ApiPorts,
+  { identity }: Exchange,
   spec: { readonly serviceId: ServiceId; readonly specVersion: number },
   onlySlot?: number,
 ): ApiResponse {
@@ -75,9 +78,12 @@ function placementResponse(
     const volumes = volumesByNode.get(ID) ?? [];
     const hostname = node === undefined ? volumes[0]?.hostname : (node.Description?.Hostname ?? '');
     const explanation = node === undefined ? REMOVED_NODE : explainNode(view, node, spec, manager.storeNow());
-    return hostname === undefined || explanation === undefined
-      ? undefined
-      : toApiPlacement(ID, hostname, explanation, volumes);
+    if (hostname === undefined || explanation === undefined) return undefined;
+    // All tasks decide whether another one fits, but only those that the caller may see are counted.
+    const visible = visibleView(view, identity?.permissions);
+    const counted =
+      node === undefined || visible === view ? explanation : explainNode(visible, node, spec, manager.storeNow());
+    return toApiPlacement(ID, hostname, { ...explanation, tasks: counted?.tasks ?? 0 }, volumes);
   });
 }
 

@@ -10,12 +10,14 @@ import {
   type Node,
   nameOf,
   type OwnHealth,
+  type Permissions,
   restartPolicy,
   type Service,
   unreachablePeersOf,
   withOwnHealth,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { visibleView } from '../access/visibility.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts, ManagerPort } from '../ports.ts';
@@ -37,22 +39,28 @@ export function statusOperation({ swarm }: ApiPorts): Operation {
     id: 'getStatus',
     summary: 'Get the health of the cluster and what needs attention',
     response: statusSchema,
-    route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal }) => {
+    route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal, identity }) => {
       const hasQuorum = await tryCatchUp(swarm, signal);
-      return json(await clusterStatus(requireManager(swarm), hasQuorum, signal, swarm.ownHealth?.()));
+      return json(
+        await clusterStatus(requireManager(swarm), hasQuorum, signal, swarm.ownHealth?.(), identity?.permissions),
+      );
     }),
   };
 }
 
-/** Describes the cluster. Without quorum, it probes the other managers and otherwise reports the last known state. */
+/**
+ * Describes the cluster. Without quorum, it probes the other managers and otherwise reports the last known state. The
+ * totals and the health consider only the services that `permissions` cover.
+ */
 export async function clusterStatus(
   manager: ManagerPort,
   hasQuorum: boolean,
   signal: AbortSignal,
   own?: OwnHealth,
+  permissions?: Permissions,
 ): Promise<ClusterStatus> {
   const Quorum = quorumStatus(manager, hasQuorum ? undefined : await manager.probeManagers(signal));
-  const { Services, Rollouts } = await serviceStatuses(manager);
+  const { Services, Rollouts } = await serviceStatuses(manager, permissions);
   const view = manager.view();
   const nodes = Array.from(view.list('node'), (node) => summarizeNode(withOwnHealth(node, own)));
   const Attention = nodes.filter(
@@ -116,11 +124,14 @@ function quorumStatus(manager: ManagerPort, probes: readonly ManagerProbe[] | un
   };
 }
 
-async function serviceStatuses(manager: ManagerPort): Promise<Pick<ClusterStatus, 'Services' | 'Rollouts'>> {
+async function serviceStatuses(
+  manager: ManagerPort,
+  permissions: Permissions | undefined,
+): Promise<Pick<ClusterStatus, 'Services' | 'Rollouts'>> {
   const Services: ClusterStatus['Services'] = { Total: 0, RunningTasks: 0, Unconverged: [] };
   const Rollouts: ServiceSummary[] = [];
   let sliceStart = performance.now();
-  for (const { ID } of [...manager.view().list('service')]) {
+  for (const { ID } of [...visibleView(manager.view(), permissions).list('service')]) {
     if (performance.now() - sliceStart > SLICE_MS) {
       await nextTurn();
       sliceStart = performance.now();

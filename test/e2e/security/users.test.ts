@@ -146,6 +146,35 @@ test('an operator cannot mount an existing volume that leads to the host', async
   await ok('docker service rm shop_thief');
 }, 120_000);
 
+test('an operator cannot claim a volume of another stack or of no stack, whatever its name', async () => {
+  const label = 'com.docker.stack.namespace';
+  await root(`docker volume create --label ${label}=bank shop_payments && docker volume create shop_backup`);
+  for (const [name, owner] of Object.entries({ shop_payments: 'another stack', shop_backup: 'no stack' })) {
+    const options = `--constraint node.hostname==node1 --mount src=${name},dst=/v,volume-label=${label}=shop`;
+    await ok(`docker service create -d --no-resolve-image --name ${name} -l ${label}=shop ${options} busybox true`);
+    await eventually(`docker service ps --no-trunc ${name} | grep "belongs to ${owner}"`);
+    await ok(`docker service rm ${name}`);
+  }
+}, 120_000);
+
+test('after a rotation of the CA, the docker CLI tells users how to log in again', async () => {
+  const login = (address: string) => `${RUCHE} login ${addressOf(address)} -u alice --password-file password`;
+  await ok('cp "$(docker context inspect -f {{.Storage.TLSPath}} ruche)/docker/ca.pem" old.pem');
+  const rotate = async (options: string) => {
+    fingerprint = /sha256:\w+/.exec(await root(`${RUCHE} endpoint rotate-ca ${options}`))?.[0] ?? '';
+  };
+  await rotate('');
+  expect(await failure('docker service ls')).toMatch(/CA was rotated.*ruche endpoint show/);
+  expect(await failure(login('node1'))).toContain('--fingerprint');
+  expect(await failure(`${login('node1')} --ca-file old.pem`)).toContain('current CA');
+  await eventually(`${login('node2')} --fingerprint ${fingerprint} && docker service ls`);
+
+  await rotate('--grace 0');
+  await eventually('docker service ls 2>&1 | grep "unknown authority"');
+  expect(await failure(`${RUCHE} whoami`)).toContain('ruche endpoint show');
+  await ok(`${login('node1')} --fingerprint ${fingerprint} && docker service ls`);
+}, 120_000);
+
 test('revoking a token on one manager ends its terminal on another', async () => {
   const { ID, Token } = JSON.parse(await ok(`${RUCHE} token create ci --ttl 1d --json`));
   await ok(`echo ${Token} | ${loginTo(addressOf('node2'))} --token-file - --name ci`);

@@ -3,6 +3,7 @@ import { isKnownToRun } from '../../../control/tasks/index.ts';
 import type { Network, Service } from '../../../model/index.ts';
 import { present } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { visibleView } from '../../access/visibility.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { strictFlag } from '../../http/query.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
@@ -32,7 +33,7 @@ export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promi
   const view =
     ports.swarm.manager() === undefined || scope === 'local'
       ? undefined
-      : await latestView(ports.swarm, exchange.signal);
+      : visibleView(await latestView(ports.swarm, exchange.signal), exchange.identity?.permissions);
   const named = view === undefined || LOCAL_ID.test(id) ? undefined : findNetworkExact(view, id);
   if (view !== undefined && named !== undefined)
     return json(describeNetwork(ports, view, named, { apiMinor: exchange.apiMinor, isVerbose }));

@@ -22,6 +22,7 @@ export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promis
     await commit(ports.swarm, exchange.signal, 'the network', (currentView, now) => {
       const network = findNetwork(currentView, id);
       if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
+      exchange.subject = { id: network.ID, name: network.Spec.Name };
       return buildRemoval(currentView, network, now);
     });
     return empty(204);

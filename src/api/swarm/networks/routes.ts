@@ -39,7 +39,9 @@ async function changeConnection(
   const id = exchange.param('id');
   const view = ports.swarm.manager()?.view();
   // The engine identifies swarm networks by name.
-  const name = (view && findNetwork(view, id)?.Spec.Name) ?? id;
+  const network = view && findNetwork(view, id);
+  const name = network?.Spec.Name ?? id;
+  exchange.subject = { id: network?.ID, name };
   const path = `${localPath(name)}/${action}`;
   const response = await callLocalEngine(ports, exchange, { method: 'POST', path, text });
   return response === undefined ? empty() : json(response);

@@ -3,6 +3,7 @@ import {
   acceptContainerLabels,
   acceptServiceSpec,
   clockOffsetMs,
+  markVolumeClaims,
   newId,
   randomName,
   type Service,
@@ -29,10 +30,11 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
   const Name = requested.Name || randomName(ports.random);
   requireManager(ports.swarm);
   const accepted = acceptContainerLabels(acceptServiceSpec({ ...requested, Name }, exchange.apiMinor));
+  const permissions = exchange.identity?.permissions;
   let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
-    const Spec = resolveSpec(view, accepted);
+    const Spec = resolveSpec(view, markVolumeClaims(accepted, permissions), permissions);
     warnings = [...serviceWarnings(accepted), ...driverWarnings(view, accepted), ...serviceAddressWarnings(view, Spec)];
     const now = timestamp(storeNow + clockOffsetMs(view));
     const service: Service = {
@@ -54,6 +56,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
       ],
     };
   });
+  exchange.subject = { id, name: Name };
   if (warnings.length > 0) return json({ ID: id, Warnings: warnings }, 201);
   return json(exchange.apiMinor >= WARNINGS_SINCE_MINOR ? { ID: id, Warnings: null } : { ID: id }, 201);
 }

@@ -7,7 +7,7 @@ import { strictFlag } from '../../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findObject } from '../lookup.ts';
+import { findObject, findSubject } from '../lookup.ts';
 import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { findPortConflicts } from '../port-conflicts.ts';
 import { createService } from './create.ts';
@@ -54,7 +54,7 @@ async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<ApiR
 
 async function deleteService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
-    const { ID: id, Endpoint, Internal } = findObject(view, 'service', exchange.param('id'));
+    const { ID: id, Endpoint, Internal } = findSubject(view, 'service', exchange);
     const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
     const cooldown = cooldownWrites(view, ips, now);
     return {

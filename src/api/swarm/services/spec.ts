@@ -8,6 +8,7 @@ import {
   isPredefinedNetwork,
   limits,
   localVolumeMounts,
+  type Permissions,
   type PullCredentials,
   reservations,
   rollbackPolicy,
@@ -21,6 +22,7 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
+import { visibleView } from '../../access/visibility.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { checkPorts, networkPreconditions, withNetworkIds } from './networks.ts';
@@ -34,9 +36,16 @@ export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
  *
  * Throws if a network, secret or config is missing, or if a port is in use. Unsupported fields are checked last, so
  * that an invalid spec is reported as invalid.
+ *
+ * @param permissions The caller's permissions, if it is a user. Only the networks that they cover can be named.
  */
-export function resolveSpec(view: View, requested: ServiceSpec, serviceId?: ServiceId): ServiceSpec {
-  const spec = withNetworkIds(view, requested);
+export function resolveSpec(
+  view: View,
+  requested: ServiceSpec,
+  permissions: Permissions | undefined,
+  serviceId?: ServiceId,
+): ServiceSpec {
+  const spec = withNetworkIds(visibleView(view, permissions), requested);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);

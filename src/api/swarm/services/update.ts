@@ -5,6 +5,8 @@ import {
   classifyContainerLabels,
   clockOffsetMs,
   isEquivalentSpec,
+  markVolumeClaims,
+  type Permissions,
   type PullCredentials,
   type Service,
   type ServiceSpec,
@@ -20,7 +22,7 @@ import { parseVersionParam } from '../../http/query.ts';
 import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findObject } from '../lookup.ts';
+import { findSubject } from '../lookup.ts';
 import { commit, requireManager } from '../manager-access.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import {
@@ -42,6 +44,7 @@ interface UpdateRequest {
   readonly rollback: string;
   readonly registryAuthFrom: string;
   readonly credentials: PullCredentials | undefined;
+  readonly permissions: Permissions | undefined;
 }
 
 /** Replaces a service's spec, or rolls back to the previous one. The body is validated even for a rollback. */
@@ -53,7 +56,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
   const spec = acceptServiceSpec({ ...requested, Name: requested.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
   let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
-    const service = findObject(view, 'service', exchange.param('id'));
+    const service = findSubject(view, 'service', exchange);
     const rollback = exchange.query.get('rollback') ?? '';
     const registryAuthFrom = exchange.query.get('registryAuthFrom') ?? '';
     const decision = decideUpdate(view, service, timestamp(now + clockOffsetMs(view)), {
@@ -63,7 +66,10 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
       rollback,
       registryAuthFrom,
       credentials: registryCredentials(exchange),
+      permissions: exchange.identity?.permissions,
     });
+    if (rollback === 'previous')
+      exchange.subject = { id: service.ID, name: service.Spec.Name, restoredSpec: previousSpec(service) };
     warnings = decision.warnings;
     return decision.transaction;
   });
@@ -93,7 +99,8 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   }
   if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
   const isRollback = request.rollback === 'previous';
-  const resolved = resolveSpec(view, isRollback ? previousSpec(service) : checkedSpec(service, request), service.ID);
+  const requested = isRollback ? previousSpec(service) : checkedSpec(service, request);
+  const resolved = resolveSpec(view, requested, request.permissions, service.ID);
   const spec = isRollback ? resolved : keepDeclaredSites(view, service, resolved);
   const transaction: Transaction = {
     preconditions: [
@@ -140,10 +147,10 @@ function nextCredentials(service: Service, request: UpdateRequest): PullCredenti
   }
 }
 
-function checkedSpec(service: Service, { name, spec }: UpdateRequest): ServiceSpec {
+function checkedSpec(service: Service, { name, spec, permissions }: UpdateRequest): ServiceSpec {
   if (name !== service.Spec.Name) throw apiError('service-rename');
   if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw apiError('service-mode-change');
-  return acceptContainerLabels(spec, service.Spec);
+  return acceptContainerLabels(markVolumeClaims(spec, permissions, service.Spec), service.Spec);
 }
 
 function previousSpec(service: Service): ServiceSpec {

@@ -1,0 +1,146 @@
+/**
+ * The details of audit records. Each route records only values that it acts on, and body fields come from the decoded
+ * document, so that a client cannot add a decoy.
+ */
+import { posix } from 'node:path';
+import type { Static } from 'typebox';
+import { RucheError } from '../../base/index.ts';
+import {
+  containerCreateSchema,
+  decodeJson,
+  type execCreateSchema,
+  type Grant,
+  type Mount,
+  type NodeSpec,
+  networkConnectSchema,
+  type ServiceSpec,
+} from '../../model/index.ts';
+import type { EndpointUpdate } from '../access/schemas.ts';
+import type { Exchange } from '../http/exchange.ts';
+
+/** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
+export const MAX_VALUE_LENGTH = 4_096;
+
+type Details = Readonly<Record<string, string | number | bigint | boolean | null | undefined>>;
+
+/** The type of the first parameter is the decoded body of the route. It is empty if the body was not decoded. */
+type Describe = (body: never, exchange: Exchange) => Details;
+
+/** Handlers use the first value of these parameters. */
+const parameters =
+  (...names: readonly string[]): Describe =>
+  (_body, { query }) =>
+    Object.fromEntries(names.map((name) => [name, query.get(name) === 'false' ? undefined : query.get(name)]));
+
+const archive: Describe = (_body, { query }) => {
+  const path = query.get('path') ?? '';
+  // Padding such as `/./` must not push the real path out of the record.
+  return { path: path.length > MAX_VALUE_LENGTH ? posix.normalize(path) : path };
+};
+
+const service = ({ TaskTemplate, Mode }: ServiceSpec): Details => ({
+  image: TaskTemplate?.ContainerSpec?.Image,
+  replicas: Mode?.Replicated?.Replicas,
+  mounts: sourcesOf(TaskTemplate?.ContainerSpec?.Mounts).join(','),
+});
+
+const user = ({ Grants, Disabled, Password }: { Grants?: Grant[]; Disabled?: boolean; Password?: string }) => ({
+  grants: Grants && formatGrants(Grants),
+  disabled: Disabled,
+  password: Password && 'set',
+});
+
+const connection: Describe = (_body, exchange) => ({
+  container: decodeForwarded(exchange, (text) => decodeJson(networkConnectSchema, text))?.Container,
+});
+
+const byEndpoint: Readonly<Record<string, Describe>> = {
+  'POST /services/create': service,
+  // A rollback ignores the body. Its handler reports the spec that it has restored.
+  'POST /services/{id}/update': (spec: ServiceSpec, { query, subject }) => {
+    if (query.get('rollback') !== 'previous') return service(spec);
+    return { rollback: 'previous', ...service(subject?.restoredSpec ?? {}) };
+  },
+  'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
+  'POST /swarm/update': parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey'),
+  'POST /networks/{id}/connect': connection,
+  'POST /networks/{id}/disconnect': connection,
+  'POST /ruche/v1/users': user,
+  'POST /ruche/v1/users/{id}': user,
+  'POST /ruche/v1/credentials': ({ User }: { User?: string }) => ({ user: User }),
+  'POST /ruche/v1/endpoint': ({ Enabled, GroupGrants, Sso }: EndpointUpdate) => ({
+    enabled: Enabled,
+    groups: GroupGrants && `[${GroupGrants.map(({ Group, Grants }) => `${quote(Group)}:${formatGrants(Grants)}`)}]`,
+    sso: Sso === null ? 'none' : Sso?.Issuer,
+  }),
+  'POST /ruche/v1/endpoint/rotate-ca': ({ GraceSeconds }: { GraceSeconds?: number }) => ({
+    graceSeconds: GraceSeconds,
+  }),
+  'POST /containers/create': (_body, exchange) => {
+    const body = decodeForwarded(exchange, (text) => decodeJson(containerCreateSchema, text));
+    const { Binds = [], Mounts, VolumesFrom = [], Privileged } = body?.HostConfig ?? {};
+    return {
+      image: body?.Image,
+      user: body?.User,
+      privileged: Privileged || undefined,
+      mounts: [...Binds.map((bind) => bind.split(':')[0]), ...sourcesOf(Mounts)].join(','),
+      volumesFrom: VolumesFrom.join(','),
+    };
+  },
+  'POST /containers/{id}/exec': ({ Cmd = [], User, Privileged }: Static<typeof execCreateSchema>) => ({
+    user: User,
+    privileged: Privileged || undefined,
+    // Arguments often contain passwords, and so can a command line that was quoted by mistake.
+    program: Cmd[0]?.replace(/[\s=].*/s, '...'),
+  }),
+  'HEAD /containers/{id}/archive': archive,
+  'GET /containers/{id}/archive': archive,
+  'PUT /containers/{id}/archive': archive,
+  'POST /containers/{id}/stop': parameters('signal'),
+  'POST /containers/{id}/restart': parameters('signal'),
+  'POST /containers/{id}/kill': parameters('signal'),
+  'POST /containers/{id}/rename': parameters('name'),
+  'POST /ruche/containers/{id}/port-forward': (_body, { query }) => ({ port: Number(query.get('port')) }),
+  'POST /commit': parameters('container', 'repo', 'tag'),
+  'POST /build': (_body, { query }) => ({ tags: query.getAll('t').join(',') }),
+  'GET /images/get': (_body, { query }) => ({ names: query.getAll('names').join(',') }),
+  'POST /images/create': (body, exchange) =>
+    parameters(exchange.query.get('fromImage') ? 'fromImage' : 'repo', 'tag')(body, exchange),
+  'POST /images/{name:.*}/tag': parameters('repo', 'tag'),
+  'POST /images/{name:.*}/push': parameters('tag'),
+};
+
+/** Returns the details of a request that has been answered, as pairs of a name and a value that is not empty. */
+export function detailsOf(exchange: Exchange): ReadonlyArray<readonly [string, string]> {
+  const { method, path, resource } = exchange.route;
+  const describe = resource === 'volume' ? parameters('node') : byEndpoint[`${method} ${path}`];
+  const details = describe?.((exchange.decodedBody ?? {}) as never, exchange) ?? {};
+  return Object.entries(details)
+    .map(([name, value]) => [name, String(value ?? '')] as const)
+    .filter(([, value]) => value !== '');
+}
+
+/** Decodes a body that the handler may have passed to a Docker Engine. The handler reports an invalid one. */
+function decodeForwarded<T>({ decodedBody, bufferedBody }: Exchange, decode: (text: string) => T): T | undefined {
+  // A handler that has decoded the body has used the same schema.
+  if (decodedBody !== undefined) return decodedBody as T;
+  try {
+    return bufferedBody && decode(bufferedBody.toString());
+  } catch (error) {
+    if (error instanceof RucheError) return undefined;
+    throw error;
+  }
+}
+
+function sourcesOf(mounts: ReadonlyArray<Pick<Mount, 'Source'>> = []): string[] {
+  return mounts.flatMap(({ Source }) => Source || []);
+}
+
+/** The order of the parts is fixed, because a stack can have the name of a role. */
+function formatGrants(grants: readonly Grant[]): string {
+  const format = ({ Role, Stack, Allow = [] }: Grant) =>
+    [Stack === undefined ? Role : `${Role}:${Stack}`, ...Allow.map(quote)].join('+');
+  return `[${grants.map(format)}]`;
+}
+
+const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : JSON.stringify(text));
