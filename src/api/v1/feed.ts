@@ -41,13 +41,13 @@ export function feedOperation(ports: ApiPorts, history: ChangeHistory): Operatio
     contentType: CONTENT_TYPE,
     route: unboundedRoute('GET /ruche/v1/feed', 'event', 'list', async ({ query, signal, identity }) => {
       const kinds = parseKinds(query.get('kinds'));
-      const stacks = query.getAll('stack');
+      const stacks = new Set(query.getAll('stack'));
       const text = query.get('cursor');
       const cursor = text ? parseCursor(text) : undefined;
       // A manager that cannot catch up may be behind what the client has seen, so it sends a snapshot.
       const isCurrent = await tryCatchUp(ports.swarm, signal);
       const includesStack = (stack = '') =>
-        (stacks.length === 0 || stacks.includes(stack)) && (identity?.permissions.views(stack) ?? true);
+        (stacks.size === 0 || stacks.has(stack)) && (identity?.permissions.views(stack) ?? true);
       const chunks = feed.follow({ cursor: isCurrent ? cursor : undefined, kinds, includesStack, signal });
       return {
         kind: 'stream',
