@@ -150,6 +150,8 @@ test.each([
   ['[::]', true, 'loopback'],
   ['a.localhost.', true, 'loopback'],
   ['198.51.100.7', true, 'container network'],
+  ['[::ffff:198.51.100.7]', true, 'container network'],
+  ['198.51.100.200', true, 'succeeded'],
   ['127.0.0.1:5000', false, 'succeeded'],
   ['203.0.113.7', true, 'succeeded'],
   ['[2001:db8::1]', true, 'succeeded'],
@@ -158,6 +160,7 @@ test.each([
   const readRoutes = async () => [
     { device: 'eth0', cidr: '0.0.0.0/0' },
     { device: 'ruche.abc', cidr: '198.51.100.0/24' },
+    { device: 'eth0', cidr: '198.51.100.128/25' },
   ];
   expect(await failureOf(checkDestination(destination, { ...NO_REGISTRIES, readRoutes }))).toContain(outcome);
 });

@@ -88,15 +88,20 @@ async function findObjection(
   if (isIn(linkLocal)) return 'it is a link-local address';
   if (isIn(metadata)) return "it is a cloud's metadata service";
   if (isReferred && isIn(loopback)) return 'the registry refers to a loopback address';
-  if (isReferred && isIn(await containerNetworks(settings)))
+  if (isReferred && (await isRoutedToContainer(address, settings)))
     return 'the registry refers to a container network of this node';
   const isThisHost = isIn(loopback) || isIn(ownAddresses());
   if (isThisHost && (await settings.isDaemonPort(portOf(url)))) return 'the Ruche daemon listens there';
   return undefined;
 }
 
-async function containerNetworks({ readRoutes }: RegistrySettings): Promise<BlockList> {
-  return ranges((await readRoutes()).filter(({ device }) => CONTAINER_LINK.test(device)).map(({ cidr }) => cidr));
+/** The most specific route decides, as in the kernel, because a container network can overlap the node's own. */
+async function isRoutedToContainer(address: string, { readRoutes }: RegistrySettings): Promise<boolean> {
+  const lengthOf = (cidr: string) => Number(cidr.split('/')[1]);
+  const [route] = (await readRoutes())
+    .filter(({ cidr }) => ranges([cidr]).check(address, familyOf(address)))
+    .sort((a, b) => lengthOf(b.cidr) - lengthOf(a.cidr));
+  return route !== undefined && CONTAINER_LINK.test(route.device);
 }
 
 function ownAddresses(): BlockList {
