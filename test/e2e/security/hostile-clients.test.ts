@@ -209,7 +209,8 @@ test('creates, lists and removes 1,000 services in a row', async () => {
 });
 
 describe('streams that the client does not read', () => {
-  test('stalled logs, attach, stats and events streams do not block the container or other clients', async () => {
+  // An attached client is not among them, because it blocks the container, as a pipe would.
+  test('stalled logs, stats and events streams do not block the container or other clients', async () => {
     // Use `dd`, because busybox `head` copies byte by byte and takes six times the CPU time.
     const flood = `yes ${'a'.repeat(1000)} | dd bs=1000000 count=${UNREAD_OUTPUT_BYTES / 1_000_000} iflag=fullblock 2>/dev/null; echo the end`;
     const create = ['service', 'create', '-q', '--detach', '--restart-condition', 'none', '--name', 'flood'];
@@ -235,10 +236,6 @@ describe('streams that the client does not read', () => {
       paths.flatMap((path) =>
         Array.from({ length: 5 }, () => openStalledReader(socket, `${path} HTTP/1.1\r\nHost: d\r\n\r\n`)),
       ),
-    );
-    const upgrade = 'Host: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 0';
-    stalledClients.push(
-      await openStalledReader(socket, `POST /containers/${id}/attach?stream=1&stdout=1 HTTP/1.1\r\n${upgrade}\r\n\r\n`),
     );
     try {
       await expectBoundedImpact(async () => {
