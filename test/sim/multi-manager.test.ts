@@ -41,7 +41,8 @@ test('elects a new leader after the leader is demoted to a worker', async () => 
 /** Scales the two large plans down to a tenth of their size. At full size they take 30 s of CPU time. */
 function scaledDown(plan: Plan): Plan {
   const events = plan.events.map(({ request, ...event }) => {
-    if (request?.kind !== 'create') return { ...event, ...(request && { request }) };
+    if (request?.kind !== 'create' || request.defaultSpec.replicas < 1_000)
+      return { ...event, ...(request && { request }) };
     return {
       ...event,
       request: { ...request, defaultSpec: { ...request.defaultSpec, replicas: request.defaultSpec.replicas / 10 } },
