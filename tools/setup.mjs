@@ -2,7 +2,8 @@
 // Prepares this checkout by installing the npm packages from the lock file and the required system packages.
 // This script runs before anything is installed, so it must work on Node.js 18 without dependencies.
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 
 const imageTools = [
@@ -81,7 +82,7 @@ const prerequisites = {
   bench: ['start', 'test'],
 };
 
-/** Packages that start a system service when they are installed. Ruche does not need the service and disables it. */
+/** The system services of the packages. The tests start their own instances, so these must not start at boot. */
 const services = {
   'etcd-server': 'etcd',
   'docker-registry': 'docker-registry',
@@ -152,11 +153,40 @@ async function installSystemPackages(required) {
   log('updating the package lists');
   run('apt-get', ['update', '-qq'], environment);
   log('installing the system packages, which can take a minute');
-  run('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...names], environment);
-  for (const service of names.flatMap((name) => services[name] ?? [])) {
-    run('update-rc.d', [service, 'disable']);
-    run('service', [service, 'stop']);
-  }
+  // A service that exists already is the user's. For example, all versions of PostgreSQL share one.
+  const newServices = names.flatMap((name) => services[name] ?? []).filter((service) => !isServiceInstalled(service));
+  const options = ['-y', '-qq', '--no-install-recommends', '-o', `DPkg::Path=${pathWithoutServiceStarts()}`];
+  run('apt-get', ['install', ...options, ...names], environment);
+  for (const service of newServices) disableService(service);
+}
+
+/**
+ * Returns a `PATH` for the installation scripts of packages, in which the two commands that start services do nothing.
+ * A `policy-rc.d` file has the same effect, but it applies to the whole system and would outlive an interrupted run.
+ */
+function pathWithoutServiceStarts() {
+  const directory = mkdtempSync(`${tmpdir()}/ruche-setup-`);
+  process.on('exit', () => rmSync(directory, { recursive: true }));
+  for (const command of ['invoke-rc.d', 'deb-systemd-invoke']) symlinkSync('/bin/true', `${directory}/${command}`);
+  return `${directory}:/usr/sbin:/usr/bin:/sbin:/bin`;
+}
+
+function isServiceInstalled(service) {
+  return hasInitScript(service) || hasSystemdUnit(service);
+}
+
+function hasInitScript(service) {
+  return existsSync(`/etc/init.d/${service}`);
+}
+
+function hasSystemdUnit(service) {
+  return existsSync(`/lib/systemd/system/${service}.service`);
+}
+
+/** Keeps a service from starting at boot. A package can have an init script, a systemd unit or both. */
+function disableService(service) {
+  if (hasInitScript(service)) run('/usr/sbin/update-rc.d', [service, 'disable']);
+  if (hasSystemdUnit(service) && existsSync('/bin/systemctl')) run('/bin/systemctl', ['disable', `${service}.service`]);
 }
 
 /** Runs a command, and shows its output only if it fails. */
