@@ -268,16 +268,6 @@ export const apiError = defineErrors({
     message: ({ value }: { value: string }) =>
       `invalid filter 'until': ${JSON.stringify(value)} is not a timestamp or a duration`,
   },
-  'network-name-taken': {
-    kind: 'conflict',
-    message: ({ name }: { name: string }) => `network with name ${name} already exists`,
-  },
-  /** The name differs from an existing one only in case. */
-  'network-name-conflict': {
-    kind: 'internal',
-    rpc: 'Unknown',
-    message: () => 'name conflicts with an existing object',
-  },
   'overlay-without-swarm': {
     kind: 'internal',
     message: () =>
@@ -292,61 +282,10 @@ export const apiError = defineErrors({
     message: () =>
       'Cannot create a multi-host network from a worker node. Please create the network from a manager node.',
   },
-  'ingress-present': {
-    kind: 'conflict',
-    rpc: 'AlreadyExists',
-    message: ({ id }: { id: string }) => `ingress network (${id}) is already present`,
-  },
-  'ingress-missing': {
-    kind: 'invalid',
-    rpc: 'FailedPrecondition',
-    message: () => 'service needs ingress network, but no ingress network is present',
-  },
-  'ingress-in-use': {
-    kind: 'invalid',
-    rpc: 'FailedPrecondition',
-    message: ({ service }: { service: string }) =>
-      `ingress network cannot be removed because service ${service} depends on it`,
-  },
-  'network-in-use': {
-    kind: 'invalid',
-    rpc: 'FailedPrecondition',
-    message: ({ id, user, userId }: { id: string; user: string; userId: string }) =>
-      `network ${id} is in use by ${user} ${userId}`,
-  },
-  'subnet-in-use': {
-    kind: 'conflict',
-    message: ({ subnet, other, network }: { subnet: string; other: string; network: string }) =>
-      `subnet ${subnet} overlaps subnet ${other} of network ${network}: choose another subnet`,
-  },
-  'subnet-on-node': {
-    kind: 'conflict',
-    message: ({ subnet, what, node }: { subnet: string; what: string; node: string }) =>
-      `subnet ${subnet} overlaps ${what} on node ${node}, which would make routing ambiguous: choose another subnet`,
-  },
-  'vxlan-id-in-use': {
-    kind: 'conflict',
-    message: ({ id, network }: { id: number; network: string }) =>
-      `VXLAN ID ${id} is already used by network ${network}: choose another ID`,
-  },
-  'service-network-local': {
-    kind: 'forbidden',
-    message: ({ name }: { name: string }) =>
-      `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
-  },
-  'service-network-none': {
-    kind: 'notFound',
-    message: ({ name }: { name: string }) =>
-      `could not find the corresponding predefined swarm network: network ${name} not found`,
-  },
   'container-already-attached': {
     kind: 'conflict',
     message: ({ name, network }: { name: string; network: string }) =>
       `${name} is already attached to network ${network}`,
-  },
-  'network-name-reserved': {
-    kind: 'forbidden',
-    message: ({ name }: { name: string }) => `operation is not permitted on predefined ${name} network `,
   },
   'network-predefined': {
     kind: 'forbidden',
@@ -368,35 +307,6 @@ export const apiError = defineErrors({
       `${object} ${id} is ambiguous (${matches} matches found)${candidates === undefined ? '' : `: use one of these IDs: ${formatList(candidates)}`}`,
   },
   'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
-  'payload-name-taken': {
-    kind: 'conflict',
-    rpc: 'AlreadyExists',
-    message: ({ object, name }: { object: string; name: string }) => `${object} ${name} already exists`,
-  },
-  'service-name-taken': {
-    kind: 'conflict',
-    rpc: 'AlreadyExists',
-    message: ({ name }: { name: string }) => `name conflicts with an existing object: service ${name} already exists`,
-  },
-  'service-rename': {
-    kind: 'notImplemented',
-    rpc: 'Unimplemented',
-    message: () => 'renaming services is not supported',
-  },
-  'service-mode-change': {
-    kind: 'notImplemented',
-    rpc: 'Unimplemented',
-    message: () => 'service mode change is not allowed',
-  },
-  'service-no-previous-spec': {
-    kind: 'invalid',
-    rpc: 'FailedPrecondition',
-    message: ({ id }: { id: string }) => `service ${id} does not have a previous spec`,
-  },
-  'service-network-not-found': {
-    kind: 'internal',
-    message: ({ name }: { name: string }) => `network ${name} not found`,
-  },
   'registry-auth-from': { kind: 'internal', message: () => 'unsupported registryAuthFrom value' },
   'rollback-option': {
     kind: 'internal',

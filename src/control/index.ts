@@ -9,6 +9,8 @@
  * - `volumes` records which node has the local volumes of each slot.
  * - `reaper` prunes task history, and `members` plans Raft membership.
  *
+ * `writes` is not a loop. It decides the writes that API handlers and loops have in common.
+ *
  * All loops follow these rules:
  * - Loops communicate only through the store. A failed loop is rebuilt from it.
  * - Work is proportional to the change, not to the cluster size. Exceptions are documented.
@@ -18,17 +20,11 @@
 export {
   addressUsage,
   addressWarning,
-  cooldownWrites,
   describeOverlaps,
-  findBlockingTask,
-  findOverlappingBlock,
   missingIngressAddress,
   NEARLY_FULL,
-  networkRemoval,
   networkUsage,
   newOverlaps,
-  nodeBlocks,
-  serviceAddressWarnings,
   standaloneAttachments,
   tasksInNetwork,
   WAITING_MESSAGE,
@@ -45,8 +41,10 @@ export {
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
+export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
+export { StagedView } from './runtime/staged-view.ts';
 export { runSteps } from './runtime/steps.ts';
 export { putIfUnchanged } from './runtime/writes.ts';
 export {
@@ -65,5 +63,23 @@ export {
   requireAttachable,
   toleratedConditions,
 } from './tasks/index.ts';
-export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';
-export { keepDeclaredSites } from './volumes/index.ts';
+export { isDirty, updateSpec } from './update/index.ts';
+export {
+  acceptSwarmNetwork,
+  checkSubnetsAndVxlanIdsFree,
+  findNetworkExact,
+  isNetworkUsed,
+  type NetworkLookup,
+  networkCreation,
+  payloadCreation,
+  payloadRemoval,
+  payloadUpdate,
+  type ServiceRequest,
+  serviceCreation,
+  serviceRemoval,
+  serviceRollback,
+  serviceUpdate,
+  unusedNetworkRemoval,
+  type Write,
+  type WriteContext,
+} from './writes/index.ts';

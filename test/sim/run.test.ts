@@ -55,6 +55,9 @@ test('converges while a service with a published port fails four times a second'
   expect(failure).toBeUndefined();
 });
 
+/** The losses must end, because the invariants do not count them as a fault and keep their deadlines. */
+const MAX_LOST_CHUNKS = 4;
+
 // Network faults cannot cause this, because a lost message on an ordered connection ends the session.
 test.each([2, 3])('requests the full assignment set again when a chunk is lost: seed %i', async (seed) => {
   const random = new SeededRandom(seed);
@@ -63,7 +66,7 @@ test.each([2, 3])('requests the full assignment set again when a chunk is lost: 
     ...defaultSeams,
     toAgent: (message) => {
       const isLaterChunk = message.kind === 'assignments' && (message.assignments.chunk?.number ?? 1) > 1;
-      const isLost = isLaterChunk && random.below(4) === 0;
+      const isLost = isLaterChunk && lost < MAX_LOST_CHUNKS && random.below(4) === 0;
       if (isLost) lost++;
       return isLost ? undefined : message;
     },

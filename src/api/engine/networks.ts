@@ -106,8 +106,8 @@ async function create(
 ): Promise<object> {
   const spec = JSON.parse(body) as NetworkSpec; // The API has already validated this body.
   const { ConfigOnly, Name: name = '' } = spec;
-  if (isPredefined(name) || name === 'default') throw apiError('network-name-reserved', { name });
-  if (existing.some(({ Name }) => Name === name)) throw apiError('network-name-taken', { name });
+  if (isPredefined(name) || name === 'default') throw controlError('network-name-reserved', { name });
+  if (existing.some(({ Name }) => Name === name)) throw controlError('network-name-taken', { name });
   const created = new Date().toISOString();
   if (ConfigOnly !== true) return { Id: await bridges.add(acceptBridgeSpec(spec), created), Warning: '' };
   await addConfigNetwork(configNetworks, spec, created);
@@ -228,7 +228,8 @@ async function addConfigNetwork(store: ConfigNetworkStore, spec: NetworkSpec, Cr
   if (ConfigFrom?.Network !== undefined) throw modelError('network-config-chain');
   const Spec = acceptNetworkSpec({ ...spec, Driver: 'null' });
   await store.change((all) => {
-    if (all.some((existing) => existing.Spec.Name === Name)) throw apiError('network-name-taken', { name: Name ?? '' });
+    if (all.some((existing) => existing.Spec.Name === Name))
+      throw controlError('network-name-taken', { name: Name ?? '' });
     return [...all, { Created, Spec }];
   });
 }

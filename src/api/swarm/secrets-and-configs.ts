@@ -1,23 +1,5 @@
-import {
-  acceptConfigSpec,
-  acceptSecretSpec,
-  type Config,
-  type ConfigId,
-  canonicalSecretSpec,
-  checkOnlyLabels,
-  checkUnused,
-  configSpecSchema,
-  newId,
-  type PayloadKind,
-  payloadOf,
-  present,
-  type Secret,
-  type SecretId,
-  type SecretSpec,
-  secretSpecSchema,
-  timestamp,
-} from '../../model/index.ts';
-import type { Change } from '../../store/index.ts';
+import { payloadCreation, payloadRemoval, payloadUpdate } from '../../control/index.ts';
+import { configSpecSchema, type PayloadKind, present, type SecretSpec, secretSpecSchema } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -26,8 +8,9 @@ import { parseVersionParam } from '../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
+import { commitWrite } from './commit-write.ts';
 import { findObject, findSubject } from './lookup.ts';
-import { commit, consistentView, requireManager } from './manager-access.ts';
+import { commit, consistentView } from './manager-access.ts';
 
 /** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
 export function secretAndConfigRoutes(ports: ApiPorts): readonly Route[] {
@@ -62,68 +45,33 @@ async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKi
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const requested = await readSpec(exchange, table);
-  requireManager(ports.swarm);
-  const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(
-    requested,
-    exchange.apiMinor,
+  const { id } = await commitWrite(ports, exchange, `the ${table}`, (view, context) =>
+    payloadCreation(view, table, requested, context),
   );
-  const { Name: name = '' } = Spec;
-  const id = newId(ports.random);
-  await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) => {
-    if (view.byName(table, name).length > 0) throw apiError('payload-name-taken', { object: table, name });
-    const meta = { Version: { Index: 0 }, CreatedAt: timestamp(now), UpdatedAt: timestamp(now) };
-    const object: Secret | Config =
-      table === 'secret'
-        ? { ID: id as SecretId, ...meta, Spec, Internal: { Revision: 0, Data } }
-        : { ID: id as ConfigId, ...meta, Spec: { ...Spec, Data }, Internal: { Revision: 0 } };
-    return {
-      preconditions: [
-        { kind: 'absent', table, id },
-        { kind: 'nameFree', table, name },
-      ],
-      changes: [putChange(table, object)],
-    };
-  });
   return json({ ID: id }, 201);
 }
 
 async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  const requested = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
+  const requested = await readSpec(exchange, table);
   const index = parseVersionParam(exchange.query, table);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
     const stored = findSubject(view, table, exchange);
-    checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, requested);
+    // As in Swarm, a forbidden change is reported before a stale version.
+    const transaction = payloadUpdate(table, stored, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
-    const { Labels: _before, ...unchanged } = stored.Spec;
-    const Spec = { ...unchanged, ...(requested.Labels && { Labels: requested.Labels }) };
-    return {
-      preconditions: [{ kind: 'version', table, id: stored.ID, index }],
-      changes: [putChange(table, { ...stored, Spec })],
-    };
+    return transaction;
   });
   return empty();
 }
 
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
-    const { ID: id, Spec } = findSubject(view, table, exchange);
-    checkUnused(table, { id, name: Spec.Name ?? '' }, view.find('service', table, id));
-    return {
-      preconditions: [
-        { kind: 'exists', table, id },
-        { kind: 'unused', table, id },
-      ],
-      changes: [{ kind: 'remove', table, id }],
-    };
-  });
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) =>
+    payloadRemoval(view, table, findSubject(view, table, exchange)),
+  );
   return empty(204);
 }
 
 /** A config spec is a secret spec without a driver, so one return type covers both. */
 function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
   return readDocument(exchange, table === 'secret' ? secretSpecSchema : configSpecSchema, MAX_DATA_BODY_BYTES);
-}
-
-function putChange(table: PayloadKind, object: Secret | Config): Change {
-  return { kind: 'put', table, object, newVersion: true } as Change; // Callers pass an object that belongs to `table`.
 }

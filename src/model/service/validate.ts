@@ -1,5 +1,5 @@
 import { modelError } from '../errors.ts';
-import { canonical } from '../json/canonical.ts';
+import { canonical, NEWEST_MINOR } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
 import { checkLabels } from '../labels/check.ts';
 import { checkDnsName } from '../names.ts';
@@ -28,10 +28,10 @@ const MAX_COUNT = 2n ** 63n - 1n;
 
 /**
  * Validates a named service spec from a client and returns it in its stored form. The checks have the same order and
- * messages as Swarm's. The caller must run the checks that involve other objects: name and port conflicts, secrets and
- * networks. It must also call `acceptContainerLabels`, which depends on the stored spec.
+ * messages as Swarm's. This is only the part that needs no other object. To write a service, use `serviceCreation` or
+ * `serviceUpdate`, which also check its container labels, name, ports, secrets and networks.
  */
-export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number): ServiceSpec {
+export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number = NEWEST_MINOR): ServiceSpec {
   // Drop the fields that are newer than the client's API version before validating.
   const canonicalSpec = canonical(serviceSpecSchema, requested, apiMinor);
   checkConversion(canonicalSpec, apiMinor);

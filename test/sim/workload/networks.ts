@@ -1,19 +1,7 @@
-import { apiError } from '../../../src/api/index.ts';
-import type { Instant, Random } from '../../../src/base/index.ts';
-import { controlError, networkRemoval } from '../../../src/control/index.ts';
-import {
-  acceptNetworkSpec,
-  isPredefinedNetwork,
-  type Network,
-  type NetworkId,
-  newId,
-  portKey,
-  type Service,
-  type ServiceSpec,
-  timestamp,
-  VXLAN_OPTION,
-} from '../../../src/model/index.ts';
-import type { Precondition, Transaction, View } from '../../../src/store/index.ts';
+import type { Random } from '../../../src/base/index.ts';
+import { controlError, networkCreation, unusedNetworkRemoval, type WriteContext } from '../../../src/control/index.ts';
+import { VXLAN_OPTION } from '../../../src/model/index.ts';
+import type { Transaction, View } from '../../../src/store/index.ts';
 import type { ScenarioEvent } from '../plan/plan.ts';
 import type { Request } from '../plan/request.ts';
 import { pick, withProbability } from '../virtual/index.ts';
@@ -73,67 +61,19 @@ export function networkTransaction(
   view: View,
   request: NetworkRequest,
   requestNumber: number,
-  { random, now }: { readonly random: Random; readonly now: Instant },
+  context: WriteContext,
 ): Transaction {
-  const [network] = view.byName('network', request.network);
   if (request.kind === 'removeNetwork') {
+    const [network] = view.byName('network', request.network);
     if (network === undefined) throw controlError('object-not-found', { object: 'network', id: request.network });
-    return networkRemoval(view, network, now);
+    return unusedNetworkRemoval(view, network, context.now);
   }
-  if (network !== undefined) throw apiError('network-name-taken', { name: request.network });
   const { network: Name, subnet: Subnet, ipv6 } = request;
   const sent = { Name, Labels: { [REQUEST_LABEL]: String(requestNumber) }, ...(ipv6 && { EnableIPv6: true }) };
-  const Spec = acceptNetworkSpec({ ...sent, ...(Subnet !== undefined && explicitIpamAndVxlan(Subnet)) });
-  const createdAt = timestamp(view.storeTime);
-  const object: Network = {
-    ID: newId(random) as NetworkId, // A new ID can be cast to any ID type.
-    Version: { Index: 0 },
-    CreatedAt: createdAt,
-    UpdatedAt: createdAt,
-    Spec,
-    Internal: { Revision: 0 },
-  };
-  return {
-    preconditions: [
-      { kind: 'absent', table: 'network', id: object.ID },
-      { kind: 'nameFree', table: 'network', name: Name },
-    ],
-    changes: [{ kind: 'put', table: 'network', object, newVersion: true }],
-  };
+  const spec = { ...sent, ...(Subnet !== undefined && explicitIpamAndVxlan(Subnet)) };
+  return networkCreation(view, spec, context).transaction;
 }
 
 function explicitIpamAndVxlan(Subnet: string) {
   return { IPAM: { Config: [{ Subnet }] }, Options: { [VXLAN_OPTION]: SMALL_VXLAN_ID } };
-}
-
-/** Replaces network names in the spec with IDs, as the API does. Throws if a network does not exist. */
-export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
-  const networks = spec.TaskTemplate?.Networks;
-  if (networks === undefined) return spec;
-  const Networks = networks.map(({ Target = '', ...rest }) => {
-    const found = view.get('network', Target) ?? view.byName('network', Target)[0];
-    if (found === undefined && !isPredefinedNetwork(Target))
-      throw apiError('service-network-not-found', { name: Target });
-    return { ...rest, Target: found?.ID ?? Target };
-  });
-  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } };
-}
-
-/** Returns the network and port preconditions that the API attaches when it writes a spec. */
-export function specPreconditions(spec: ServiceSpec, existing?: Service): readonly Precondition[] {
-  const ports = (spec.EndpointSpec?.Ports ?? []).filter(({ PublishedPort = 0 }) => PublishedPort !== 0);
-  return [
-    ...(spec.TaskTemplate?.Networks ?? []).map(
-      ({ Target = '' }): Precondition => ({ kind: 'exists', table: 'network', id: Target }),
-    ),
-    ...ports.map(
-      (port): Precondition => ({
-        kind: 'portFree',
-        table: 'service',
-        port: portKey(port),
-        mode: port.PublishMode ?? 'ingress',
-        ...(existing !== undefined && { exceptId: existing.ID }),
-      }),
-    ),
-  ];
 }

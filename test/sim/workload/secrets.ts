@@ -1,4 +1,5 @@
 import type { Random } from '../../../src/base/index.ts';
+import { StagedView, type Write } from '../../../src/control/index.ts';
 import {
   type ContainerSpec,
   type SecretId,
@@ -6,7 +7,7 @@ import {
   secretReferences,
   timestamp,
 } from '../../../src/model/index.ts';
-import type { Change, View } from '../../../src/store/index.ts';
+import type { Change, Transaction, View } from '../../../src/store/index.ts';
 import type { Request, ServiceParams } from '../plan/request.ts';
 import { withProbability } from '../virtual/index.ts';
 
@@ -34,9 +35,20 @@ export function secretContent(name: string): string {
 }
 
 /**
- * Returns the changes that create any missing secrets. A secret is created with the first service that references it.
+ * Decides a service's write as if its secrets existed, and adds the missing ones to the transaction. A secret is thus
+ * created with the first service that references it.
  */
-export function createMissingSecrets(view: View, { TaskTemplate }: ServiceSpec): readonly Change[] {
+export function withMissingSecrets(view: View, spec: ServiceSpec, decide: (view: View) => Write): Transaction {
+  const secrets = missingSecrets(view, spec);
+  if (secrets.length === 0) return decide(view).transaction;
+  const staged = new StagedView(view);
+  staged.add({ preconditions: [], changes: secrets });
+  const { preconditions, changes } = decide(staged).transaction;
+  // The workload never removes secrets, so their existence needs no precondition.
+  return { preconditions: preconditions.filter(({ table }) => table !== 'secret'), changes: [...changes, ...secrets] };
+}
+
+function missingSecrets(view: View, { TaskTemplate }: ServiceSpec): readonly Change[] {
   const createdAt = timestamp(view.storeTime);
   return secretReferences(TaskTemplate?.ContainerSpec ?? {})
     .filter(({ id }) => view.get('secret', id) === undefined)

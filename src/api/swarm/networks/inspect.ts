@@ -1,4 +1,10 @@
-import { controlError, describeOverlaps, networkUsage, tasksInNetwork } from '../../../control/index.ts';
+import {
+  controlError,
+  describeOverlaps,
+  findNetworkExact,
+  networkUsage,
+  tasksInNetwork,
+} from '../../../control/index.ts';
 import { isKnownToRun } from '../../../control/tasks/index.ts';
 import type { Network, Service } from '../../../model/index.ts';
 import { present } from '../../../model/index.ts';
@@ -13,7 +19,7 @@ import { latestView } from '../manager-access.ts';
 import type { ApiObject } from '../representation.ts';
 import { containersOn, networkOnWorker } from './containers.ts';
 import { findPredefinedNetwork } from './filters.ts';
-import { findNetwork, findNetworkExact } from './find.ts';
+import { findNetwork } from './find.ts';
 import { findLocal } from './local.ts';
 
 /** Format of a local network's ID. Swarm network IDs never match it. */

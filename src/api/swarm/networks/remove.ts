@@ -1,7 +1,6 @@
 import { type Instant, RucheError, wallTime } from '../../../base/index.ts';
-import { controlError, findBlockingTask, networkRemoval } from '../../../control/index.ts';
-import { INGRESS, type Network, parseInstant, parseUntilFilter } from '../../../model/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
+import { controlError, unusedNetworkRemoval } from '../../../control/index.ts';
+import { type Network, parseInstant, parseUntilFilter } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
@@ -23,7 +22,7 @@ export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promis
       const network = findNetwork(currentView, id);
       if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
       exchange.subject = { id: network.ID, name: network.Spec.Name };
-      return buildRemoval(currentView, network, now);
+      return unusedNetworkRemoval(currentView, network, now);
     });
     return empty(204);
   }
@@ -31,30 +30,6 @@ export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promis
     throw controlError('object-not-found', { object: 'network', id });
   await callLocalEngine(ports, exchange, { method: 'DELETE', path: localPath(id) });
   return empty(204);
-}
-
-/** Builds the transaction that removes a network. Throws if a service or task still uses it. */
-function buildRemoval(view: View, network: Network, now: Instant): Transaction {
-  const error = inUseError(view, network);
-  if (error !== undefined) throw error;
-  return networkRemoval(view, network, now);
-}
-
-/** Returns an error that names a service or task using the network, or undefined if the network is unused. */
-function inUseError(view: View, network: Network): RucheError | undefined {
-  if (network.Spec.Ingress === true) {
-    for (const { ServiceID, SpecVersion } of view.find('template', 'network', INGRESS))
-      if (view.get('service', ServiceID)?.Internal.SpecVersion === SpecVersion)
-        return apiError('ingress-in-use', { service: ServiceID });
-  }
-  for (const { ID } of view.find('service', 'network', network.ID))
-    return apiError('network-in-use', { id: network.ID, user: 'service', userId: ID });
-  const task = findBlockingTask(view, network);
-  return task && apiError('network-in-use', { id: network.ID, user: 'task', userId: task.ID });
-}
-
-export function isUsed(view: View, network: Network): boolean {
-  return inUseError(view, network) !== undefined;
 }
 
 /** Removes unused swarm networks, except ingress, and then prunes the local engine's networks. */
@@ -87,7 +62,7 @@ async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network
     await commit(ports.swarm, exchange.signal, 'the network', (view, now) => {
       const network = view.get('network', ID);
       if (network === undefined) throw controlError('object-not-found', { object: 'network', id: ID });
-      return buildRemoval(view, network, now);
+      return unusedNetworkRemoval(view, network, now);
     });
     return true;
   } catch (error) {

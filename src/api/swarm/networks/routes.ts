@@ -1,3 +1,4 @@
+import { isNetworkUsed } from '../../../control/index.ts';
 import { present } from '../../../model/index.ts';
 import { MAX_SPEC_BYTES, readJsonText } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -10,7 +11,7 @@ import { networkFilters, networkMatches } from './filters.ts';
 import { findNetwork } from './find.ts';
 import { inspectNetwork } from './inspect.ts';
 import { callLocalEngine, listLocal, localPath } from './local.ts';
-import { deleteNetwork, isUsed, pruneNetworks } from './remove.ts';
+import { deleteNetwork, pruneNetworks } from './remove.ts';
 
 /** Routes for swarm networks and for the local engine's networks. */
 export function networkRoutes(ports: ApiPorts): readonly Route[] {
@@ -54,7 +55,7 @@ async function listNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
   if (ports.swarm.manager() === undefined) return json(local);
   const view = await latestView(ports.swarm, exchange.signal);
   const swarmNetworks = [...view.list('network')]
-    .filter((network) => networkMatches(filters, network, () => isUsed(view, network)))
+    .filter((network) => networkMatches(filters, network, () => isNetworkUsed(view, network)))
     .map((network) => present('network', network, exchange.apiMinor));
   return json([...swarmNetworks, ...local]);
 }

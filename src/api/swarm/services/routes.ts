@@ -1,4 +1,4 @@
-import { cooldownWrites } from '../../../control/index.ts';
+import { serviceRemoval } from '../../../control/index.ts';
 import type { Service } from '../../../model/index.ts';
 import { present, serviceModeKind, withDefaults } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -53,21 +53,9 @@ async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<ApiR
 }
 
 async function deleteService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
-    const { ID: id, Endpoint, Internal } = findSubject(view, 'service', exchange);
-    const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
-    const cooldown = cooldownWrites(view, ips, now);
-    return {
-      // The VIPs read here enter their reuse cooldown, so the service must not change before the commit.
-      preconditions: [
-        Endpoint === undefined
-          ? { kind: 'exists', table: 'service', id }
-          : { kind: 'revision', table: 'service', id, revision: Internal.Revision },
-        ...cooldown.preconditions,
-      ],
-      changes: [{ kind: 'remove', table: 'service', id }, ...cooldown.changes],
-    };
-  });
+  await commit(ports.swarm, exchange.signal, 'the service', (view, now) =>
+    serviceRemoval(view, findSubject(view, 'service', exchange), now),
+  );
   return empty();
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { cluster } from '../../../../test/support/store/fixtures.ts';
-import type { ServiceSpec } from '../../../model/index.ts';
+import { cluster } from '../../../test/support/store/fixtures.ts';
+import type { ServiceSpec } from '../../model/index.ts';
 import { driverWarnings } from './driver-warnings.ts';
 
 const withVolume = (DriverConfig: object): ServiceSpec => ({

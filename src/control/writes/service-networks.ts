@@ -3,29 +3,32 @@ import {
   isClusterWide,
   isPredefinedNetwork,
   modelError,
+  type Network,
   type PortConfig,
   portKey,
-  predefinedNetworks,
   type Service,
   type ServiceId,
   type ServiceSpec,
   taskNetworks,
   usesIngress,
-} from '../../../model/index.ts';
-import type { Precondition, View } from '../../../store/index.ts';
-import { apiError } from '../../errors.ts';
-import { findNetwork, ingressNetwork } from '../networks/find.ts';
+} from '../../model/index.ts';
+import type { Precondition, View } from '../../store/index.ts';
+import { controlError } from '../errors.ts';
+import { ingressNetwork } from './network.ts';
+
+/** Returns the network that the target of an attachment refers to, if there is one. */
+export type NetworkLookup = (view: View, target: string) => Network | undefined;
 
 /** Host-local networks that users attach services to by mistake. */
 const hostNetworkNames = new Set(['docker_gwbridge']);
 
 /** Resolves the spec's network names to IDs for storage. Throws Swarm's errors for unusable networks. */
-export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
+export function withNetworkIds(view: View, spec: ServiceSpec, findNetwork: NetworkLookup): ServiceSpec {
   const networks = taskNetworks(spec);
   if (networks.length === 0) return spec;
   const resolved = networks.map((attachment) => ({
     ...attachment,
-    Target: resolveTarget(view, attachment.Target ?? ''),
+    Target: resolveTarget(view, attachment.Target ?? '', findNetwork),
   }));
   for (const { Target, DriverOpts = {} } of resolved) checkDriverOptions(view, Target, Object.keys(DriverOpts));
   if (resolved.some(({ Target }) => Target === 'host')) checkHostNetworkSysctls(spec);
@@ -54,19 +57,14 @@ function checkHostNetworkSysctls(spec: ServiceSpec): void {
     });
 }
 
-function resolveTarget(view: View, name: string): string {
+function resolveTarget(view: View, name: string, findNetwork: NetworkLookup): string {
   if (isPredefinedNetwork(name)) return name;
-  if (name === '') {
-    // An empty string is a prefix of every ID.
-    const matches = view.count('network') + predefinedNetworks.length;
-    throw apiError('object-ambiguous', { object: 'network', id: name, matches });
-  }
   const network = findNetwork(view, name);
   if (network?.Spec.Ingress === true) throw modelError('network-is-ingress', { name: network.Spec.Name ?? '' });
   if (network !== undefined) return network.ID;
-  if (name === 'none') throw apiError('service-network-none', { name });
-  if (hostNetworkNames.has(name)) throw apiError('service-network-local', { name });
-  throw apiError('service-network-not-found', { name });
+  if (name === 'none') throw controlError('service-network-none', { name });
+  if (hostNetworkNames.has(name)) throw controlError('service-network-local', { name });
+  throw controlError('service-network-not-found', { name });
 }
 
 /** Drivers that attach tasks directly to the physical network, bypassing the host's network stack. */
@@ -91,7 +89,7 @@ export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId)
     for (const service of view.find('service', 'port', portKey(port))) portOwners.set(service.ID, service);
   if (serviceId !== undefined) portOwners.delete(serviceId);
   checkPortConflicts(spec, portOwners.values());
-  if (usesIngress(spec) && ingressNetwork(view) === undefined) throw apiError('ingress-missing');
+  if (usesIngress(spec) && ingressNetwork(view) === undefined) throw controlError('ingress-missing');
 }
 
 /** Returns preconditions that the spec's networks still exist and its ports are still free at commit time. */

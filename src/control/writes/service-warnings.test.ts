@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Mount, ServiceSpec } from '../../../model/index.ts';
-import { serviceWarnings } from './spec.ts';
+import type { Mount, ServiceSpec } from '../../model/index.ts';
+import { serviceWarnings } from './service-warnings.ts';
 
 const resources = (Reservations: object, Limits: object) =>
   serviceWarnings({ TaskTemplate: { Resources: { Reservations, Limits } } });

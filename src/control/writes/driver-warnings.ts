@@ -1,5 +1,5 @@
-import { equalCanonical, type ServiceSpec } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { equalCanonical, type ServiceSpec } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 
 /** Warns about log and volume driver settings that the nodes will not be able to apply. */
 export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { toReplicas, web } from '../../../../test/support/control/specs.ts';
-import type { ServiceSpec } from '../../../model/index.ts';
-import { updateWarnings } from './update.ts';
+import { toReplicas, web } from '../../../test/support/control/specs.ts';
+import type { ServiceSpec } from '../../model/index.ts';
+import { updateWarnings } from './service-warnings.ts';
 
 const db = (Image: string, overrides: Partial<ServiceSpec>) =>
   web(1, {

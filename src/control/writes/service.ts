@@ -1,0 +1,197 @@
+import { baseError, type Instant } from '../../base/index.ts';
+import {
+  acceptContainerLabels,
+  acceptServiceSpec,
+  checkReferencesExist,
+  configReferences,
+  findUnsupportedField,
+  markVolumeClaims,
+  newId,
+  type Permissions,
+  type PullCredentials,
+  randomName,
+  type Service,
+  type ServiceId,
+  type ServiceSpec,
+  secretReferences,
+  serviceModeKind,
+  withNextJobIteration,
+} from '../../model/index.ts';
+import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
+import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
+import { controlError } from '../errors.ts';
+import { unchanged } from '../runtime/writes.ts';
+import { rollBackSpec, updateSpec } from '../update/index.ts';
+import { keepDeclaredSites } from '../volumes/index.ts';
+import { driverWarnings } from './driver-warnings.ts';
+import { findNetworkExact } from './network.ts';
+import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
+import { ignoredLabelWarnings, serviceWarnings, updateWarnings } from './service-warnings.ts';
+import { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';
+
+export interface ServiceRequest {
+  /** The complete spec. It need not have been validated, and it may be a changed copy of a stored spec. */
+  readonly spec: ServiceSpec;
+  /** The registry credentials to store. To keep those of a service, pass its `Internal.Credentials`. */
+  readonly credentials: PullCredentials | undefined;
+  /**
+   * The permissions of the user who wrote the spec, or undefined for full access. They only determine which volume
+   * claims the nodes must verify. The caller must have authorized the spec.
+   */
+  readonly permissions: Permissions | undefined;
+  /** Resolves the spec's networks. By default, only a full ID or an exact name matches. */
+  readonly findNetwork?: NetworkLookup;
+}
+
+const SITES_KEPT_WARNING =
+  'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
+
+/**
+ * Decides the creation of a service. A spec without a name gets a random one.
+ *
+ * @throws {RucheError} If the spec is invalid, its name or a port is taken, or an object that it references is missing.
+ */
+export function serviceCreation(view: View, request: ServiceRequest, context: WriteContext): Write {
+  const id = newId(context.random) as ServiceId; // The cast only brands the new ID.
+  const name = request.spec.Name || randomName(context.random);
+  const accepted = acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
+  if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
+  const spec = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
+  const { credentials } = request;
+  const service: Service = {
+    ID: id,
+    ...initialMeta(view, context.now),
+    Spec: spec,
+    Internal: { Revision: 0, SpecVersion: 0, ...(credentials && { Credentials: credentials }) },
+  };
+  const object = withNextJobIteration(service, undefined, service.CreatedAt);
+  const transaction: Transaction = {
+    preconditions: [
+      { kind: 'absent', table: 'service', id },
+      { kind: 'nameFree', table: 'service', name },
+      ...specPreconditions(spec),
+    ],
+    changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
+  };
+  const warnings = [
+    ...serviceWarnings(accepted),
+    ...driverWarnings(view, accepted),
+    ...serviceAddressWarnings(view, spec),
+  ];
+  return { id, name, transaction, warnings };
+}
+
+/**
+ * Decides the replacement of a service's spec. The transaction fails if the service changes before it is applied.
+ *
+ * @throws {RucheError} As `serviceCreation` does, and if the spec has another name or mode than the service.
+ */
+export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
+  if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
+  const validated = acceptServiceSpec(request.spec, context.apiMinor);
+  if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
+  const accepted = acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
+  const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
+  const spec = keepDeclaredSites(view, service, resolved);
+  const change = updateSpec(view, service, { spec, credentials: request.credentials }, timeOfDay(view, context.now));
+  const warnings = changeWarnings(view, service.Spec, spec, 'update');
+  if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
+  return {
+    id: service.ID,
+    name: service.Spec.Name ?? '',
+    transaction: specTransaction(service, spec, change),
+    warnings,
+  };
+}
+
+/**
+ * Decides the return of a service to its previous spec and credentials. That spec was accepted when it was stored, so
+ * the same container labels take effect as before.
+ *
+ * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.
+ */
+export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
+  if (service.PreviousSpec === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
+  const spec = resolveSpec(view, service.PreviousSpec, service.ID, findNetwork);
+  const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
+  const warnings = changeWarnings(view, service.Spec, spec, 'rollback');
+  return {
+    id: service.ID,
+    name: service.Spec.Name ?? '',
+    transaction: specTransaction(service, spec, change),
+    warnings,
+  };
+}
+
+/** Returns the transaction that removes a service. The control loops then stop its tasks. */
+export function serviceRemoval(view: View, service: Service, now: Instant): Transaction {
+  const { ID: id, Endpoint } = service;
+  const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
+  const cooldown = cooldownWrites(view, ips, now);
+  return {
+    // The VIPs read here enter their reuse cooldown, so the service must not change before the commit.
+    preconditions: [
+      Endpoint === undefined ? { kind: 'exists', table: 'service', id } : unchanged('service', service),
+      ...cooldown.preconditions,
+    ],
+    changes: [{ kind: 'remove', table: 'service', id }, ...cooldown.changes],
+  };
+}
+
+function specTransaction(service: Service, spec: ServiceSpec, change: Change): Transaction {
+  return {
+    preconditions: [
+      // The version comes first, so that the caller can tell another spec from a mere change of the status.
+      { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
+      unchanged('service', service),
+      ...specPreconditions(spec, service.ID),
+    ],
+    changes: [change],
+  };
+}
+
+function changeWarnings(view: View, before: ServiceSpec, after: ServiceSpec, kind: 'update' | 'rollback'): string[] {
+  return [
+    ...updateWarnings(before, after, kind),
+    ...ignoredLabelWarnings(after),
+    ...driverWarnings(view, after, before),
+    ...serviceAddressWarnings(view, after, before),
+  ];
+}
+
+/**
+ * Validates a spec against the store and returns it with network names resolved to IDs.
+ *
+ * Throws if a network, secret or config is missing, or if a port is in use. Unsupported fields are checked last, so
+ * that an invalid spec is reported as invalid.
+ */
+function resolveSpec(
+  view: View,
+  requested: ServiceSpec,
+  serviceId: ServiceId | undefined,
+  findNetwork: NetworkLookup = findNetworkExact,
+): ServiceSpec {
+  const spec = withNetworkIds(view, requested, findNetwork);
+  for (const [table, references] of referencesOf(spec))
+    checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
+  checkPorts(view, spec, serviceId);
+  const field = findUnsupportedField(spec);
+  if (field !== undefined) throw baseError('not-implemented', { what: field });
+  return spec;
+}
+
+/** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. */
+function specPreconditions(spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
+  const exist = referencesOf(spec).flatMap(([table, references]) =>
+    references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
+  );
+  return [...networkPreconditions(spec, serviceId), ...exist];
+}
+
+function referencesOf({ TaskTemplate }: ServiceSpec) {
+  const container = TaskTemplate?.ContainerSpec ?? {};
+  return [
+    ['secret', secretReferences(container)],
+    ['config', configReferences(container)],
+  ] as const;
+}

@@ -1,0 +1,122 @@
+import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { registerLabel } from '../../../test/support/labels.ts';
+import { cluster, write } from '../../../test/support/store/fixtures.ts';
+import type { ContainerSpec, ServiceSpec } from '../../model/index.ts';
+import type { Transaction } from '../../store/index.ts';
+import { StagedView } from '../runtime/staged-view.ts';
+import {
+  networkCreation,
+  payloadCreation,
+  payloadRemoval,
+  payloadUpdate,
+  serviceCreation,
+  serviceRollback,
+  serviceUpdate,
+  unusedNetworkRemoval,
+} from './index.ts';
+
+const LABEL = 'ruche.test.flag';
+
+const web = (container: ContainerSpec = {}, rest: ServiceSpec = {}): ServiceSpec => ({
+  Name: 'web',
+  TaskTemplate: { ContainerSpec: { Image: 'web:1', ...container } },
+  ...rest,
+});
+
+/** Calls the functions as a control loop does, without a client or an API version. */
+function setUp() {
+  const store = cluster({ nodes: 1 });
+  const context = { now: store.storeTime, random: new SeededRandom(1) };
+  const apply = (...transactions: Transaction[]) =>
+    store
+      .apply(store.index + 1, { version: 1, epoch: 1, storeTime: store.storeTime, transactions })
+      .outcomes.map(({ applied }) => applied);
+  const stored = () => store.byName('service', 'web')[0] ?? expect.unreachable('no service');
+  const create = (spec: ServiceSpec) =>
+    serviceCreation(store, { spec, credentials: undefined, permissions: undefined }, context).transaction;
+  const update = (spec: ServiceSpec) =>
+    serviceUpdate(store, stored(), { spec, credentials: undefined, permissions: undefined }, context).transaction;
+  return { store, context, apply, stored, create, update };
+}
+
+test('creates a network, a secret and a service that uses them in one staged pass', () => {
+  const { store, context, apply, stored } = setUp();
+  const staged = new StagedView(store);
+  const network = networkCreation(staged, { Name: 'back' }, context);
+  const secret = payloadCreation(staged, 'secret', { Name: 'key', Data: btoa('value') }, context);
+  for (const { transaction } of [network, secret]) staged.add(transaction);
+  const Secrets = [{ SecretID: secret.id, SecretName: 'key', File: { Name: 'key' } }];
+  const spec = { Name: 'web', TaskTemplate: { ...web({ Secrets }).TaskTemplate, Networks: [{ Target: 'back' }] } };
+  const service = serviceCreation(staged, { spec, credentials: undefined, permissions: undefined }, context);
+  expect(apply(network.transaction, secret.transaction, service.transaction)).toEqual([true, true, true]);
+  expect(stored().Spec.TaskTemplate?.Networks).toEqual([{ Target: network.id }]);
+  const storedSecret = store.get('secret', secret.id) ?? expect.unreachable('no secret');
+  expect(storedSecret.Spec).toEqual({ Name: 'key' });
+  expect(() => payloadRemoval(store, 'secret', storedSecret)).toThrow('in use');
+  const storedNetwork = store.get('network', network.id) ?? expect.unreachable('no network');
+  expect(() => unusedNetworkRemoval(store, storedNetwork, context.now)).toThrow('in use by service');
+});
+
+test('validates a spec that did not come through the API', () => {
+  const { store, context, apply, create, update } = setUp();
+  apply(create(web()));
+  for (const decide of [(spec: ServiceSpec) => create({ ...spec, Name: 'other' }), update]) {
+    expect(() => decide(web({ Image: '' }))).toThrow('image');
+    expect(() => decide(web({ Labels: { 'ruche.unknown': 'true' } }))).toThrow('ruche.unknown');
+  }
+  for (const Name of ['host', 'none', 'docker_gwbridge'])
+    expect(() => networkCreation(store, { Name }, context)).toThrow(Name);
+});
+
+test('does not match a network by an ID prefix unless the caller asks for it', () => {
+  const { store, context, apply, create } = setUp();
+  const { id, transaction } = networkCreation(store, { Name: 'back' }, context);
+  apply(transaction);
+  expect(() => create(web({}, { Networks: [{ Target: id.slice(0, 4) }] }))).toThrow('not found');
+});
+
+test('keeps a stored spec as it is when it is submitted again', () => {
+  registerLabel(LABEL, { scope: 'container' });
+  const { store, context, apply, stored, create, update } = setUp();
+  const network = networkCreation(store, { Name: 'back' }, context);
+  apply(network.transaction);
+  apply(create(web({ Labels: { [LABEL]: 'true' } }, { Networks: [{ Target: 'back' }] })));
+  const before = stored();
+  expect(before.Spec.Networks).toEqual([{ Target: network.id }]);
+  expect(apply(update(before.Spec))).toEqual([true]);
+  expect([stored().Spec, stored().Internal.SpecVersion]).toEqual([before.Spec, before.Internal.SpecVersion]);
+});
+
+test('derives the enabled container labels itself, and restores them in a rollback', () => {
+  registerLabel(LABEL, { scope: 'container' });
+  const { store, context, apply, stored, create, update } = setUp();
+  const enabled = () => stored().Spec.TaskTemplate?.ContainerSpec?.EnabledLabels;
+  apply(create(web({ Labels: { [LABEL]: 'true' } })));
+  expect(enabled()).toEqual([LABEL]);
+  apply(update(web({ ...stored().Spec.TaskTemplate?.ContainerSpec, Labels: {} })));
+  expect(enabled()).toBeUndefined();
+  apply(serviceRollback(store, stored(), context.now).transaction);
+  expect(enabled()).toEqual([LABEL]);
+});
+
+test('does not enable a container label that the stored spec ignores', () => {
+  registerLabel(LABEL, { scope: 'container' });
+  const { store, apply, stored, create, update } = setUp();
+  apply(create(web()));
+  const Spec = { ...stored().Spec, ...web({ Labels: { [LABEL]: 'true' } }) };
+  write(store, [{ kind: 'put', table: 'service', object: { ...stored(), Spec }, newVersion: true }]);
+  apply(update(web({ Labels: { [LABEL]: 'true' }, EnabledLabels: [LABEL] })));
+  expect(stored().Spec.TaskTemplate?.ContainerSpec?.EnabledLabels).toBeUndefined();
+});
+
+test('applies only the first of two writes that were decided from the same state', () => {
+  const { store, context, apply, create, update } = setUp();
+  expect(apply(create(web()), create(web()))).toEqual([true, false]);
+  expect(apply(update(web({ Image: 'web:2' })), update(web({ Image: 'web:3' })))).toEqual([true, false]);
+  const createConfig = () => payloadCreation(store, 'config', { Name: 'site', Data: btoa('x') }, context).transaction;
+  expect(apply(createConfig(), createConfig())).toEqual([true, false]);
+  const config = store.byName('config', 'site')[0] ?? expect.unreachable('no config');
+  const relabel = (owner: string) => payloadUpdate('config', config, { Name: 'site', Labels: { owner } });
+  expect(apply(relabel('a'), relabel('b'))).toEqual([true, false]);
+});
