@@ -13,7 +13,7 @@ import { type Loop, type LoopContext, type QuarantineReport, revertedChanges, ru
 import { clockOffsetMs } from '../model/index.ts';
 import type { ManagerLog, NextTurn } from '../replication/index.ts';
 import { type Commit, type Outcome, sizeOf, type Transaction, type View } from '../store/index.ts';
-import type { Proposer } from './proposer.ts';
+import { isPermanentRejection, type Proposer } from './proposer.ts';
 
 /** The backoff before a loop that threw is restarted. */
 const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
@@ -188,7 +188,7 @@ export class LoopRunner {
    */
   #handlePermanentRejection(transaction: Transaction, reason: unknown): boolean {
     const { loop, storeNow } = this.#options;
-    if (loop.onRejected === undefined || !isPermanentError(reason)) return false;
+    if (loop.onRejected === undefined || !isPermanentRejection(reason)) return false;
     this.#guard(() => loop.onRejected?.(transaction, reason, { ...this.#context, now: storeNow() }));
     return true;
   }
@@ -291,13 +291,6 @@ function isOutcomeUnknown(result: PromiseSettledResult<Outcome>): boolean {
   return (
     result.status === 'rejected' && result.reason instanceof RucheError && result.reason.code === 'outcome-unknown'
   );
-}
-
-/** Whether the transaction itself is invalid, so that a retry cannot succeed. */
-function isPermanentError(reason: unknown): boolean {
-  if (!(reason instanceof RucheError)) return false;
-  const { code } = reason;
-  return code === 'transaction-too-large' || code === 'entry-inapplicable' || code === 'feature-unavailable';
 }
 
 function isLarge(transactions: readonly Transaction[]): boolean {

@@ -10,7 +10,14 @@ import {
   withTimeout,
 } from '../base/index.ts';
 import type { KeyedCertificate } from '../ca/index.ts';
-import { createLoops, demoteNode, type Loop, putIfUnchanged, type QuarantineReport } from '../control/index.ts';
+import {
+  createLoops,
+  demoteNode,
+  type LeaderJob,
+  type Loop,
+  putIfUnchanged,
+  type QuarantineReport,
+} from '../control/index.ts';
 import {
   clockOffsetMs,
   entriesForSlowFollowers,
@@ -45,6 +52,7 @@ import { type Commit, type Outcome, Store, type Transaction, type View } from '.
 import { forceNewCluster } from './bootstrap.ts';
 import { Dispatcher, NO_CONTACT, type Peer, type QueryManager, UnownedNodes } from './dispatcher/index.ts';
 import { managerError } from './errors.ts';
+import { JobRunner } from './job-runner.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LoopRunner } from './loop-runner.ts';
 import { Admission, CertificateIssuer, MemberReconciler, RaftMembers, RemoteManagers } from './membership/index.ts';
@@ -80,6 +88,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly onFatal: (error: Error) => void;
   /** Defaults to all loops in `control/`. Tests override it. */
   readonly loops?: readonly Loop[];
+  /** The jobs that do I/O while this manager is the leader. */
+  readonly jobs?: readonly LeaderJob[];
   /** Measures the time from proposing each entry until it is applied locally. */
   readonly timeCommit?: Stopwatch;
   readonly onQuarantined?: (report: QuarantineReport) => void;
@@ -187,6 +197,7 @@ export class Manager {
   readonly #storeClock: StoreClock;
   readonly #proposer: Proposer;
   readonly #runners: readonly LoopRunner[];
+  readonly #createJobRunners: () => readonly JobRunner[];
   readonly #uptime: UptimeClock;
   readonly #contact: LeaderContact;
   readonly #remoteManagers: RemoteManagers;
@@ -197,6 +208,8 @@ export class Manager {
   /** Renews the certificates of existing nodes. */
   readonly certificates: CertificateIssuer;
   readonly #cleanups: Cancel[] = [];
+  /** Empty unless this manager is the leader. */
+  #jobRunners: readonly JobRunner[] = [];
   #isLeader = false;
   #leaderTerm = 0;
   #isSettingClockOffset = false;
@@ -236,6 +249,7 @@ export class Manager {
     this.#cleanups.push(() => admission.stop());
     const fence = () => ({ epoch: store.cluster()?.Internal.Epoch ?? 1, term: machine.term, index: store.index });
     const caughtUp = () => log.readBarrier();
+    this.#createJobRunners = () => (options.jobs ?? []).map((job) => new JobRunner({ ...shared, caughtUp, job }));
     this.certificates = new CertificateIssuer({ ...certificateOptions, caughtUp });
     this.#dispatcher = new Dispatcher({ ...shared, fence, caughtUp, admission, managers });
     const silentMs = (manager: NodeId) => members.silentMs(manager);
@@ -275,6 +289,7 @@ export class Manager {
         this.#storeClock.onApplied(this.#contact.isEstablished);
         this.#remoteManagers.onCommit(commit);
         for (const runner of this.#runners) runner.onCommit(commit);
+        for (const runner of this.#jobRunners) runner.onCommit(commit);
         this.#dispatcher.onCommit(commit);
         this.#unownedNodes.onCommit(commit);
         this.#memberReconciler.onCommit(commit);
@@ -461,7 +476,7 @@ export class Manager {
 
   async #stop(): Promise<void> {
     const reason = 'this manager is stopping';
-    for (const runner of this.#runners) runner.stop();
+    for (const runner of [...this.#runners, ...this.#jobRunners]) runner.stop();
     const hasContact = this.#contact.isEstablished;
     this.#contact.stop();
     if (hasContact) await this.#dispatcher.disconnect(reason);
@@ -482,7 +497,8 @@ export class Manager {
       this.#storeClock.start((offsetMs) => void this.#setClockOffset(offsetMs));
       this.#unownedNodes.start();
       this.#memberReconciler.start();
-      for (const runner of this.#runners) runner.start();
+      this.#jobRunners = this.#createJobRunners();
+      for (const runner of [...this.#runners, ...this.#jobRunners]) runner.start();
     } else if (role !== 'leader') this.#stopLeading();
   }
 
@@ -509,7 +525,8 @@ export class Manager {
     this.#isLeader = false;
     this.#unownedNodes.stop();
     this.#memberReconciler.stop();
-    for (const runner of this.#runners) runner.stop();
+    for (const runner of [...this.#runners, ...this.#jobRunners]) runner.stop();
+    this.#jobRunners = [];
     this.#proposer.dropControlProposals();
   }
 }

@@ -310,3 +310,10 @@ function rejectOnAbort(signal: AbortSignal, item: Proposal, isQueued: () => bool
   signal.addEventListener('abort', onAbort, { once: true });
   item.detach = () => signal.removeEventListener('abort', onAbort);
 }
+
+/** Whether a proposal was rejected because the transaction itself is invalid, so that a retry cannot succeed. */
+export function isPermanentRejection(reason: unknown): boolean {
+  if (!(reason instanceof RucheError)) return false;
+  const { code } = reason;
+  return code === 'transaction-too-large' || code === 'entry-inapplicable' || code === 'feature-unavailable';
+}

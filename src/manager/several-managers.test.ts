@@ -6,6 +6,7 @@ import { TestNetwork } from '../../test/support/replication/driver.ts';
 import { MemoryLog, MemoryWal, settle, startLocalRaft, testNodeId } from '../../test/support/replication/fixtures.ts';
 import { nodeObject, put, serviceObject } from '../../test/support/store/fixtures.ts';
 import type { Clock } from '../base/index.ts';
+import type { LeaderJob } from '../control/index.ts';
 import { demoteNode } from '../control/index.ts';
 import type { Node, NodeId, NodeRole } from '../model/index.ts';
 import { TICK_MS } from '../replication/index.ts';
@@ -35,6 +36,7 @@ interface StartOptions {
   readonly wal?: MemoryWal;
   readonly onRemoved?: () => void;
   readonly forceNewCluster?: boolean;
+  readonly jobs?: readonly LeaderJob[];
 }
 
 function start(network: TestNetwork, nodeId: string, options: StartOptions = {}): Promise<Manager> {
@@ -62,6 +64,7 @@ function start(network: TestNetwork, nodeId: string, options: StartOptions = {})
     random,
     log: new MemoryLog(),
     loops: [],
+    jobs: options.jobs ?? [],
     onFatal: (error) => expect.unreachable(String(error)),
   });
 }
@@ -239,4 +242,30 @@ test('force-new-cluster keeps the state, starts a new epoch, and demotes the oth
   const restarted = await runUntilSettled(start(new TestNetwork(), 'second', { wal }));
   expect([restarted.leader(), restarted.view().cluster()?.Internal.Epoch]).toEqual(['second', epoch]);
   await runUntilSettled(restarted.stop());
+});
+
+test('runs a leader job only on the leader, and moves it when leadership changes', async () => {
+  const attempts: Array<{ readonly id: string; readonly signal: AbortSignal }> = [];
+  const endlessJob = (id: string): LeaderJob => ({
+    name: 'endless',
+    timeoutMs: 3_600_000,
+    backoff: { initialMs: 1_000, maxMs: 1_000 },
+    concurrency: 1,
+    keys: () => ['key'],
+    changedKeys: () => [],
+    input: () => 'input',
+    dueAt: () => 0,
+    perform: (_input, signal) => new Promise(() => attempts.push({ id, signal })),
+    record: () => expect.unreachable('a canceled attempt has no outcome'),
+  });
+  const running = () => attempts.filter(({ signal }) => !signal.aborted).map(({ id }) => id);
+  const network = new TestNetwork();
+  const first = await runUntilSettled(start(network, testNodeId, { isBootstrap: true, jobs: [endlessJob('first')] }));
+  const second = await runUntilSettled(start(network, 'second', { jobs: [endlessJob('second')] }));
+  await runUntilSettled(promote(first, 'second'));
+  expect(running()).toEqual(['first']);
+  await runUntilSettled(setRole(second, testNodeId, 'worker', () => running().includes('second')));
+  expect(running()).toEqual(['second']);
+  await runUntilSettled(Promise.all([first.stop(), second.stop()]));
+  expect(running()).toEqual([]);
 });

@@ -8,6 +8,7 @@ import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
+import { createLeaderJobs } from './leader-jobs.ts';
 import type { Member } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
@@ -221,7 +222,7 @@ function openManager(
     (await peers.call(manager, networksSync, change, { signal })).index;
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
   const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal: fatal };
-  return startManager({ nodeId, ...ports, ...startup, ...snapshots, ...hooks });
+  return startManager({ nodeId, ...ports, ...startup, ...snapshots, ...hooks, jobs: createLeaderJobs() });
 }
 
 interface FeatureLevelOptions {

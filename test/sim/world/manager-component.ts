@@ -7,6 +7,7 @@ import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
 import { createClock, type Process } from '../virtual/index.ts';
 import type { DaemonOptions } from './daemon.ts';
 import type { Backup } from './host.ts';
+import { simulatedJobs } from './leader-jobs.ts';
 import { TimedDisk } from './timed-disk.ts';
 
 /** WAL segments are small, so that a run of a few minutes rotates through many of them. */
@@ -55,6 +56,7 @@ export class SimulatedComponent implements RunningComponent {
     const endpoint = { process, link: host.link, manager: () => this.running };
     const [channel, raftEnd] = localChannel<ClientMessage, ServerMessage>(process.nextTick, raftThread.nextTick);
     await this.#startRaft(raftEnd);
+    const jobEnvironment = { nodeId: host.nodeId, clock, random };
     const manager = await startManager({
       nodeId: host.nodeId,
       runs: host.version,
@@ -69,6 +71,7 @@ export class SimulatedComponent implements RunningComponent {
       onQuarantined: ({ loop, key, error }) => onQuarantined(`${loop} ${key}`, error),
       nextTurn: process.nextTick,
       loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
+      jobs: seams.jobs(simulatedJobs(jobEnvironment), jobEnvironment),
       queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
       maxChunkTasks: MAX_CHUNK_TASKS,
     });

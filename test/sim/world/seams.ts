@@ -1,10 +1,11 @@
 import type { AgentStateStorage, TaskFiles } from '../../../src/agent/index.ts';
 import type { Clock } from '../../../src/base/index.ts';
-import type { Loop } from '../../../src/control/index.ts';
+import type { LeaderJob, Loop } from '../../../src/control/index.ts';
 import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
+import type { JobEnvironment } from './leader-jobs.ts';
 
 /**
  * Injection points of the simulation. By default, they pass everything through unchanged. The self-test injects its
@@ -18,6 +19,8 @@ export interface Seams {
   readonly loops: (loops: readonly Loop[]) => readonly Loop[];
   /** Wraps the individual loops of the service pipeline. */
   readonly serviceLoops: (loops: readonly Loop[]) => readonly Loop[];
+  /** Wraps or extends the jobs that do I/O on the leader. */
+  readonly jobs: (jobs: readonly LeaderJob[], environment: JobEnvironment) => readonly LeaderJob[];
   readonly engine: (engine: Engine) => Engine;
   readonly agentState: (storage: AgentStateStorage) => AgentStateStorage;
   readonly taskFiles: (files: TaskFiles) => TaskFiles;
@@ -44,6 +47,7 @@ export const defaultSeams: Seams = {
   recovered: identity,
   loops: identity,
   serviceLoops: identity,
+  jobs: identity,
   engine: identity,
   agentState: identity,
   taskFiles: identity,

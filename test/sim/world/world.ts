@@ -397,6 +397,7 @@ export class World {
 /** Messages that the manager and the agent log when they catch an internal bug. */
 const internalBugMessages: ReadonlySet<string> = new Set([
   'loop failed',
+  'leader job threw an unexpected error',
   'watcher failed',
   'failed to dispatch commit',
   'failed to send assignments',

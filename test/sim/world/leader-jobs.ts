@@ -1,0 +1,33 @@
+import { type Clock, type Random, sleep } from '../../../src/base/index.ts';
+import type { LeaderJob } from '../../../src/control/index.ts';
+import { withProbability } from '../virtual/index.ts';
+
+/** The parts of a simulated manager that its jobs can use. */
+export interface JobEnvironment {
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+const MAX_LATENCY_MS = 2_000;
+const FAILURE_PROBABILITY = 0.2;
+const HANG_PROBABILITY = 0.1;
+
+/** The counterpart of `createLeaderJobs`. It creates the same jobs, and gives them I/O that uses `simulatedCall`. */
+export function simulatedJobs(_environment: JobEnvironment): readonly LeaderJob[] {
+  return [];
+}
+
+/** Simulates a call to an outside server, which takes time, and sometimes fails or hangs until `signal` aborts. */
+export async function simulatedCall<Result>(
+  { clock, random }: JobEnvironment,
+  signal: AbortSignal,
+  respond: () => Result,
+): Promise<Result> {
+  const hangs = withProbability(random, HANG_PROBABILITY);
+  do await sleep(clock, 1 + random.below(MAX_LATENCY_MS), signal);
+  while (hangs && !signal.aborted);
+  signal.throwIfAborted();
+  if (withProbability(random, FAILURE_PROBABILITY)) throw new Error('the simulated server failed');
+  return respond();
+}
