@@ -26,7 +26,7 @@ const featureErrors = [
 
 /** The places that pass a variable instead, with the entries for the values that it can have. */
 const computedFeatures: Readonly<Record<string, () => string[]>> = {
-  'src/api/swarm/services/spec.ts': () => unsupportedFeatures.map(({ option, path }) => `${option} (\`${path}\`)`),
+  'src/control/writes/service.ts': () => unsupportedFeatures.map(({ option, path }) => `${option} (\`${path}\`)`),
   'src/api/engine/backend.ts': () => find('src/api/engine/backend.ts', /\bunsupported\('([^']+)'\)/g),
   'src/engine/embedded/build/options.ts': () => Object.values(buildParameters),
   'src/engine/embedded/spec/unsupported.ts': containerOptions,
