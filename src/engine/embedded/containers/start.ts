@@ -15,6 +15,7 @@ import { bundleFileSteps } from './bundle-files.ts';
 import type { Container } from './container.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
+import { checkProcMounts, ensureDevDirectory } from './runtime-guards.ts';
 import { prepareSandbox } from './sandbox.ts';
 import { applyTmpfsModes } from './tmpfs-modes.ts';
 
@@ -145,8 +146,10 @@ async function run(
   if (!isTaskContainer(container.record)) await context.files.perform(await bundleFileSteps(context, container.record));
   await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
+  await ensureDevDirectory(container.bundle, container.record.image.layers);
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
+  await checkProcMounts(outcome.pid, container.record);
   await applyTmpfsModes(outcome.pid, container.record.mounts);
   // The monitor has created the log file by now.
   await startLogRotation(context, container);

@@ -173,6 +173,8 @@ export function buildConfig(plan: ContainerPlan): OciConfig {
       ];
   const args = plan.initPath === undefined ? plan.args : [INIT_TARGET, '--', ...plan.args];
   const overridden = new Set(plan.mounts.map((mount) => mount.target));
+  // Without its own /dev underneath, symlinks in the image would decide where /dev/pts is mounted.
+  overridden.delete('/dev');
   const withoutOverridden = (mounts: readonly OciMount[]) =>
     mounts.filter(({ destination }) => !overridden.has(destination));
   // Mounts are sorted with parents first, so that a mount never hides an earlier one.

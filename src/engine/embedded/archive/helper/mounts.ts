@@ -52,6 +52,8 @@ export function checkWrite(
   path: string,
   isDirectory: boolean,
 ): void {
+  // A copy can outlast a restart of the container, and runc would follow a new symlink at /dev to the host.
+  if (path === '/dev' && !isDirectory) throw embeddedError('container-path-mounted', { path });
   const replaced = points.find((point) =>
     isDirectory ? point.path === path && !point.isDirectory : isWithin(point.path, path),
   );
