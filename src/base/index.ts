@@ -7,6 +7,7 @@ export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/tim
 export { type WaitOutcome, waitUntil } from './async/wait.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';
 export { type Cancel, type Clock, type Instant, type Stopwatch, type Timers, wallTime } from './clock.ts';
+export { sanitizeLine, sanitizeText } from './control-characters.ts';
 export {
   AssertionFailed,
   assert,

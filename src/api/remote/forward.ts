@@ -1,17 +1,20 @@
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { messageOf, RucheError } from '../../base/index.ts';
+import { messageOf, RucheError, sanitizeText } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { FrameAligner, failureFrame, isMultiplexed } from '../http/raw-stream.ts';
-import type { ApiResponse } from '../http/response.ts';
+import { type ApiResponse, json } from '../http/response.ts';
 import type { ApiPorts } from '../ports.ts';
 import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
 
 /** The size limit for a response that is not a stream. */
 const MAX_DOCUMENT_BYTES = 8 * 1024 * 1024;
+
+/** The size limit for an error response. */
+const MAX_ERROR_BYTES = 64 * 1024;
 
 /** Workers are not trusted. They must not see the client's credentials, redirect it, or set its cookies. */
 const FORWARDED_HEADERS = /^(content-(type|length)|x-docker-container-path-stat|sec-websocket-(key|version|accept))$/;
@@ -54,6 +57,7 @@ export async function forward(
     signal.addEventListener('abort', close);
     const response = await send(tunnel, exchange, upgradeBody);
     const { statusCode: status = 500 } = response;
+    if (status < 200 && (status !== 101 || upgradeBody === undefined)) throw new Error(`it sent the status ${status}`);
     const headers = pickHeaders(response.headers);
     if (!SAFE_CONTENT_TYPE.test(headers['content-type'] ?? '')) headers['content-type'] = 'application/octet-stream';
 
@@ -81,6 +85,7 @@ export async function forward(
     }
     const body = await readBody(response);
     close();
+    if (status >= 400) return json({ message: errorMessage(body) }, status);
     return { kind: 'bytes', status, headers, body };
   } catch (error) {
     close();
@@ -133,6 +138,17 @@ async function readBody(response: AsyncIterable<Buffer>): Promise<Buffer> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
+}
+
+/** Returns the message of a node's error response without control characters, because clients print it. */
+function errorMessage(body: Buffer): string {
+  const text = body.toString('utf8', 0, MAX_ERROR_BYTES);
+  try {
+    const message: unknown = JSON.parse(text)?.message;
+    return sanitizeText(typeof message === 'string' ? message : text);
+  } catch {
+    return sanitizeText(text); // The response is plain text, which clients print as it is.
+  }
 }
 
 /** Passes a body on. A failure is reported inside the stream if its format allows that, and aborts it otherwise. */

@@ -1,4 +1,5 @@
 import type { TSchema } from 'typebox';
+import { sanitizeText } from '../../base/index.ts';
 import { rpcError } from '../errors.ts';
 import { type Codec, nothing, packed } from './codec.ts';
 import {
@@ -13,7 +14,6 @@ import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
 import { streamMethod } from './method.ts';
 import type { RecordDecoder } from './record-codec.ts';
 import { identifier, object } from './schema.ts';
-import { sanitizeText } from './untrusted-text.ts';
 
 /** An item on a stream that represents an agent connection: a message or, at the end, the close reason. */
 export type Envelope<Message extends object> = Message | { readonly closed: string };

@@ -142,3 +142,13 @@ test.each(cases.map((field) => [field.path, field] as const))('rejects or saniti
     else expect(received?.find((string) => string.includes('marker'))).toMatch(allowed);
   }
 });
+
+test.each([
+  ['description.description.TLSInfo.CertIssuerSubject', ['A', 'A==', 'AAA', 'AAAA=']],
+  ['description.description.TLSInfo.CertIssuerPublicKey', ['A', 'AA=']],
+  ['statuses.statuses[].status.Timestamp', ['2026-01-02T03:04:05,5Z', `2026-01-02T03:04:05.${'1'.repeat(100)}Z`]],
+])('rejects values of %s that API clients may be unable to decode', (name, values) => {
+  const field = cases.find(({ path }) => path === `agent.session ${name}`);
+  if (field === undefined) throw new Error(`there is no field ${name}`);
+  for (const value of values) expect(receivedStrings(field.codec, field.withText(value)), value).toBeUndefined();
+});

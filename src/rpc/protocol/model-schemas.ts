@@ -54,6 +54,8 @@ const MAX_PORT = 65_535;
 const MAX_RANGES = 1024;
 /** A node reports at most 100 port conflicts. */
 const MAX_PORT_CONFLICTS = 1024;
+/** The length of a timestamp with nanoseconds and an offset. */
+const MAX_TIMESTAMP_CHARACTERS = 35;
 
 export const nodeId = identifier<NodeId>();
 export const taskId = identifier<TaskId>();
@@ -64,7 +66,10 @@ export const serviceId = string<ServiceId>();
 const containerId = matching<ContainerId>('a container ID', /^(\w[\w.-]{0,127})?$/);
 
 /** API clients reject a whole response if one timestamp in it is invalid. */
-export const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
+export const timestamp = formatted(
+  'an RFC 3339 timestamp',
+  (value) => value.length <= MAX_TIMESTAMP_CHARACTERS && !value.includes(',') && parseTimestamp(value) !== undefined,
+);
 export const ipAddress = formatted('an IP address', (value) => parseAddress(value) !== undefined);
 const cidr = formatted('an address in CIDR notation', isCidr);
 const ipAddressAndPort = formatted('an IP address and a port', (value) => {
@@ -72,7 +77,8 @@ const ipAddressAndPort = formatted('an IP address and a port', (value) => {
   return parseAddress(ipv6 ?? ipv4 ?? '') !== undefined && Number(port) <= MAX_PORT;
 });
 const port = { ...count, maximum: MAX_PORT };
-const base64 = matching('base64', /^[A-Za-z0-9+/]*={0,2}$/);
+/** Go clients decode these fields, and they reject a whole list of nodes if the padding of one is wrong. */
+const base64 = matching('base64', /^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/);
 /** Other nodes pass these keys to their kernels. */
 const tunnelKeys = list(
   object({ Slot: oneOf(0, 1), PublicKey: formatted('a WireGuard public key', isTunnelPublicKey) }),

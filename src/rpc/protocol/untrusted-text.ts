@@ -2,6 +2,7 @@
 // an ID or an address, must have an exact format. Text from the host, such as an error or a label, may contain anything
 // on an honest node too. Rejecting it would cut that node off, so it is sanitized instead.
 import { type TSchema, Unsafe } from 'typebox';
+import { sanitizeLine, sanitizeText } from '../../base/index.ts';
 import { isRecord } from './schema.ts';
 
 /** Limits human-readable text such as error messages. Agents truncate theirs to far less. */
@@ -10,19 +11,12 @@ export const MAX_TEXT_CHARACTERS = 16_384;
 /** The longest DNS name. */
 const MAX_HOSTNAME_CHARACTERS = 253;
 
-/** Characters that control a terminal or change the direction of the text after them. */
-const CONTROL_CHARACTERS = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
-/** The same, except for tabs and line endings. A lone carriage return would overwrite its line. */
-const CONTROL_CHARACTERS_IN_TEXT = /(?![\t\n]|\r\n)[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 /** Characters that a shell could interpret, and a leading hyphen, which would start an option. */
 const UNSAFE_IN_HOSTNAME = /^-|[^\p{L}\p{N}_.-]/gu;
 
-/** Replaces control characters with spaces, and keeps tabs and line endings. */
-export const sanitizeText = (text: string): string => text.replace(CONTROL_CHARACTERS_IN_TEXT, ' ');
-
 const sanitizers = {
   text: sanitizeText,
-  line: (text: string) => text.replace(CONTROL_CHARACTERS, ' '),
+  line: sanitizeLine,
   hostname: (text: string) => text.slice(0, MAX_HOSTNAME_CHARACTERS).replace(UNSAFE_IN_HOSTNAME, '_'),
 };
 
