@@ -24,7 +24,7 @@ export function registerAudit(program: Command): void {
     .option('--user <name>', 'Show only this user')
     .option('--action <action>', 'Show only this action, such as service.update, secret, exec or login')
     .option('--object <prefix>', 'Show only objects whose name starts with this text')
-    .option('--result <result>', 'Show only this result: success, failure or denied')
+    .option('--result <result>', 'Show only this result: success, failure, denied or started')
     .option('--node <node>', 'Show the records of one node, which can be a worker')
     .option('-n, --limit <count>', 'Number of newest records to show', '100')
     .option('--json', 'Print each record as a line of JSON')

@@ -91,7 +91,7 @@ export class AuditLog {
   async #write(): Promise<void> {
     const { succeeded, failed } = this.#files;
     for (const [file, records] of Map.groupBy(this.#queue.splice(0), ({ Result }) =>
-      Result === 'success' ? succeeded : failed,
+      Result === 'success' || Result === 'started' ? succeeded : failed,
     )) {
       try {
         await file.append(records.map((record) => JSON.stringify(record)));

@@ -1,5 +1,7 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type AccessApi, PASSWORD, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { empty } from '../http/response.ts';
+import { SLOW_UPLOAD_MS } from './middleware.ts';
 
 let api: AccessApi;
 beforeAll(async () => {
@@ -97,6 +99,27 @@ test("records every access to a container's files, with the whole path", async (
     ...Array(2).fill({ Object: 'solo', ObjectID: 'solo' }),
     { Details: { container: 'solo' } },
   ]);
+});
+
+test('records an upload that has not ended', async () => {
+  const [started, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const handle = async () => {
+    started.resolve();
+    await mayEnd.promise;
+    return empty();
+  };
+  const slow = await startAccessApi((route) => (route.path.endsWith('/archive') ? { ...route, handle } : route));
+  onTestFinished(() => slow.stop());
+  const eve = await slow.user('eve', { Role: 'operator', Stack: 'shop' });
+  const recordsOfEve = async () => (await slow.root('GET', '/ruche/v1/audit?user=eve')).Records;
+  const upload = slow.send(eve, 'PUT', '/containers/shop_web.1/archive?path=/etc');
+  await started.promise;
+  slow.clock.advance(SLOW_UPLOAD_MS);
+  const whileOpen = await recordsOfEve();
+  mayEnd.resolve();
+  await upload;
+  expect(whileOpen).toMatchObject([{ Result: 'started', Details: { path: '/etc' } }]);
+  expect(await recordsOfEve()).toMatchObject([{ Result: 'started' }, { Result: 'success' }]);
 });
 
 test('records all grants in an unambiguous form', async () => {

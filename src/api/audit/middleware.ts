@@ -9,7 +9,7 @@ import { wallTime } from '../access/identity.ts';
 import { readObject } from '../http/body.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
-import type { ApiResponse } from '../http/response.ts';
+import { type ApiResponse, empty } from '../http/response.ts';
 import type { RouteInfo } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { detailsOf, MAX_VALUE_LENGTH } from './details.ts';
@@ -18,6 +18,8 @@ import type { AuditRecord } from './schemas.ts';
 
 /** The limit for the values of a denied request, which anyone can send. */
 const MAX_DENIED_VALUE_LENGTH = 256;
+/** An upload into a container that has not ended after this time gets a record of its start. */
+export const SLOW_UPLOAD_MS = 2_000;
 
 const connections: Readonly<Partial<Record<Caller['kind'], string>>> = {
   unix: 'socket',
@@ -33,24 +35,37 @@ export function auditRequests(ports: ApiPorts, audit: AuditLog): Middleware {
     const { caller, route } = exchange;
     // The manager that forwards a request records it, because only that manager knows the user.
     if (caller.kind === 'node') return next();
+    // An upload changes files as it arrives, and its client decides when the response starts.
+    const isUpload = route.method === 'PUT' && route.path === '/containers/{id}/archive';
+    const recordStart = () => {
+      const isAuthenticated = caller.kind !== 'https' || exchange.identity !== undefined;
+      if (isAuthenticated) audit.record({ ...recordOf(ports, exchange, empty(100)), Result: 'started' });
+    };
+    const cancel = isUpload ? ports.clock.after(SLOW_UPLOAD_MS, recordStart) : undefined;
     const response = await next();
+    cancel?.();
     const { denial, identity } = exchange;
     if (!isSensitive(route) && denial === undefined) return response;
 
-    const view = ports.swarm.manager()?.view();
-    const record: AuditRecord = {
-      Time: new Date(wallTime(ports)).toISOString(),
-      ...describeCaller(view, exchange),
-      ...describeRequest(view, exchange, response),
-      Result: denial ? 'denied' : response.status < 400 ? 'success' : 'failure',
-      Status: response.status,
-      ...(denial && { Reason: shorten(denial.reason) }),
-    };
+    const record = recordOf(ports, exchange, response);
     const isAnonymous = identity === undefined && (caller.kind === 'https' || denial !== undefined);
     // Tools poll `GET /swarm`, which is recorded because it can return the join tokens.
     if (isAnonymous || denial?.stage === 'authentication' || route.path === '/swarm') audit.aggregate(record);
     else audit.record(record);
     return response;
+  };
+}
+
+function recordOf(ports: ApiPorts, exchange: Exchange, response: ApiResponse): AuditRecord {
+  const { denial } = exchange;
+  const view = ports.swarm.manager()?.view();
+  return {
+    Time: new Date(wallTime(ports)).toISOString(),
+    ...describeCaller(view, exchange),
+    ...describeRequest(view, exchange, response),
+    Result: denial ? 'denied' : response.status < 400 ? 'success' : 'failure',
+    Status: response.status,
+    ...(denial && { Reason: shorten(denial.reason) }),
   };
 }
 

@@ -3,7 +3,7 @@ import * as Type from 'typebox';
 const text = (description: string) => Type.String({ description });
 const optional = (description: string) => Type.Optional(text(description));
 
-export const auditResults = ['success', 'failure', 'denied'] as const;
+export const auditResults = ['success', 'failure', 'denied', 'started'] as const;
 
 const recordSchema = Type.Object(
   {
