@@ -1,44 +1,28 @@
 import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
-import { isUnlistedRejection } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
-import type { Manager, NewCertificate } from '../../manager/index.ts';
+import type { Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
-import {
-  agentTransport,
-  certificateRenew,
-  nodeRole,
-  type Peers,
-  type RemoteManager,
-  rpcError,
-} from '../../rpc/index.ts';
+import type { RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
-import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
-import { diskCheck } from '../conditions/disk-check.ts';
-import { ConditionMonitor } from '../conditions/monitor.ts';
-import { PeerReport } from '../conditions/peer-report.ts';
 import type { MemberContext } from '../context.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
-import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
-import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
 import { nodeError } from '../errors.ts';
 import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
-import { nodeAuthorizer } from '../identity/peer-authorization.ts';
-import { openPeers } from '../identity/peers.ts';
-import { fetchImage, serveImages } from '../images/image-exchange.ts';
-import { ImageSearch } from '../images/image-search.ts';
-import { UsageExchange } from '../usage/exchange.ts';
-import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
-import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
+import type { UsageExchange } from '../usage/exchange.ts';
+import type { UsageReading } from '../usage/sampler.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
-import { identifyManager, isTokenOf } from './join.ts';
-import { KnownManagers, managerAddress } from './known-managers.ts';
+import { requestRenewal } from './certificate-requests.ts';
+import { isTokenOf } from './join.ts';
 import { ManagerComponent } from './manager-component.ts';
+import { MemberConnections } from './member-connections.ts';
 import type { Member } from './member-file.ts';
+import { MemberImages } from './member-images.ts';
+import { MemberMonitors } from './member-monitors.ts';
 import { applyConfiguration, dataPathOf, withInternal } from './node-description.ts';
 import { RoleReconciler } from './role-reconciler.ts';
 import { resign, resignViaPeers } from './role-requests.ts';
@@ -91,26 +75,20 @@ export interface MemberReport {
 const REJOIN_TIMEOUT_MS = 15_000;
 
 /**
- * A running swarm member: its agent, its peer connections and, on a manager, the manager component. It applies role
- * changes and renews its certificate automatically.
+ * A running swarm member. It starts and stops the member's parts in order, and passes the cluster's updates to them. The
+ * parts are the agent, the connections, the image exchange, the monitors, the certificate renewer and the role
+ * reconciler, which runs the manager component.
  */
 export class ActiveMember {
   readonly #options: ActiveMemberOptions;
   readonly #identity: NodeIdentity;
-  readonly #knownManagers: KnownManagers;
-  readonly #peers: Peers;
-  readonly #transport: AgentTransport;
+  readonly #connections: MemberConnections;
   readonly #renewer: CertificateRenewer;
   readonly #roles: RoleReconciler<ManagerComponent>;
-  readonly #search: ImageSearch;
-  readonly #sampler: UsageSampler;
-  readonly #conditions: ConditionMonitor;
-  readonly #peerReport: PeerReport;
-  readonly usage: UsageExchange;
-  readonly #reconnectBackoff = new ReconnectBackoff();
+  readonly #images: MemberImages;
+  readonly #monitors: MemberMonitors;
   #member: Member;
   #agent: Agent | undefined;
-  #disk: NodeDisk | undefined;
   /** The latest desired role and issuer from the cluster, for the certificate renewer. */
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
@@ -121,41 +99,30 @@ export class ActiveMember {
 
   private constructor(options: ActiveMemberOptions, identity: NodeIdentity) {
     const { context, member } = options;
-    const { clock, wall, random } = context;
     this.#options = options;
     this.#identity = identity;
     this.#member = member;
     this.#hasBeenWorker = member.role === 'worker';
-    this.#knownManagers = new KnownManagers(member.nodeId, member.managers, random);
-    this.#peers = openPeers(context, {
-      nodeId: member.nodeId,
-      identity: () => identity.identity(),
-      roots: () => identity.roots(),
-      authorize: nodeAuthorizer(() => this.#authorizationState(), identity.certificateInfo.clusterId, wall),
-      catchUp: async () => await this.#component?.syncStore(),
-      addressOf: (nodeId) =>
-        managerAddress(
-          this.manager?.view().get('node', nodeId),
-          this.#knownManagers.addressOf(nodeId),
-          this.#component?.isCurrent === true,
-        ),
+    const connections = new MemberConnections({
+      context,
+      identity,
+      member: () => this.#member,
+      component: () => this.#component,
+      persist: (change) => this.#persist(change),
     });
-    this.#transport = new AgentTransport({
-      local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
-      remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#knownManagers.next() }),
-      hasOthers: () => this.#knownManagers.hasOthers,
-    });
+    const { peers, knownManagers } = connections;
+    this.#connections = connections;
     this.#renewer = new CertificateRenewer({
       ...context,
       identity,
-      requestCertificate: (request) => this.#requestCertificate(request),
+      requestCertificate: (request) => requestRenewal(connections, member.nodeId, identity, request),
     });
     this.#roles = new RoleReconciler({
       context,
       directory: options.directory,
       identity,
-      peers: this.#peers,
-      knownManagers: this.#knownManagers,
+      peers,
+      knownManagers,
       member: () => this.#member,
       persist: (change) => this.#persist(change),
       startManager: (start) =>
@@ -163,40 +130,26 @@ export class ActiveMember {
           ...start,
           directory: options.directory,
           identity,
-          peers: this.#peers,
+          peers,
           persist: (change) => this.#persist(change),
           onCommit: options.onCommit,
-          onForbidden: (by) => this.#reconnectTo(by),
+          onForbidden: (by) => {
+            if (!this.#isStopping) connections.reconnectTo(by);
+          },
         }),
       // Retry a renewal that failed because there was no leader.
       onCurrent: () => this.#component && this.#renewer.check(),
       onDemoted: () => this.#desiredCertificate && this.#renewer.setDesired(...this.#desiredCertificate),
     });
-    registerManagerHandlers(this.#peers, context, () => this.manager);
-    serveApiTunnels(this.#peers, member.nodeId, options.onTunnel);
-    const searchOptions = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
-    this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
-    serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
-    serveNeededImages(this.#peers, () => this.manager);
-    this.#sampler = new UsageSampler({
-      ...context,
-      containers: () => this.#agent?.runningContainers() ?? [],
-      disks: () => this.#disk?.monitor.report.usage.values() ?? [],
-    });
-    this.usage = new UsageExchange({
-      clock,
-      nodeId: member.nodeId,
-      peers: this.#peers,
-      history: this.#sampler.history,
-      manager: () => this.manager,
-    });
-    this.#conditions = new ConditionMonitor({ ...context, onChange: () => this.#agent?.checkDescription() });
-    this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
+    registerManagerHandlers(peers, context, () => this.manager);
+    serveApiTunnels(peers, member.nodeId, options.onTunnel);
+    this.#images = new MemberImages(context, member.nodeId, connections);
+    this.#monitors = new MemberMonitors({ context, nodeId: member.nodeId, connections, agent: () => this.#agent });
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
-      peers: this.#peers,
-      others: () => this.#knownManagers.rotated(),
-      manager: () => this.#authoritativeManager,
+      peers,
+      others: () => knownManagers.rotated(),
+      manager: () => connections.authoritativeManager,
     };
     context.node.useAttachments?.(createAttachmentClient({ ...context, ...others, nodeId: member.nodeId }));
   }
@@ -212,16 +165,12 @@ export class ActiveMember {
     try {
       await active.#roles.start(bootstrap);
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
-      const disk = await startNodeDisk(context, {
-        isNeeded: (references) => active.#isImageNeeded(references),
-        onChange: () => active.#agent?.checkDescription(),
-      });
-      active.#disk = disk;
+      const disk = await active.#monitors.watchDisk((references) => active.#images.isNeeded(references));
       const agent = createAgent({
         ...agentOptions,
         nodeId: member.nodeId,
         address: member.usesObservedAddress === true ? undefined : member.advertiseHost,
-        transport: active.#transport,
+        transport: active.#connections.transport,
         extendDescription: (described) => {
           const { tlsInfo: TLSInfo } = active.#identity;
           const description = { ...applyConfiguration(context.configuration, described), ...(TLSInfo && { TLSInfo }) };
@@ -232,18 +181,12 @@ export class ActiveMember {
             dataPath: dataPathOf(advertiseHost, dataPathHost),
             network: context.node.network,
             diskPressure: disk.monitor.report.pressure,
-            conditions: active.#conditions.conditions,
-            unreachablePeers: active.#peerReport.current,
+            conditions: active.#monitors.conditions,
+            unreachablePeers: active.#monitors.unreachablePeers,
           });
         },
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
-        fetchImage: (reference, signal) =>
-          fetchImage(
-            { ...context, ...context.node, nodeId: member.nodeId, peers: active.#peers, search: active.#search },
-            active.#knownManagers.rotated(),
-            reference,
-            signal,
-          ),
+        fetchImage: (reference, signal) => active.#images.fetch(reference, signal),
         onSession: () => {
           active.#hasConnected = true;
           onSession();
@@ -257,19 +200,23 @@ export class ActiveMember {
       });
       await agent.start();
       active.#agent = agent;
-      active.#watchConditions(agent);
+      active.#monitors.watchConditions(agent);
     } catch (error) {
       await active.#stopControlPlane();
       await active.#disconnect();
       throw error;
     }
     active.#renewer.check();
-    void active.#sampler.run();
+    active.#monitors.startSampling();
     return active;
   }
 
   get member(): Member {
     return this.#member;
+  }
+
+  get usage(): UsageExchange {
+    return this.#monitors.usage;
   }
 
   /** Whether the agent has had a session with a manager since this member started. */
@@ -309,7 +256,7 @@ export class ActiveMember {
 
   /** The most recently reported list of all managers. */
   get managers(): readonly RemoteManager[] {
-    return this.#knownManagers.all;
+    return this.#connections.knownManagers.all;
   }
 
   /** The longest time that a task on this node may take to stop, in milliseconds. */
@@ -318,8 +265,8 @@ export class ActiveMember {
   }
 
   get health(): OwnHealth {
-    const diskPressure = this.#disk?.monitor.report.pressure;
-    return { nodeId: this.#member.nodeId, conditions: this.#conditions.conditions, diskPressure };
+    const diskPressure = this.#monitors.diskReport?.pressure;
+    return { nodeId: this.#member.nodeId, conditions: this.#monitors.conditions, diskPressure };
   }
 
   report(): MemberReport {
@@ -333,8 +280,8 @@ export class ActiveMember {
       isCurrent: this.#component?.isCurrent === true,
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
-      disk: this.#disk?.monitor.report,
-      readUsage: () => this.#sampler.read(),
+      disk: this.#monitors.diskReport,
+      readUsage: () => this.#monitors.readUsage(),
     };
   }
 
@@ -348,16 +295,16 @@ export class ActiveMember {
       yield* this.#agent.logs(taskId, options, signal);
     else if (sessionOwner === undefined || sessionOwner === this.#member.nodeId)
       yield* manager.dispatcher.taskLogs(nodeId, taskId, options, signal);
-    else yield* remoteTaskLogs(this.#peers, sessionOwner, { nodeId, taskId, options }, signal);
+    else yield* remoteTaskLogs(this.#connections.peers, sessionOwner, { nodeId, taskId, options }, signal);
   }
 
   /** Connects this manager to the API of another node. */
   openTunnel(node: Node, signal: AbortSignal): Promise<Duplex> {
-    return openApiTunnel(this.#peers, this.#member.nodeId, node, signal);
+    return openApiTunnel(this.#connections.peers, this.#member.nodeId, node, signal);
   }
 
   openViewerTunnel(manager: NodeId, signal: AbortSignal): Promise<Duplex> {
-    return openViewerTunnel(this.#peers, manager, signal);
+    return openViewerTunnel(this.#connections.peers, manager, signal);
   }
 
   /** Reports whether this node is cut off from all managers and the join token belongs to its own swarm. */
@@ -368,10 +315,7 @@ export class ActiveMember {
   /** Explains why the agent has no session, and what to do if that will not change. Undefined if it has one. */
   get connectionError(): string | undefined {
     const problem = this.#agent?.sessionProblem;
-    if (problem === undefined) return undefined;
-    return isUnlistedRejection(problem)
-      ? nodeError('certificate-replaced', { role: this.#member.role }).message
-      : `this node is not connected to a manager: ${problem}`;
+    return problem === undefined ? undefined : this.#connections.explainSessionProblem(problem);
   }
 
   get #hasSession(): boolean {
@@ -384,20 +328,9 @@ export class ActiveMember {
    * swarm no longer accepts this identity.
    */
   async rejoin(address: string, signal: AbortSignal): Promise<void> {
-    const { context } = this.#options;
-    const found = await identifyManager(address, this.#identity, context, signal);
-    const managers = [found, ...this.#knownManagers.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
-    this.#knownManagers.update(managers);
-    this.#component?.setManagers(managers);
-    await this.#persist({ managers });
-    this.#knownManagers.prefer(found.nodeId);
-    this.#transport.redirect('this node was given a new manager address');
-    // After any other failure, the agent may still get a session in time.
-    const [probe] = await Promise.allSettled([this.#peers.call(found.nodeId, nodeRole, undefined, { signal })]);
-    if (probe.status === 'rejected' && isUnlistedRejection(messageOf(probe.reason)))
-      throw nodeError('certificate-replaced', { role: this.#member.role });
+    await this.#connections.useManagerAt(address, signal);
     const outcome = await waitUntil({
-      clock: context.clock,
+      clock: this.#options.context.clock,
       timeoutMs: REJOIN_TIMEOUT_MS,
       signal,
       condition: () => this.#hasSession || this.#isRemoved,
@@ -434,31 +367,17 @@ export class ActiveMember {
     await this.#disconnect();
   }
 
-  #watchConditions(agent: Agent): void {
-    const { node, configuration } = this.#options.context;
-    const own = [configuration.stateDirectory, configuration.runDirectory];
-    this.#conditions.start([
-      ...(node.storage === undefined ? [] : [diskCheck({ own, engine: node.storage.directories })]),
-      engineCheck(node.engine),
-      ...runtimeChecks(node),
-      startsCheck(agent, this.#conditions),
-    ]);
-    this.#peerReport.start(() => agent.checkDescription());
-  }
-
   async #resign(): Promise<void> {
     const { context } = this.#options;
-    if (this.role !== 'manager' || !this.#knownManagers.hasOthers) return;
+    if (this.role !== 'manager' || !this.#connections.knownManagers.hasOthers) return;
     if (this.manager !== undefined) await resign(this.manager, context);
-    else await resignViaPeers(this.#peers, this.#knownManagers.others, context);
+    else await resignViaPeers(this.#connections.peers, this.#connections.knownManagers.others, context);
   }
 
   async #stopControlPlane(): Promise<void> {
     this.#isStopping = true;
     this.#renewer.stop();
-    this.#sampler.stop();
-    this.#conditions.stop();
-    this.#peerReport.stop();
+    this.#monitors.stopChecks();
     await this.#roles.stop();
   }
 
@@ -466,53 +385,12 @@ export class ActiveMember {
   async #disconnect(): Promise<void> {
     this.#options.context.node.useAttachments?.(undefined);
     const closed = this.#component?.closeListener();
-    this.#peers.close('this node is stopping');
-    await Promise.all([closed, this.#search.close(), this.#disk?.stop()]);
-  }
-
-  #isImageNeeded(references: readonly string[]): Promise<boolean> {
-    const managers = { local: this.#authoritativeManager, others: this.#knownManagers.rotated() };
-    return queryImageNeeded({ peers: this.#peers, ...managers }, references);
-  }
-
-  #workers(): readonly NodeId[] {
-    return [...(this.manager?.view().list('node') ?? [])]
-      .filter(({ Internal }) => Internal.Role === 'worker')
-      .map(({ ID }) => ID);
-  }
-
-  #authorizationState() {
-    if (this.#member.role === 'worker') return undefined;
-    // A manager that is starting with force-new-cluster must not accept any of the former managers.
-    const isCurrent = this.#component?.isCurrent ?? this.#member.forceNewCluster === true;
-    return { store: this.manager?.view(), isCurrent, isInExpiryGrace: this.#component?.isInExpiryGrace === true };
+    this.#connections.peers.close('this node is stopping');
+    await Promise.all([closed, this.#images.close(), this.#monitors.stopWatchingDisk()]);
   }
 
   get #component(): ManagerComponent | undefined {
     return this.#roles.component;
-  }
-
-  /** The local manager, unless its state is stale and there are other managers to use. */
-  get #authoritativeManager(): Manager | undefined {
-    return this.#component?.isCurrent === true || !this.#knownManagers.hasOthers ? this.manager : undefined;
-  }
-
-  async #requestCertificate(request: string): Promise<NewCertificate> {
-    const localManager = this.#authoritativeManager;
-    if (localManager !== undefined) {
-      const renewed = await localManager.certificates.renew(
-        this.#member.nodeId,
-        request,
-        this.#identity.certificateInfo,
-      );
-      // The new certificate replaces the Raft connections. A manager that does not know it yet would have to catch up
-      // before it accepts them, which is impossible if the quorum depends on those connections.
-      await localManager.waitForOtherManagers();
-      return renewed;
-    }
-    const target = this.#knownManagers.next();
-    if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
-    return this.#peers.call(target, certificateRenew, { request });
   }
 
   #handleIdentityChange(isRenewed: boolean): void {
@@ -524,9 +402,7 @@ export class ActiveMember {
       return;
     }
     this.manager?.certificates.recordSeen(this.#identity.certificateInfo);
-    // Start new sessions, because a session begins with the node description, which names the issuer.
-    this.#peers.renew();
-    this.#transport.reopen('this node has a new certificate');
+    this.#connections.useNewCertificate();
     this.#roles.reconcile();
   }
 
@@ -534,7 +410,7 @@ export class ActiveMember {
     if (this.#isStopping) return;
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);
-    if (this.#knownManagers.update(managers)) {
+    if (this.#connections.knownManagers.update(managers)) {
       this.#component?.setManagers(managers);
       this.#persist({ managers }).catch(warn('failed to persist the manager list'));
     }
@@ -551,17 +427,6 @@ export class ActiveMember {
     if (role === 'manager' || this.#component === undefined) this.#renewer.setDesired(...this.#desiredCertificate);
     this.#roles.setDesired(role, epoch);
     this.#onClusterUpdate?.();
-  }
-
-  /**
-   * Moves the agent's session to a manager that no longer accepts this node as a manager. That manager may have forced
-   * a new cluster while this node and others continue the old one. The session then delivers the new role, and the
-   * agent follows the later epoch.
-   */
-  #reconnectTo(manager: NodeId): void {
-    if (this.#isStopping || !this.#reconnectBackoff.tryAttempt(this.#options.context.clock.now())) return;
-    this.#knownManagers.prefer(manager);
-    this.#transport.redirect('another manager does not recognize this node as a manager');
   }
 
   #persist(change: Partial<Member>): Promise<void> {

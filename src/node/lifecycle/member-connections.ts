@@ -1,0 +1,126 @@
+import { messageOf } from '../../base/index.ts';
+import { isUnlistedRejection } from '../../ca/index.ts';
+import type { Manager } from '../../manager/index.ts';
+import type { NodeId } from '../../model/index.ts';
+import { agentTransport, nodeRole, type Peers } from '../../rpc/index.ts';
+import type { MemberContext } from '../context.ts';
+import { nodeError } from '../errors.ts';
+import type { NodeIdentity } from '../identity/node-identity.ts';
+import { nodeAuthorizer } from '../identity/peer-authorization.ts';
+import { openPeers } from '../identity/peers.ts';
+import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
+import { identifyManager } from './join.ts';
+import { KnownManagers, managerAddress } from './known-managers.ts';
+import type { ManagerComponent } from './manager-component.ts';
+import type { Member } from './member-file.ts';
+
+export interface MemberConnectionsOptions {
+  readonly context: MemberContext;
+  readonly identity: NodeIdentity;
+  readonly member: () => Member;
+  /** Returns the manager component, while this node runs one. */
+  readonly component: () => ManagerComponent | undefined;
+  readonly persist: (change: Partial<Member>) => Promise<void>;
+}
+
+/** A member's connections to other nodes. It decides which peers are accepted, and which manager the agent uses. */
+export class MemberConnections {
+  readonly knownManagers: KnownManagers;
+  readonly peers: Peers;
+  readonly transport: AgentTransport;
+  readonly #options: MemberConnectionsOptions;
+  readonly #reconnectBackoff = new ReconnectBackoff();
+
+  constructor(options: MemberConnectionsOptions) {
+    const { context, identity, component } = options;
+    const { clock, wall, random } = context;
+    const member = options.member();
+    this.#options = options;
+    this.knownManagers = new KnownManagers(member.nodeId, member.managers, random);
+    this.peers = openPeers(context, {
+      nodeId: member.nodeId,
+      identity: () => identity.identity(),
+      roots: () => identity.roots(),
+      authorize: nodeAuthorizer(() => this.#authorizationState(), identity.certificateInfo.clusterId, wall),
+      catchUp: async () => await component()?.syncStore(),
+      addressOf: (nodeId) =>
+        managerAddress(
+          this.manager?.view().get('node', nodeId),
+          this.knownManagers.addressOf(nodeId),
+          component()?.isCurrent === true,
+        ),
+    });
+    this.transport = new AgentTransport({
+      local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
+      remote: agentTransport({ peers: this.peers, clock, random, manager: () => this.knownManagers.next() }),
+      hasOthers: () => this.knownManagers.hasOthers,
+    });
+  }
+
+  /** The local manager, while this node runs one. */
+  get manager(): Manager | undefined {
+    return this.#options.component()?.manager;
+  }
+
+  /** The local manager, unless its state is stale and there are other managers to use. */
+  get authoritativeManager(): Manager | undefined {
+    const isCurrent = this.#options.component()?.isCurrent === true;
+    return isCurrent || !this.knownManagers.hasOthers ? this.manager : undefined;
+  }
+
+  /**
+   * Records the manager at an address and directs the agent to it, without waiting for a session. Rejects if no manager
+   * of this swarm is there, or with `certificate-replaced` if the swarm no longer accepts this identity.
+   */
+  async useManagerAt(address: string, signal: AbortSignal): Promise<void> {
+    const { context, identity, component, persist } = this.#options;
+    const found = await identifyManager(address, identity, context, signal);
+    const managers = [found, ...this.knownManagers.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
+    this.knownManagers.update(managers);
+    component()?.setManagers(managers);
+    await persist({ managers });
+    this.knownManagers.prefer(found.nodeId);
+    this.transport.redirect('this node was given a new manager address');
+    // After any other failure, the agent may still get a session in time.
+    const [probe] = await Promise.allSettled([this.peers.call(found.nodeId, nodeRole, undefined, { signal })]);
+    const replaced = probe.status === 'rejected' ? this.#asReplacedCertificate(messageOf(probe.reason)) : undefined;
+    if (replaced !== undefined) throw replaced;
+  }
+
+  /** Explains to the user why the agent has no session, and what to do if that will not change. */
+  explainSessionProblem(problem: string): string {
+    return this.#asReplacedCertificate(problem)?.message ?? `this node is not connected to a manager: ${problem}`;
+  }
+
+  /**
+   * Moves the agent's session to a manager that no longer accepts this node as a manager. That manager may have forced
+   * a new cluster while this node and others continue the old one. The session then delivers the new role, and the
+   * agent follows the later epoch.
+   */
+  reconnectTo(manager: NodeId): void {
+    if (!this.#reconnectBackoff.tryAttempt(this.#options.context.clock.now())) return;
+    this.knownManagers.prefer(manager);
+    this.transport.redirect('another manager does not recognize this node as a manager');
+  }
+
+  /** Starts new sessions, because a session begins with the node description, which names the certificate's issuer. */
+  useNewCertificate(): void {
+    this.peers.renew();
+    this.transport.reopen('this node has a new certificate');
+  }
+
+  /** A manager that rejects a connection sends only text. This is the one place that classifies it. */
+  #asReplacedCertificate(rejection: string): Error | undefined {
+    if (!isUnlistedRejection(rejection)) return undefined;
+    return nodeError('certificate-replaced', { role: this.#options.member().role });
+  }
+
+  #authorizationState() {
+    const member = this.#options.member();
+    if (member.role === 'worker') return undefined;
+    const component = this.#options.component();
+    // A manager that is starting with force-new-cluster must not accept any of the former managers.
+    const isCurrent = component?.isCurrent ?? member.forceNewCluster === true;
+    return { store: this.manager?.view(), isCurrent, isInExpiryGrace: component?.isInExpiryGrace === true };
+  }
+}

@@ -1,0 +1,100 @@
+import type { Agent } from '../../agent/index.ts';
+import type { NodeId } from '../../model/index.ts';
+import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
+import { diskCheck } from '../conditions/disk-check.ts';
+import { ConditionMonitor } from '../conditions/monitor.ts';
+import { PeerReport } from '../conditions/peer-report.ts';
+import type { MemberContext } from '../context.ts';
+import type { DiskReport } from '../disk/disk-monitor.ts';
+import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
+import { UsageExchange } from '../usage/exchange.ts';
+import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
+import type { MemberConnections } from './member-connections.ts';
+
+export interface MemberMonitorsOptions {
+  readonly context: MemberContext;
+  readonly nodeId: NodeId;
+  readonly connections: MemberConnections;
+  /** Returns the agent, once it has started. */
+  readonly agent: () => Agent | undefined;
+}
+
+/** Watches a member's own node: its disks, its conditions, the peers that it cannot reach and its resource usage. */
+export class MemberMonitors {
+  readonly usage: UsageExchange;
+  readonly #options: MemberMonitorsOptions;
+  readonly #sampler: UsageSampler;
+  readonly #conditions: ConditionMonitor;
+  readonly #peerReport: PeerReport;
+  #disk: NodeDisk | undefined;
+
+  constructor(options: MemberMonitorsOptions) {
+    const { context, nodeId, connections, agent } = options;
+    const { clock } = context;
+    this.#options = options;
+    this.#sampler = new UsageSampler({
+      ...context,
+      containers: () => agent()?.runningContainers() ?? [],
+      disks: () => this.diskReport?.usage.values() ?? [],
+    });
+    this.usage = new UsageExchange({
+      clock,
+      nodeId,
+      peers: connections.peers,
+      history: this.#sampler.history,
+      manager: () => connections.manager,
+    });
+    this.#conditions = new ConditionMonitor({ ...context, onChange: () => agent()?.checkDescription() });
+    this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
+  }
+
+  get diskReport(): DiskReport | undefined {
+    return this.#disk?.monitor.report;
+  }
+
+  get conditions(): ConditionMonitor['conditions'] {
+    return this.#conditions.conditions;
+  }
+
+  get unreachablePeers(): PeerReport['current'] {
+    return this.#peerReport.current;
+  }
+
+  readUsage(): Promise<UsageReading> {
+    return this.#sampler.read();
+  }
+
+  /** Call this before the agent starts, because the agent's first description of the node includes the disk pressure. */
+  async watchDisk(isImageNeeded: (references: readonly string[]) => Promise<boolean>): Promise<NodeDisk> {
+    const { context, agent } = this.#options;
+    this.#disk = await startNodeDisk(context, { isNeeded: isImageNeeded, onChange: () => agent()?.checkDescription() });
+    return this.#disk;
+  }
+
+  watchConditions(agent: Agent): void {
+    const { node, configuration } = this.#options.context;
+    const own = [configuration.stateDirectory, configuration.runDirectory];
+    this.#conditions.start([
+      ...(node.storage === undefined ? [] : [diskCheck({ own, engine: node.storage.directories })]),
+      engineCheck(node.engine),
+      ...runtimeChecks(node),
+      startsCheck(agent, this.#conditions),
+    ]);
+    this.#peerReport.start(() => agent.checkDescription());
+  }
+
+  startSampling(): void {
+    void this.#sampler.run();
+  }
+
+  /** Stops everything except the disk monitor, which runs until the tasks have stopped. */
+  stopChecks(): void {
+    this.#sampler.stop();
+    this.#conditions.stop();
+    this.#peerReport.stop();
+  }
+
+  async stopWatchingDisk(): Promise<void> {
+    await this.#disk?.stop();
+  }
+}
