@@ -30,7 +30,7 @@ export { hostPaths, labHostAddress, RETAINED_IMAGES_DIRECTORY } from './plan/nam
 export { parseGroups } from './plan/partition.ts';
 export { SIMULATED_LABEL } from './plan/simulated.ts';
 export { checkPrerequisites } from './prerequisites.ts';
-export { killContainers, powerOff } from './processes.ts';
+export { powerOff } from './processes.ts';
 export { fetchPoolStatuses, POOL_COMMAND } from './simulated/launch.ts';
 export { type PoolStatus, runPool } from './simulated/pool.ts';
 export { findLab, listLabs, watchLab } from './state.ts';

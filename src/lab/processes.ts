@@ -1,25 +1,23 @@
-import { type Dirent, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import { open, readdir, realpath } from 'node:fs/promises';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ownerName } from '../node/index.ts';
+import { containerPids, ownerName, tryRemoveContainerCgroups } from '../node/index.ts';
 import {
-  errorCode,
   findHelperProcesses,
   helperProgram,
+  ignoreMissing,
   killNow,
   releaseHelper,
   startHelperProcess,
+  tryKillAll,
   waitUntilReady,
 } from '../os/index.ts';
 import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { hostNamespace, hostPaths, labDirectory, labRecordFile } from './plan/names.ts';
 
-const CGROUPS = '/sys/fs/cgroup';
-/** Killed processes are not children of this process, so their exit is detected by polling. */
+/** Daemons are not children of this process, so their exit is detected by polling. */
 const POLL_MS = 10;
-const MAX_ATTEMPTS = 1_000;
 /** Allows 35 s, because a daemon may take up to 30 s to shut down. */
 const MAX_STOP_ATTEMPTS = 3_500;
 
@@ -41,27 +39,10 @@ export async function ownerPrefixes(lab: Lab, hosts: readonly Host[]): Promise<s
  */
 export async function powerOff(lab: Lab, hosts: readonly Host[]): Promise<void> {
   const namespaces = hosts.map((host) => hostNamespace(lab, host));
-  await killAll(await ownerPrefixes(lab, hosts), namespaces);
-}
-
-/** Kills the containers and monitors of the stopped daemon with this prefix, and removes their cgroups. */
-export async function killContainers(owner: string): Promise<void> {
-  await killAll([owner], []);
-  await removeCgroups([owner]);
-}
-
-async function killAll(owners: readonly string[], namespaces: readonly string[]): Promise<void> {
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const found = [
-      ...(await pidsInNamespaces(namespaces)),
-      ...pidsInCgroups(owners, '-monitors'),
-      ...pidsInCgroups(owners, ''),
-    ];
-    for (const pid of found) killNow(pid);
-    if (found.length === 0) return;
-    await delay(POLL_MS);
-  }
-  throw labError('lab-command-failed', { command: 'kill', reason: 'lab processes are still running after SIGKILL' });
+  const owners = await ownerPrefixes(lab, hosts);
+  const areGone = await tryKillAll(async () => [...(await pidsInNamespaces(namespaces)), ...containerPids(owners)]);
+  if (!areGone)
+    throw labError('lab-command-failed', { command: 'kill', reason: 'lab processes are still running after SIGKILL' });
 }
 
 /** Stops a host's daemon with SIGTERM, as an init system would, and waits for it to exit. */
@@ -123,56 +104,8 @@ async function pidsInNamespaces(names: readonly string[]): Promise<number[]> {
   return pids.filter((pid) => networks.has(networkOf(pid))).map(Number);
 }
 
-/** Returns the PIDs of the processes in the cgroups of the daemons with these prefixes. */
-function pidsInCgroups(owners: readonly string[], suffix: string): number[] {
-  return findCgroups(owners, [suffix]).flatMap(pidsInCgroupTree);
-}
-
-function pidsInCgroupTree(directory: string): number[] {
-  const text = ignoreMissing(() => readFileSync(join(directory, 'cgroup.procs'), 'utf8')) ?? '';
-  const own = text
-    .split('\n')
-    .map(Number)
-    .filter((pid) => pid > 0);
-  return [...own, ...subdirectories(directory).flatMap(pidsInCgroupTree)];
-}
-
 /** Removes the cgroups of daemons whose processes have exited. */
 export async function removeCgroups(owners: readonly string[]): Promise<void> {
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const remaining = findCgroups(owners, ['', '-monitors']);
-    if (remaining.length === 0) return;
-    if (attempt > 0) await delay(POLL_MS);
-    for (const directory of remaining) removeCgroup(directory);
-  }
-  throw labError('lab-command-failed', { command: 'rmdir', reason: "the lab's cgroups are still in use" });
-}
-
-/** Ignores EBUSY, because a killed process may remain in its cgroup briefly. */
-function removeCgroup(directory: string): void {
-  for (const child of subdirectories(directory)) removeCgroup(child);
-  ignoreMissing(() => rmdirSync(directory), ['EBUSY']);
-}
-
-/** Searches every hierarchy. cgroup v1 has several, and cgroup v2 has one. */
-function findCgroups(owners: readonly string[], suffixes: readonly string[]): string[] {
-  const names = new Set(owners.flatMap((owner) => suffixes.map((suffix) => `${owner}${suffix}`)));
-  return [CGROUPS, ...subdirectories(CGROUPS)].flatMap((hierarchy) =>
-    subdirectories(hierarchy).filter((directory) => names.has(directory.slice(hierarchy.length + 1))),
-  );
-}
-
-function subdirectories(directory: string): string[] {
-  const entries: Dirent[] = ignoreMissing(() => readdirSync(directory, { withFileTypes: true })) ?? [];
-  return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
-}
-
-/** Runs an operation on a process or cgroup. Returns `undefined` if it no longer exists. */
-function ignoreMissing<T>(operation: () => T, extraIgnoredCodes: readonly string[] = []): T | undefined {
-  try {
-    return operation();
-  } catch (error) {
-    if (['ENOENT', 'ESRCH', 'ENODEV', ...extraIgnoredCodes].includes(String(errorCode(error)))) return undefined;
-    throw error;
-  }
+  if (!(await tryRemoveContainerCgroups(owners)))
+    throw labError('lab-command-failed', { command: 'rmdir', reason: "the lab's cgroups are still in use" });
 }

@@ -26,6 +26,7 @@ export { SwarmNode } from './lifecycle/swarm-node.ts';
 export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
 export { localContainers } from './runtime/container-ports.ts';
 export { openDocker } from './runtime/docker/docker.ts';
+export { containerPids, tryRemoveContainerCgroups } from './runtime/embedded/container-cgroups.ts';
 export { openEmbedded, ownerName, stopEmbeddedContainers } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';

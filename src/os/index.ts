@@ -4,6 +4,7 @@
  * - This is the only package that imports `node:child_process` or starts worker threads.
  */
 export { readBoot } from './boot.ts';
+export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
 export { replaceFile, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
 export {

@@ -18,6 +18,11 @@ export const provisionError = defineErrors({
     kind: 'unavailable',
     message: ({ reasons }: { reasons: readonly string[] }) => reasons.join('\n'),
   },
+  'containers-survived-kill': {
+    kind: 'unavailable',
+    message: ({ cgroup }: { cgroup: string }) =>
+      `the cgroup ${cgroup} is still in use after its containers were killed; try again, or reboot the machine`,
+  },
   'condition-not-reached': {
     kind: 'unavailable',
     message: ({ failure, reason, advice }: { failure: string; reason: string; advice: string }) =>

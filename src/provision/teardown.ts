@@ -1,10 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import type { Clock } from '../base/index.ts';
-import { killContainers } from '../lab/index.ts';
 import { Firewall, HostLock, isOwnNamespace, LINK_PREFIX, type RunWithInput, tableName } from '../network/index.ts';
-import { forwardingMarkerPath, lockState, ownerName } from '../node/index.ts';
-import { execOutput, ifExists } from '../os/index.ts';
+import { containerPids, forwardingMarkerPath, lockState, ownerName, tryRemoveContainerCgroups } from '../node/index.ts';
+import { execOutput, ifExists, tryKillAll } from '../os/index.ts';
+import { provisionError } from './errors.ts';
 
 const DEFAULT_RUN_DIRECTORY = '/run/ruche';
 
@@ -41,6 +41,11 @@ export async function tearDown(
   } finally {
     await unlock();
   }
+}
+
+async function killContainers(owner: string): Promise<void> {
+  const areGone = (await tryKillAll(() => containerPids([owner]))) && (await tryRemoveContainerCgroups([owner]));
+  if (!areGone) throw provisionError('containers-survived-kill', { cgroup: owner });
 }
 
 async function removeNetworks(owner: string, markerPath: string, clock: Clock): Promise<void> {

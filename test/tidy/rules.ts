@@ -66,7 +66,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'migrate',
     'provision',
   ],
-  provision: ['base', 'model', 'os', 'network', 'api', 'client', 'diagnostics', 'node', 'lab'],
+  provision: ['base', 'model', 'os', 'network', 'api', 'client', 'diagnostics', 'node'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 
