@@ -1,10 +1,10 @@
+import { FrameParser } from '../../src/base/index.ts';
 import { Client, type Json } from '../lifecycle/client.ts';
 import type { StartDaemon } from './daemons.ts';
 import type { Host } from './hosts.ts';
 import { type Cluster, type ClusterOptions, IMAGE, type Service } from './system.ts';
 
 const NETWORK = 'compare';
-const FRAME_HEADER_BYTES = 8;
 
 interface NodeView {
   readonly ID: string;
@@ -151,13 +151,7 @@ function addresses({ address }: Host): Json {
   return { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: address };
 }
 
-/** Joins the payloads of a multiplexed log stream. The last four bytes of each frame header are the payload's length. */
+/** Joins the payloads of a multiplexed log stream. */
 function demultiplex(stream: Buffer): string {
-  const payloads: Buffer[] = [];
-  for (let offset = 0; offset < stream.length; ) {
-    const start = offset + FRAME_HEADER_BYTES;
-    offset = start + stream.readUInt32BE(start - 4);
-    payloads.push(stream.subarray(start, offset));
-  }
-  return Buffer.concat(payloads).toString();
+  return Buffer.concat([...new FrameParser().push(stream)].map(({ payload }) => payload)).toString();
 }

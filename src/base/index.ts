@@ -31,3 +31,4 @@ export {
 export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
 export { IdMap } from './id-map.ts';
 export type { Random } from './random.ts';
+export { FRAME_HEADER_BYTES, FrameParser, frameStreams, readFrameHeader } from './stream-frames.ts';

@@ -1,29 +1,26 @@
-/** Stream IDs in a multiplexed response. Clients report a `systemError` frame as an error from the daemon. */
-const streamNumber = { stdin: 0, stdout: 1, stderr: 2, systemError: 3 } as const;
-
-const HEADER_BYTES = 8;
+import { FRAME_HEADER_BYTES, frameStreams, readFrameHeader } from '../../base/index.ts';
 
 /** A line of log output. `prefix` precedes `bytes` in the same frame, and contains only ASCII characters. */
 export interface PrefixedLine {
-  readonly stream: keyof typeof streamNumber;
+  readonly stream: keyof typeof frameStreams;
   readonly prefix: string;
   readonly bytes: Uint8Array;
 }
 
 /** Encodes one frame of Docker's multiplexed stream: `| u8 stream | 0 0 0 | u32 big-endian length | bytes |`. */
-export function frame(stream: keyof typeof streamNumber, bytes: Uint8Array): Buffer {
+export function frame(stream: keyof typeof frameStreams, bytes: Uint8Array): Buffer {
   return encodeLines([{ stream, prefix: '', bytes }], false);
 }
 
 /** Encodes lines into one buffer, as one frame each. With `isRaw`, it leaves out the frame headers. */
 export function encodeLines(lines: readonly PrefixedLine[], isRaw: boolean): Buffer {
-  const headerBytes = isRaw ? 0 : HEADER_BYTES;
+  const headerBytes = isRaw ? 0 : FRAME_HEADER_BYTES;
   const size = lines.reduce((sum, { prefix, bytes }) => sum + headerBytes + prefix.length + bytes.length, 0);
   const encoded = Buffer.allocUnsafe(size);
   let offset = 0;
   for (const { stream, prefix, bytes } of lines) {
     if (!isRaw) {
-      offset = encoded.writeUInt32BE(streamNumber[stream] << 24, offset);
+      offset = encoded.writeUInt32BE(frameStreams[stream] << 24, offset);
       offset = encoded.writeUInt32BE(prefix.length + bytes.length, offset);
     }
     if (prefix !== '') offset += encoded.write(prefix, offset, 'latin1');
@@ -56,7 +53,7 @@ export class FrameAligner {
   #withheld: Buffer[] = [];
   #withheldBytes = 0;
   /** The length at which the withheld bytes have to be examined again. */
-  #neededBytes = HEADER_BYTES;
+  #neededBytes = FRAME_HEADER_BYTES;
 
   get isAtBoundary(): boolean {
     return this.#withheldBytes === 0;
@@ -69,9 +66,12 @@ export class FrameAligner {
     if (this.#withheldBytes < this.#neededBytes) return Buffer.alloc(0);
     const bytes = Buffer.concat(this.#withheld);
     let end = 0;
-    for (this.#neededBytes = HEADER_BYTES; end + HEADER_BYTES <= bytes.length; ) {
-      const frameBytes = HEADER_BYTES + bytes.readUInt32BE(end + 4);
+    let incompleteLength = 0;
+    this.#neededBytes = FRAME_HEADER_BYTES;
+    for (let next = readFrameHeader(bytes); next !== undefined; next = readFrameHeader(bytes, end)) {
+      const frameBytes = FRAME_HEADER_BYTES + next.length;
       if (end + frameBytes > bytes.length) {
+        incompleteLength = next.length;
         this.#neededBytes = Math.min(frameBytes, MAX_FRAME_BYTES);
         break;
       }
@@ -83,12 +83,12 @@ export class FrameAligner {
       return bytes.subarray(0, end);
     }
     // The part that has arrived becomes a frame of its own, and the remainder gets a new header.
-    const arrivedBytes = rest.length - HEADER_BYTES;
-    const header = Buffer.from(rest.subarray(0, HEADER_BYTES));
-    header.writeUInt32BE(rest.readUInt32BE(4) - arrivedBytes, 4);
+    const arrivedBytes = rest.length - FRAME_HEADER_BYTES;
+    const header = Buffer.from(rest.subarray(0, FRAME_HEADER_BYTES));
+    header.writeUInt32BE(incompleteLength - arrivedBytes, 4);
     rest.writeUInt32BE(arrivedBytes, 4);
     this.#withhold(header);
-    this.#neededBytes = HEADER_BYTES;
+    this.#neededBytes = FRAME_HEADER_BYTES;
     return bytes;
   }
 

@@ -1,17 +1,14 @@
-import type { RucheError } from '../../base/index.ts';
+import { FrameParser, frameStreams, type RucheError } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
 import type { ContainerLogBatch, ContainerLogRecord } from '../interface/container.ts';
 
-/**
- * The output of a container without a TTY is multiplexed into frames, one per line or partial line:
- *
- * `| u8 stream | 0 0 0 | u32 big-endian length | payload |`
+/*
+ * The output of a container without a TTY is multiplexed into frames, one per line or partial line.
  *
  * With `timestamps`, each payload starts with an RFC 3339 time with nanoseconds and a space. With a TTY, the output is
  * not framed. Each line then starts with a timestamp, as does each further chunk of a line that exceeds the engine's
  * buffer. With `details`, the line's attributes and another space follow each timestamp.
  */
-const HEADER_BYTES = 8;
 
 /** The engine splits lines at 16 KiB. Log drivers that use larger chunks also stay far below this limit. */
 const MAX_FRAME_BYTES = 16 * 1024 * 1024;
@@ -31,31 +28,24 @@ export async function* framedRecords(
   chunks: AsyncIterable<Uint8Array>,
   hasDetails = false,
 ): AsyncGenerator<ContainerLogBatch> {
-  let buffered: Buffer = Buffer.alloc(0);
+  const parser = new FrameParser(({ stream, length }) => {
+    if (stream > frameStreams.systemError || length > MAX_FRAME_BYTES) throw malformed(address, 'invalid frame header');
+  });
   for await (const chunk of chunks) {
-    buffered = buffered.length === 0 ? Buffer.from(chunk) : Buffer.concat([buffered, chunk]);
     const batch: ContainerLogRecord[] = [];
-    let offset = 0;
     try {
-      while (buffered.length - offset >= HEADER_BYTES) {
-        const streamType = buffered[offset];
-        const length = buffered.readUInt32BE(offset + 4);
-        if (streamType === undefined || streamType > 3 || length > MAX_FRAME_BYTES)
-          throw malformed(address, 'invalid frame header');
-        const end = offset + HEADER_BYTES + length;
-        if (end > buffered.length) break;
-        const bytes = buffered.subarray(offset + HEADER_BYTES, end);
-        offset = end;
-        if (streamType === 3) throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
-        batch.push(parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes, hasDetails));
+      for (const { stream, payload } of parser.push(Buffer.from(chunk))) {
+        const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+        if (stream === frameStreams.systemError)
+          throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
+        batch.push(parseRecord(address, stream === frameStreams.stderr ? 'stderr' : 'stdout', bytes, hasDetails));
       }
     } finally {
       // The records before an error frame are delivered first.
       if (batch.length > 0) yield batch;
     }
-    buffered = buffered.subarray(offset);
   }
-  if (buffered.length > 0) throw malformed(address, 'the stream ends in the middle of a frame');
+  if (!parser.isAtBoundary) throw malformed(address, 'the stream ends in the middle of a frame');
 }
 
 /** Parses the log stream of a container with a TTY that was requested with timestamps. All records are stdout. */
