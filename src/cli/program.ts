@@ -25,35 +25,48 @@ import { version } from './version.ts';
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
 export function createProgram(): Command {
   const program = createRoot();
+  // A heading applies to the commands that are registered after it.
+  program.commandsGroup('Set up a cluster:');
+  registerCluster(program);
+  registerDaemon(program);
+  registerMembership(program);
 
+  program.commandsGroup('Work with services:');
+  registerExec(program);
+  registerPortForward(program);
+  registerImage(program);
+
+  program.commandsGroup('Monitor and troubleshoot:');
+  registerStatus(program);
+  registerTop(program);
+  registerExplain(program);
+  registerDoctor(program);
+  registerNetwork(program);
+
+  program.commandsGroup('Control access:');
+  registerEndpoint(program);
+  registerLogin(program);
+  registerUser(program);
+  registerToken(program);
+  registerSso(program);
+  registerAudit(program);
+
+  program.commandsGroup('Back up and migrate:');
+  registerBackup(program);
+  registerMigrate(program);
+
+  program.commandsGroup('Other commands:');
+  registerLab(program);
+  registerCompletion(program);
+  registerDialStdio(program);
   program
     .command('version')
     .description('Print the Ruche, API and Node.js versions')
     .action(() => {
       process.stdout.write(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
     });
-  registerDaemon(program);
-  registerCluster(program);
-  registerMembership(program);
-  registerEndpoint(program);
-  registerLogin(program);
-  registerUser(program);
-  registerToken(program);
-  registerSso(program);
-  registerExec(program);
-  registerPortForward(program);
-  registerAudit(program);
-  registerBackup(program);
-  registerMigrate(program);
-  registerDoctor(program);
-  registerStatus(program);
-  registerTop(program);
-  registerExplain(program);
-  registerImage(program);
-  registerLab(program);
-  registerNetwork(program);
-  registerCompletion(program);
-  registerDialStdio(program);
+  program.helpCommand(true);
+
   addExamples(program);
   return program;
 }

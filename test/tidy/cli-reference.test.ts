@@ -14,13 +14,29 @@ and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) 
 
 test('docs/reference/cli.md matches the command definitions', async () => {
   const commands = leafCommands(createProgram());
-  const index = commands.map((command) => {
-    const name = fullName(command);
-    return [`[\`${name}\`](#${name.replaceAll(' ', '-')})`, toMarkdown(command.description())];
-  });
-  const blocks = [INTRODUCTION, table(['Command', 'Description'], index), ...commands.flatMap(section)];
+  const index = [...Map.groupBy(commands, topicOf)].flatMap(([topic, members]) => [
+    `**${topic}**`,
+    table(['Command', 'Description'], members.map(indexRow)),
+  ]);
+  const blocks = [INTRODUCTION, ...index, ...commands.flatMap(section)];
   await expect(`${blocks.join('\n\n')}\n`).toMatchFileSnapshot('../../docs/reference/cli.md');
 });
+
+test('the help lists every command under a topic', () => {
+  const help = createProgram().helpInformation();
+  expect(help).toMatch(/^Monitor and troubleshoot:\n {2}status /m);
+  expect(help).not.toMatch(/^Commands:/m);
+});
+
+/** Returns the heading under which `ruche --help` lists a command or its parent. */
+function topicOf(command: Command): string {
+  return command.parent?.parent ? topicOf(command.parent) : command.helpGroup().replace(/:$/, '');
+}
+
+function indexRow(command: Command): string[] {
+  const name = fullName(command);
+  return [`[\`${name}\`](#${name.replaceAll(' ', '-')})`, toMarkdown(command.description())];
+}
 
 /** Returns the commands that can be run, without the groups that only contain other commands. */
 function leafCommands(command: Command): Command[] {
