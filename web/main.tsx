@@ -6,7 +6,7 @@ import { Route, Router, Switch, useLocation } from 'wouter';
 import { Boundary, Empty, Loading, NotFound, Notice, Page } from './components/basics.tsx';
 import { LabNotices } from './components/lab.tsx';
 import { queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
-import { followFeed, useCluster } from './data/cluster.ts';
+import { followCluster, useCluster } from './data/cluster.ts';
 import { clock } from './data/format.ts';
 import { denial, fetchSession, loginFromAddress } from './data/session.ts';
 import { restoreTheme } from './data/theme.ts';
@@ -75,7 +75,7 @@ function Shell({ user }: { user: UserInfo }) {
   const hasRole = user.Grants.length > 0;
   useEffect(() => {
     const stop = new AbortController();
-    if (hasRole) void followFeed(stop.signal);
+    if (hasRole) void followCluster(stop.signal);
     return () => stop.abort();
   }, [hasRole]);
   const isStale = isLoaded && (outage !== undefined || leader === undefined);

@@ -3,11 +3,12 @@ import { access, readFile, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { formatShellArgument, messageOf } from '../base/index.ts';
+import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { version } from './version.ts';
 
 interface PassphraseOption {
@@ -26,9 +27,8 @@ export function registerBackup(program: Command): void {
       "File with the passphrase to encrypt the backup, or - for stdin (default: use the swarm's unlock key)",
     )
     .action(async (file: string, options: PassphraseOption & ConnectionOptions) => {
-      if (existsSync(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
-      if (!existsSync(dirname(file)))
-        throw new Error(`the directory ${dirname(file)} does not exist; create it or choose another path`);
+      if (existsSync(file)) throw cliError('output-file-exists', { file });
+      if (!existsSync(dirname(file))) throw cliError('backup-directory-missing', { directory: dirname(file) });
       const daemon = await resolveDaemon(options);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, daemon, '/ruche/backup', { Passphrase });
@@ -98,20 +98,18 @@ export async function requireReadable(what: string, file: string): Promise<void>
     await access(file, constants.R_OK);
   } catch (cause) {
     const isMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
-    const problem = isMissing ? 'does not exist; check the path' : `cannot be read (${messageOf(cause)})`;
-    throw new Error(`the ${what} ${file} ${problem}`, { cause });
+    throw cliError(isMissing ? 'input-file-missing' : 'input-file-unreadable', { what, file, cause });
   }
-  if ((await stat(file)).isDirectory()) throw new Error(`the ${what} ${file} is a directory; specify a file`);
+  if ((await stat(file)).isDirectory()) throw cliError('input-file-is-directory', { what, file });
 }
 
 /** Reads the passphrase of `--passphrase-file`. Throws if it is missing or empty. */
 export async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
-  if (file === undefined)
-    throw new Error('--passphrase-file is required: specify a file with the passphrase or unlock key, or - for stdin');
+  if (file === undefined) throw cliError('passphrase-file-required');
   if (file !== '-') await requireReadable('passphrase file', file);
   const contents = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
   const passphrase = contents.replace(/\r?\n$/, '');
-  if (passphrase === '') throw new Error(`the passphrase in ${file} is empty`);
+  if (passphrase === '') throw cliError('passphrase-file-empty', { file });
   return passphrase;
 }
 

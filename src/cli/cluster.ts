@@ -3,6 +3,7 @@ import { messageOf } from '../base/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { collect } from './options.ts';
 import { printable } from './output.ts';
@@ -70,7 +71,7 @@ export function registerCluster(program: Command): void {
 
 async function create(targets: string[], { managers, ...flags }: CreateFlags): Promise<void> {
   if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
-    throw new Error(`--managers must be an odd number, and at most the number of machines (${targets.length})`);
+    throw cliError('manager-count-invalid', { machines: targets.length });
   const logIn = await prepareFirstLogin(flags);
   const options = {
     ...flags,
@@ -86,12 +87,13 @@ async function withSession(operation: (session: SshSession) => Promise<void>): P
   const elapsed = () => `[${process.uptime().toFixed(0).padStart(3)} s]`;
   const session = new SshSession((name, message) => stderr.write(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));
   const interrupted = Promise.withResolvers<never>();
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.reject(new Error('interrupted')));
+  for (const signal of ['SIGINT', 'SIGTERM'])
+    process.once(signal, () => interrupted.reject(cliError('cluster-command-interrupted')));
   try {
     await Promise.race([operation(session), interrupted.promise]);
   } catch (cause) {
     const lines = messageOf(cause).split(/\r*\n/).map(printable);
-    throw new Error(`${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`);
+    throw cliError('cluster-command-failed', { lines, cause });
   } finally {
     await session.close();
   }

@@ -3,6 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, dockerAddress } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
+import { cliError } from './errors.ts';
 
 export interface ConnectionOptions {
   readonly host?: string;
@@ -38,7 +39,7 @@ export async function resolveDaemon(options: ConnectionOptions, env = process.en
 export function registerDialStdio(program: Command): void {
   withConnection(program.command('dial-stdio', { hidden: true })).action(async (options: ConnectionOptions) => {
     const path = await resolveDaemon(options);
-    if (typeof path !== 'string') throw new Error('the SSH host selects a remote daemon; add a socket path to the URL');
+    if (typeof path !== 'string') throw cliError('dial-stdio-remote');
     await pipeline(process.stdin.pipe(connect({ path, allowHalfOpen: true })), process.stdout, { end: false });
     process.stdin.destroy();
   });

@@ -3,6 +3,7 @@ import { callApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, formatFindings } from '../diagnostics/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
+import { cliError } from './errors.ts';
 
 /** Registers `ruche doctor`, which exits with status 1 if the host lacks a prerequisite. */
 export function registerDoctor(program: Command): void {
@@ -31,8 +32,7 @@ export function registerNetwork(program: Command): void {
     .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
     .option('--json', 'Print the results as JSON')
     .action(async (options: ConnectionOptions & { json?: true }) => {
-      if (process.getuid?.() !== 0)
-        throw new Error("inspecting this node's networks requires root; run: sudo ruche network doctor");
+      if (process.getuid?.() !== 0) throw cliError('network-doctor-needs-root');
       const findings = [...(await checkNetworks()), engineRestartFinding(await engineInfo(options))];
       process.stdout.write(`${options.json ? JSON.stringify(findings, undefined, 2) : formatFindings(findings)}\n`);
       if (findings.some(({ state }) => state === 'missing')) process.exitCode = 1;

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { callApi, type DaemonAddress, demultiplex, fetchApi, upgradeApi } from '../client/index.ts';
 import { errorCode } from '../os/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { pickContainer } from './tasks.ts';
 
@@ -40,7 +41,7 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   const { stdin, stdout, stderr } = process;
   const { interactive = true, tty = Boolean(stdin.isTTY && stdout.isTTY), env = [] } = flags;
   const command = words[0] === '--' ? words.slice(1) : words;
-  if (command[0]?.startsWith('-')) throw new Error(`put options such as ${command[0]} before the service name`);
+  if (command[0]?.startsWith('-')) throw cliError('exec-option-misplaced', { option: command[0] });
   const daemon = await resolveDaemon(flags);
   const container = await pickContainer(daemon, name);
   if (tty && stderr.isTTY && container !== name) stderr.write(`Using task ${container}\n`);
@@ -58,7 +59,7 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
   await runAttached(daemon, Id, terminal, interactive);
   const { ExitCode, Running } = await fetchApi<{ ExitCode: number; Running: boolean }>(daemon, `/exec/${Id}/json`);
-  if (Running) throw new Error('the session ended while the command was still running');
+  if (Running) throw cliError('exec-session-ended');
   process.exitCode = ExitCode;
 }
 

@@ -1,7 +1,8 @@
 import type { Command } from 'commander';
 import type { Explanation, NodePlacement, Problem } from '../api/index.ts';
-import { callApi, type DaemonAddress } from '../client/index.ts';
+import { callApi, type DaemonAddress, responseError } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { paint, plural, printable } from './output.ts';
 
 export type FullExplanation = Explanation & { readonly Nodes: readonly NodePlacement[] };
@@ -40,18 +41,22 @@ export function registerExplain(program: Command): void {
  * `.` and `..`, which would change the request path.
  */
 export async function fetchExplanation(daemon: DaemonAddress, name: string): Promise<FullExplanation> {
-  if (/^\.{0,2}$/.test(name)) throw new Error(`${JSON.stringify(name)} is not a valid service name or task ID`);
+  if (/^\.{0,2}$/.test(name)) throw cliError('explain-name-invalid', { name });
   for (const kind of ['services', 'tasks']) {
     const path = `/ruche/v1/${kind}/${encodeURIComponent(name)}`;
     const explanation = await callApi(daemon, `${path}/explanation`);
     if (!explanation.ok && explanation.status === 404) continue;
-    if (!explanation.ok) throw new Error(explanation.message || `unexpected status ${explanation.status}`);
+    if (!explanation.ok)
+      throw responseError({
+        ...explanation,
+        message: explanation.message || `unexpected status ${explanation.status}`,
+      });
     const placement = await callApi(daemon, `${path}/placement`);
-    if (!placement.ok) throw new Error(placement.message);
+    if (!placement.ok) throw responseError(placement);
     // The casts follow the documented response formats.
     return { ...(explanation.body as Explanation), Nodes: placement.body as NodePlacement[] };
   }
-  throw new Error(`no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`);
+  throw cliError('explain-target-unknown', { name });
 }
 
 export function formatExplanation(explanation: FullExplanation, showsAll = false): string {

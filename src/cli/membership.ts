@@ -5,6 +5,7 @@ import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 
 interface CommonFlags extends ConnectionOptions {
@@ -86,8 +87,7 @@ async function init(flags: InitFlags): Promise<void> {
 async function join(managers: string[], flags: NodeFlags & { token?: string; tokenFile?: string }): Promise<void> {
   const { tokenFile: file } = flags;
   const token = file === undefined ? flags.token : await (file === '-' ? text(process.stdin) : readFile(file, 'utf8'));
-  if (!token)
-    throw new Error('--token or --token-file is required; to get a token, run on a manager: ruche join-token');
+  if (!token) throw cliError('token-flag-required');
   const daemon = await resolveDaemon(flags);
   const request = { ...nodeFields(flags), RemoteAddrs: managers, JoinToken: token.trim() };
   await change(daemon, 'Joining the swarm', '/swarm/join', request);

@@ -17,6 +17,7 @@ import { STACK_LABEL } from '../model/index.ts';
 import { prompt } from './access/prompt.ts';
 import { readPassphrase, requireReadable } from './backup.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { paint, plural, printable } from './output.ts';
 
@@ -78,8 +79,8 @@ export function registerMigrate(program: Command): void {
 }
 
 async function exportSwarm(file: string, flags: ExportFlags): Promise<void> {
-  if (existsSync(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
-  if (!existsSync(dirname(file))) throw new Error(`the directory ${dirname(file)} does not exist; create it first`);
+  if (existsSync(file)) throw cliError('output-file-exists', { file });
+  if (!existsSync(dirname(file))) throw cliError('export-directory-missing', { directory: dirname(file) });
   const passphrase = await readPassphrase(flags);
   const manager = dockerDaemon(flags);
   const inventory = await readInventory(manager);
@@ -91,7 +92,7 @@ async function exportSwarm(file: string, flags: ExportFlags): Promise<void> {
       !flags.yes &&
       !/^y/i.test(await prompt(question, '--yes to read the secrets through a temporary service, or --no-secrets'))
     )
-      throw new Error('nothing was exported; to export without the values of the secrets, add --no-secrets');
+      throw cliError('export-declined');
     const via = flags.via === undefined ? manager : dockerDaemon({ host: flags.via });
     secrets = await readSecrets({ manager, via, image: flags.image, signal: interruption(), progress });
   }
@@ -104,8 +105,7 @@ async function importFile(file: string, flags: ImportFlags): Promise<void> {
   const renames = new Map(
     flags.node?.map((pair) => {
       const [, from, to] = /^([^=]+)=([^=]+)$/.exec(pair) ?? [];
-      if (from === undefined || to === undefined)
-        throw new Error(`--node needs two hostnames as OLD=NEW, not "${pair}"`);
+      if (from === undefined || to === undefined) throw cliError('node-mapping-invalid', { pair });
       return [from, to];
     }),
   );
@@ -153,6 +153,6 @@ function dockerDaemon(flags: ConnectionOptions): DaemonAddress {
 function interruption(): AbortSignal {
   const controller = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
-    process.once(name, () => controller.abort(new Error('the command was interrupted')));
+    process.once(name, () => controller.abort(cliError('migrate-command-interrupted')));
   return controller.signal;
 }

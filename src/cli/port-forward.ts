@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { messageOf } from '../base/index.ts';
 import { fetchApi, upgradeApi } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { pickContainer } from './tasks.ts';
 
 interface ForwardFlags extends ConnectionOptions {
@@ -26,7 +27,7 @@ export function parsePorts(text: string): { readonly local: number; readonly rem
   const [, first, second] = /^(?:(\d*):)?(\d+)(?:\/tcp)?$/.exec(text) ?? [];
   const [local, remote] = [Number(first ?? second), Number(second)];
   if (local <= 65_535 && remote >= 1 && remote <= 65_535) return { local, remote };
-  throw new Error(`invalid ports "${text}"; use LOCAL:REMOTE with TCP ports from 1 to 65535, such as 8080:80`);
+  throw cliError('forward-ports-invalid', { text });
 }
 
 async function forwardPorts(name: string, words: readonly string[], flags: ForwardFlags): Promise<void> {
@@ -55,8 +56,7 @@ async function forwardPorts(name: string, words: readonly string[], flags: Forwa
       (client) => void relay(client, connect(remote)),
     );
     await once(server.listen(local, flags.address), 'listening').catch((cause: unknown) => {
-      const advice = `choose another local port, or use :${remote} for a free one`;
-      throw new Error(`cannot listen on port ${local} (${messageOf(cause)}); ${advice}`, { cause });
+      throw cliError('forward-listen-failed', { local, cause, remote });
     });
     const { address, port, family } = server.address() as AddressInfo; // Always an `AddressInfo` for TCP.
     const line = flags.json

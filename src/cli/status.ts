@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ClusterStatus } from '../api/index.ts';
-import { callApi } from '../client/index.ts';
+import { callApi, responseError } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, plural } from './output.ts';
 
@@ -24,7 +24,7 @@ export function registerStatus(program: Command): void {
     .option('--json', 'Print the status as JSON')
     .action(async (options: ConnectionOptions & { json?: true; all?: true }) => {
       const response = await callApi(await resolveDaemon(options), '/ruche/v1/status');
-      if (!response.ok) throw new Error(response.message);
+      if (!response.ok) throw responseError(response);
       const status = response.body as ClusterStatus;
       process.stdout.write(
         `${options.json ? JSON.stringify(status, undefined, 2) : formatStatus(status, options.all)}\n`,

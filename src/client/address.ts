@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
-import { messageOf } from '../base/index.ts';
 import { ifExists } from '../os/index.ts';
+import { clientError } from './errors.ts';
 
 /** Where a daemon listens: the path of a Unix socket, or a remote address. */
 export type DaemonAddress = string | RemoteAddress;
@@ -55,8 +55,7 @@ interface ContextMetadata {
 function contextAddress(directory: string, name: string): DaemonAddress {
   const id = createHash('sha256').update(name).digest('hex');
   const endpoint = readJson<ContextMetadata>(join(directory, 'contexts/meta', id, 'meta.json'))?.Endpoints?.docker;
-  if (endpoint?.Host === undefined)
-    throw new Error(`the docker context "${name}" does not exist; to list the contexts, run: docker context ls`);
+  if (endpoint?.Host === undefined) throw clientError('context-unknown', { name });
   const tls = readTls(join(directory, 'contexts/tls', id, 'docker'), endpoint.SkipTLSVerify !== true);
   return parseHost(endpoint.Host, tls.ca || tls.cert || endpoint.SkipTLSVerify ? tls : undefined);
 }
@@ -64,10 +63,10 @@ function contextAddress(directory: string, name: string): DaemonAddress {
 function parseHost(host: string, tls: RemoteAddress['tls']): DaemonAddress {
   if (/^unix:\/\/./.test(host)) return host.slice('unix://'.length);
   const url = URL.parse(host.includes('://') ? host : `tcp://${host}`);
-  if (url?.password) throw new Error('a daemon address cannot contain a password; use an SSH key or a certificate');
+  if (url?.password) throw clientError('daemon-address-has-password');
   if (url?.hostname && url.protocol === 'ssh:') return { url };
   if (!url?.hostname || url.protocol !== 'tcp:' || url.pathname.length > 1)
-    throw new Error(`invalid daemon address "${host}"; use unix:///PATH, tcp://HOST:PORT or ssh://USER@HOST`);
+    throw clientError('daemon-address-invalid', { host });
   url.port ||= tls === undefined ? '2375' : '2376';
   return { url, tls };
 }
@@ -82,6 +81,6 @@ function readJson<T>(file: string): T | undefined {
     const text = ifExists(() => readFileSync(file, 'utf8'))?.trim();
     return text ? JSON.parse(text) : undefined;
   } catch (cause) {
-    throw new Error(`cannot read ${file} (${messageOf(cause)}); repair it, or select a daemon with --host`, { cause });
+    throw clientError('docker-config-unreadable', { file, cause });
   }
 }

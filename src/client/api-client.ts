@@ -4,9 +4,11 @@ import { type ClientRequest, type IncomingMessage, type RequestOptions, request 
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { messageOf } from '../base/index.ts';
+import type { RucheError } from '../base/index.ts';
 import { type DaemonAddress, formatAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
+import { clientError } from './errors.ts';
+import type { StreamTransport } from './live/transport.ts';
 
 /** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
 const TIMEOUT_MS = 30_000;
@@ -36,7 +38,7 @@ export async function callApi(
 ): Promise<ApiResponse> {
   const options = { path, ...(signal && { signal }), ...(body !== undefined && postJson), ...(method && { method }) };
   const response = await send(daemon, options, (req) => {
-    const expire = () => req.destroy(new Error(`timed out after ${timeoutMs / 1000} s`));
+    const expire = () => req.destroy(clientError('daemon-request-timeout', { timeoutMs }));
     const timer = timeoutMs > 0 ? setTimeout(expire, timeoutMs).unref() : undefined;
     req.once('close', () => clearTimeout(timer));
     req.end(body === undefined ? undefined : JSON.stringify(body));
@@ -54,15 +56,26 @@ export async function callApi(
 /** Like `callApi`, but returns only the body, unvalidated, and rejects with the daemon's message on an error status. */
 export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?: ApiRequestOptions): Promise<T> {
   const response = await callApi(daemon, path, options);
-  if (!response.ok) throw new Error(response.message);
+  if (!response.ok) throw responseError(response);
   return response.body as T;
 }
 
-/** Sends a `GET` request without a deadline, and returns the response as a stream. Rejects like `fetchApi`. */
-export async function openStream(daemon: DaemonAddress, path: string, signal: AbortSignal): Promise<IncomingMessage> {
-  const response = await send(daemon, { path, signal }, (req) => void req.end());
-  if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
-  return response;
+/** Returns the transport for the feed and for logs. Its requests have no deadline, and they reject like `fetchApi`. */
+export function streamTransport(daemon: DaemonAddress): StreamTransport {
+  return {
+    async open(path, signal) {
+      const response = await send(daemon, { path, signal }, (req) => void req.end());
+      if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
+      return { contentType: response.headers['content-type'], chunks: response };
+    },
+    async whileActive(signal, read) {
+      try {
+        await read(signal);
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      }
+    },
+  };
 }
 
 /** Posts `body` as JSON and returns the raw stream that the connection switches to. Rejects like `fetchApi`. */
@@ -79,7 +92,7 @@ export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {
       { path, method: 'POST', headers },
       (req) => void req.on('upgrade', onUpgrade).end(JSON.stringify(body)),
     )
-      .then(async (declined) => reject(new Error(errorMessage(await text(declined)))))
+      .then(async (declined) => reject(rejectionOf(declined, await text(declined))))
       .catch(reject);
   });
 }
@@ -87,7 +100,7 @@ export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {
 /** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only when complete. */
 export async function downloadTo(file: string, daemon: DaemonAddress, path: string, body: unknown): Promise<void> {
   const response = await send(daemon, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
-  if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
+  if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
   const partial = `${file}.part`;
   try {
     await pipeline(response, createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }));
@@ -111,13 +124,13 @@ export async function uploadTo(daemon: DaemonAddress, path: string, archive: Asy
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
   const response = await send(daemon, options, (req) => pipeline(archive, req));
   const received = await text(response);
-  if (response.statusCode !== 200) throw new Error(errorMessage(received));
+  if (response.statusCode !== 200) throw rejectionOf(response, received);
   const lines = received
     .split('\n')
     .filter((line) => line.trim() !== '')
     .map((line) => JSON.parse(line) as ProgressLine);
   const failure = lines.find(({ errorDetail }) => errorDetail !== undefined)?.errorDetail;
-  if (failure !== undefined) throw new Error(failure.message);
+  if (failure !== undefined) throw clientError('daemon-stream-failed', { text: failure.message });
   return lines.map(({ stream = '' }) => stream).join('');
 }
 
@@ -134,12 +147,21 @@ function send(
   });
 }
 
-function unreachable(daemon: DaemonAddress, cause: unknown): Error {
+function unreachable(daemon: DaemonAddress, cause: unknown): RucheError {
   const isUnknownCa = cause instanceof Error && 'code' in cause && /^UNABLE_TO_|^SELF_SIGNED_/.test(String(cause.code));
-  const advice = isUnknownCa
-    ? 'if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint show" prints'
-    : 'check that it is running, or select another daemon with --host';
-  return new Error(`cannot reach the daemon at ${formatAddress(daemon)} (${messageOf(cause)}); ${advice}`, { cause });
+  return clientError(isUnknownCa ? 'daemon-ca-unknown' : 'daemon-unreachable', {
+    address: formatAddress(daemon),
+    cause,
+  });
+}
+
+/** Returns the `daemon-rejected` error for an error response. It has the daemon's message, and `params.status`. */
+export function responseError({ status, message }: { readonly status: number; readonly message: string }): RucheError {
+  return clientError('daemon-rejected', { status, text: message });
+}
+
+function rejectionOf({ statusCode = 0 }: IncomingMessage, body: string): RucheError {
+  return responseError({ status: statusCode, message: errorMessage(body) });
 }
 
 function errorMessage(received: string): string {

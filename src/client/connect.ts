@@ -5,6 +5,7 @@ import { connect as connectTls } from 'node:tls';
 import { formatShellArgument } from '../base/index.ts';
 import { type ChildProcess, describeExit, spawn, waitForExit } from '../os/index.ts';
 import type { DaemonAddress, RemoteAddress } from './address.ts';
+import { clientError } from './errors.ts';
 
 const agents = new WeakMap<RemoteAddress, Agent>();
 
@@ -57,7 +58,10 @@ class SshConnection extends Duplex {
     this.#child = child;
     child.stdout.on('data', (chunk) => this.push(chunk) || child.stdout.pause());
     waitForExit(child).then(
-      (exit) => (exit.code === 0 ? this.push(null) : this.destroy(new Error(describeExit(exit)))),
+      (exit) =>
+        exit.code === 0
+          ? this.push(null)
+          : this.destroy(clientError('ssh-connection-failed', { reason: describeExit(exit) })),
       (error: Error) => this.destroy(error),
     );
   }

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ifExists } from '../os/index.ts';
+import { clientError } from './errors.ts';
 
 /** It marks the contexts that a later login may replace. */
 const DESCRIPTION = 'Created by ruche login';
@@ -19,15 +20,14 @@ export class LoginContext {
    * @throws If the name is invalid, or belongs to a context that no login has created.
    */
   constructor(name: string, host: string, env = process.env) {
-    if (name === 'default' || !/^[a-zA-Z0-9][\w.+-]+$/.test(name))
-      throw new Error(`"${name}" is not a valid context name; choose another with --name`);
+    if (name === 'default' || !/^[a-zA-Z0-9][\w.+-]+$/.test(name)) throw clientError('context-name-invalid', { name });
     const contexts = join(env.DOCKER_CONFIG || join(homedir(), '.docker'), 'contexts');
     this.name = name;
     this.#host = host;
     this.#metaFile = join(contexts, 'meta', hash('sha256', name), 'meta.json');
     this.#tlsDirectory = join(contexts, 'tls', hash('sha256', name), 'docker');
     if (ifExists(() => readFileSync(this.#metaFile, 'utf8'))?.includes(DESCRIPTION) === false)
-      throw new Error(`the docker context "${name}" already exists; choose another name with --name`);
+      throw clientError('context-name-taken', { name });
   }
 
   /** Returns the CA that an earlier login has trusted, in PEM format. */

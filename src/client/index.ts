@@ -1,5 +1,16 @@
 /** A minimal client for the daemon's API over a Unix socket, TCP, TLS or SSH, used by the CLI and the lab. */
 export { type DaemonAddress, dockerAddress, formatAddress } from './address.ts';
-export { type ApiResponse, callApi, downloadTo, fetchApi, openStream, upgradeApi, uploadTo } from './api-client.ts';
+export {
+  type ApiResponse,
+  callApi,
+  downloadTo,
+  fetchApi,
+  responseError,
+  streamTransport,
+  upgradeApi,
+  uploadTo,
+} from './api-client.ts';
 export { LoginContext } from './context.ts';
 export { demultiplex } from './demultiplex.ts';
+export { followFeed } from './live/feed.ts';
+export { type LogLine, mergeLogLines, readLog } from './live/logs.ts';

@@ -1,9 +1,11 @@
 // An export has the encryption of a backup. Its content is a line with the format version, followed by the inventory as JSON.
+
 import { createReadStream } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { type Random, RucheError } from '../base/index.ts';
 import { encryptBackup, openBackup } from '../ca/index.ts';
 import { replaceFile } from '../os/index.ts';
+import { migrateError } from './errors.ts';
 import type { Inventory } from './inventory.ts';
 
 /** This line has its own frame, so damage to the rest is not mistaken for a wrong passphrase. */
@@ -36,11 +38,10 @@ const problems: Readonly<Record<string, string>> = {
 export async function readExport(file: string, passphrase: string): Promise<Inventory> {
   try {
     const content = await text((await openBackup(createReadStream(file), passphrase, 'export')).chunks);
-    if (!content.startsWith(VERSION_LINE))
-      throw new Error(`${file} has another format; import it with the version of Ruche that exported it`);
+    if (!content.startsWith(VERSION_LINE)) throw migrateError('export-format-unknown', { file });
     return JSON.parse(content.slice(VERSION_LINE.length));
   } catch (cause) {
     const problem = cause instanceof RucheError ? problems[cause.code] : undefined;
-    throw problem === undefined ? cause : new Error(`cannot read ${file}: ${problem}`, { cause });
+    throw problem === undefined ? cause : migrateError('export-unreadable', { file, problem, cause });
   }
 }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { NetworkSpec, Node, Service, ServiceSpec } from '../model/index.ts';
+import { migrateError } from './errors.ts';
 import { hostnameOf, type Inventory, type ListedNetwork, portableNetwork, type SourceNode } from './inventory.ts';
 import { type ImportOptions, planImport, type Target } from './plan.ts';
 
@@ -24,7 +25,7 @@ export async function importInventory(
   const { signal, progress, skip } = options;
   const target = await readTarget(daemon);
   const plan = planImport(source, target, options);
-  if (plan.problems.length > 0) throw new Error(['nothing was imported:', ...plan.problems].join('\n  - '));
+  if (plan.problems.length > 0) throw migrateError('import-blocked', { problems: plan.problems });
   for (const warning of plan.warnings) progress(`warning: ${warning}`);
   const context = { daemon, target, signal, progress };
   try {
@@ -52,19 +53,13 @@ export async function importInventory(
     }
     required(rejections.filter(Boolean).join('\n'));
   } catch (cause) {
-    throw new Error(
-      `the import is incomplete: ${messageOf(signal.reason ?? cause)}\nRun the command again to continue.`,
-      { cause },
-    );
+    throw migrateError('import-incomplete', { reason: messageOf(signal.reason ?? cause), cause });
   }
 }
 
 async function readTarget(daemon: DaemonAddress): Promise<Target> {
   const { Version } = await fetchApi<{ Version: string }>(daemon, '/version');
-  if (!Version.includes('+ruche'))
-    throw new Error(
-      'this daemon is a Docker Engine; select a Ruche manager, such as --host unix:///run/ruche/ruche.sock',
-    );
+  if (!Version.includes('+ruche')) throw migrateError('import-target-is-docker');
   const ids = async (kind: string) =>
     new Map((await fetchApi<Service[]>(daemon, `/${kind}`)).map(({ ID, Spec }) => [Spec.Name, ID]));
   return {
@@ -155,7 +150,7 @@ async function create(
 }
 
 function required(rejection: string | undefined): void {
-  if (rejection) throw new Error(rejection);
+  if (rejection) throw migrateError('import-object-rejected', { rejection });
 }
 
 function withNewIds(spec: ServiceSpec, { secrets, configs }: Target): ServiceSpec {

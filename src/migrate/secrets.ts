@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../base/index.ts';
 import { type DaemonAddress, demultiplex, fetchApi, upgradeApi } from '../client/index.ts';
 import { isTerminal, type Node, type Secret, type SecretSpec, type Service, type Task } from '../model/index.ts';
+import { migrateError } from './errors.ts';
 import { hostnameOf, READER_LABEL } from './inventory.ts';
 
 const READER_NAME = 'ruche-migrate-secrets';
@@ -35,10 +35,7 @@ export async function readSecrets(reading: SecretReading): Promise<SecretSpec[]>
   const secrets = await fetchApi<Secret[]>(manager, '/secrets');
   const { Swarm } = await fetchApi<{ Swarm: { NodeID: string } }>(via, '/info');
   const node = (await fetchApi<Node[]>(manager, '/nodes')).find(({ ID }) => ID === Swarm.NodeID);
-  if (node?.Spec.Availability !== 'active')
-    throw new Error(
-      'secrets must be read on an active node of this Swarm; name one with --via, such as --via ssh://root@worker1',
-    );
+  if (node?.Spec.Availability !== 'active') throw migrateError('secret-reader-node-unsuitable');
   const Secrets = secrets
     .filter(({ Spec }) => isReadable(Spec))
     .map(({ ID, Spec }) => ({
@@ -83,10 +80,7 @@ async function removeReaders(manager: DaemonAddress): Promise<void> {
     for (const { ID } of await fetchApi<Service[]>(manager, `/services?${filter('label', READER_LABEL)}`))
       await fetchApi(manager, `/services/${ID}`, { method: 'DELETE' });
   } catch (cause) {
-    throw new Error(
-      `failed to remove the temporary service (${messageOf(cause)}); run: docker service rm ${READER_NAME}`,
-      { cause },
-    );
+    throw migrateError('secret-reader-not-removed', { cause, service: READER_NAME });
   }
 }
 
@@ -97,9 +91,7 @@ async function waitForContainer({ manager, signal }: SecretReading, serviceId: s
     const { State = 'new', Err, ContainerStatus } = task?.Status ?? {};
     if (State === 'running' && ContainerStatus !== undefined) return ContainerStatus.ContainerID;
     if (isTerminal(State) || Date.now() > deadline)
-      throw new Error(
-        `the service that reads the secrets did not start (${Err ?? State}); use --image to name an image that has "sleep" and "cat"`,
-      );
+      throw migrateError('secret-reader-not-started', { reason: Err ?? State });
   }
 }
 
@@ -112,10 +104,7 @@ async function readMounted(engine: DaemonAddress, container: string, secretId: s
     ({ bytes }) => bytes,
   );
   const { ExitCode, Running } = await fetchApi<{ ExitCode: number; Running: boolean }>(engine, `/exec/${Id}/json`);
-  if (ExitCode !== 0 || Running || chunks.length === 0)
-    throw new Error(
-      `"cat" failed to read the secret (status ${ExitCode}); try again, or name another image with --image`,
-    );
+  if (ExitCode !== 0 || Running || chunks.length === 0) throw migrateError('secret-read-failed', { status: ExitCode });
   return Buffer.concat(chunks).toString('base64');
 }
 

@@ -29,3 +29,19 @@ test('every error code is used', () => {
   const used = new Set(text.match(/(?<!^ {2})'[a-z0-9-]+'/gm));
   expect(codes.filter((code) => !used.has(`'${code}'`))).toEqual([]);
 });
+
+const commandLine = production.filter((file) => ['cli', 'client', 'migrate'].includes(file.packageName));
+
+test('the command line and its client throw only coded errors', () => {
+  expect(commandLine.filter((file) => file.text.includes('new Error(')).map((file) => file.path)).toEqual([]);
+});
+
+test("only the code that receives another program's errors searches their messages", () => {
+  const search =
+    /(\.message|messageOf\(\w+\))\.(includes|startsWith|endsWith|match)\(|\.test\((messageOf\(|[\w.]+\.message\))/;
+  expect(production.filter((file) => search.test(file.text)).map((file) => file.path)).toEqual([
+    'src/api/proxy/networks.ts', // Docker Engine
+    'src/engine/docker/connection-errors.ts', // Docker Engine
+    'src/network/kernel/kernel.ts', // iproute2
+  ]);
+});

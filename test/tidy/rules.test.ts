@@ -68,6 +68,14 @@ describe('packages', () => {
     expect(impure).toEqual([]);
   });
 
+  test('the client code that the dashboard shares imports nothing from Node.js', () => {
+    const isShared = (path: string) => /^src\/client\/(live\/|demultiplex\.ts$|errors\.ts$)/.test(path);
+    const violations = production
+      .filter((file) => isShared(file.path))
+      .flatMap((file) => file.imports.filter((name) => !isShared(name) && name !== 'src/base/index.ts'));
+    expect(violations).toEqual([]);
+  });
+
   test('only src/os starts child processes and worker threads', () => {
     const violations = production
       .filter((file) => file.path.startsWith('src/') && !file.path.startsWith('src/os/'))

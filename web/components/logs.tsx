@@ -2,7 +2,7 @@ import { useVirtualizer } from '@tanstack/react-virtual';
 import { useEffect, useRef, useState } from 'react';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count } from '../data/format.ts';
-import { type LogLine, readLog } from '../data/logs.ts';
+import { type LogLine, mergeLogLines, readPlainLog } from '../data/logs.ts';
 import { serviceColor, taskName } from '../data/states.ts';
 import { Command, Notice, Search, useMatcher } from './basics.tsx';
 
@@ -27,7 +27,7 @@ function useLog(sources: readonly string[]) {
     };
     setLines([]);
     for (const path of paths)
-      void readLog(path, {
+      void readPlainLog(path, {
         follow: paths.length <= MAX_STREAMS,
         signal: stop.signal,
         onLine,
@@ -36,10 +36,7 @@ function useLog(sources: readonly string[]) {
     const timer = setInterval(() => {
       setProblem([...problems.values()].find(Boolean));
       const added = received.splice(0);
-      if (added.length > 0)
-        setLines((old) =>
-          [...old, ...added].sort((a, b) => Number(a.time > b.time) - Number(a.time < b.time)).slice(-MAX_LINES),
-        );
+      if (added.length > 0) setLines((old) => mergeLogLines(old, added, MAX_LINES));
     }, FLUSH_MS);
     return () => {
       stop.abort();

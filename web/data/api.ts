@@ -1,4 +1,5 @@
 import { QueryClient, useQuery } from '@tanstack/react-query';
+import type { StreamTransport } from '../../src/client/live/transport.ts';
 
 export const V1 = '/ruche/v1';
 export const USERS = `${V1}/users`;
@@ -87,18 +88,16 @@ export async function whileVisible(signal: AbortSignal, read: (signal: AbortSign
   }
 }
 
-export async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
+async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
   const reader = body?.getReader();
   for (let next = await reader?.read(); next?.value; next = await reader?.read()) yield next.value;
 }
 
-/** Yields the complete lines of each chunk of a response. */
-export async function* linesOf(response: Response): AsyncGenerator<string[]> {
-  const decoder = new TextDecoder();
-  let partial = '';
-  for await (const chunk of chunksOf(response)) {
-    const lines = (partial + decoder.decode(chunk, { stream: true })).split('\n');
-    partial = lines.pop() ?? '';
-    yield lines.filter(Boolean);
-  }
-}
+/** The browser's transport for the feed, logs and events. */
+export const streams: StreamTransport = {
+  async open(path, signal) {
+    const response = await request(path, { signal });
+    return { contentType: response.headers.get('content-type') ?? undefined, chunks: chunksOf(response) };
+  },
+  whileActive: whileVisible,
+};

@@ -1,6 +1,7 @@
 // The browser's copy of the cluster, which follows the feed. See docs/reference/api.md.
 import { useSyncExternalStore } from 'react';
-import { linesOf, messageOf, queries, RETRY_MS, request, sleep, useApi, V1, whileVisible } from './api.ts';
+import { followFeed } from '../../src/client/live/feed.ts';
+import { messageOf, queries, streams, useApi, V1 } from './api.ts';
 import { byName } from './format.ts';
 import type {
   ClusterStatus,
@@ -12,11 +13,9 @@ import type {
   TaskSummary,
 } from './types.ts';
 
-/** An idle feed sends a message every 5 seconds. */
-const SILENCE_MS = 12_000;
 const STATUS_DELAY_MS = 500;
 
-const objects = new Map<string, FeedObject>();
+let objects = new Map<string, FeedObject>();
 const listeners = new Set<() => void>();
 
 function index() {
@@ -72,42 +71,14 @@ export function findTask(id: string): TaskSummary | undefined {
 }
 
 /** Follows the feed until `signal` is aborted. Changes become visible at a `sync`, so a partial snapshot never is. */
-export async function followFeed(signal: AbortSignal): Promise<void> {
-  let cursor = '';
-  let hasChanged = false;
-  const apply = (message: FeedMessage) => {
-    if (message.Type === 'sync') {
-      cursor = message.Cursor;
-      if (hasChanged || cluster.outage || cluster.leader !== message.Leader)
-        publish({ ...(hasChanged && index()), isLoaded: true, leader: message.Leader, outage: undefined });
-    } else if (message.Type === 'reset') {
-      cursor = '';
-      objects.clear();
-    } else if (message.Type === 'changes') {
-      for (const object of message.Put) objects.set(object.ID, object);
-      for (const { ID } of message.Remove) objects.delete(ID);
-    }
-    hasChanged = message.Type !== 'sync';
-  };
-  const read = async (visible: AbortSignal) => {
-    const silent = new AbortController();
-    const watch = () => setTimeout(() => silent.abort(new Error('the manager stopped responding')), SILENCE_MS);
-    let watchdog = watch();
-    try {
-      const path = `${V1}/feed${cursor && `?cursor=${encodeURIComponent(cursor)}`}`;
-      for await (const lines of linesOf(await request(path, { signal: AbortSignal.any([visible, silent.signal]) }))) {
-        clearTimeout(watchdog);
-        watchdog = watch();
-        for (const line of lines) apply(JSON.parse(line));
-      }
-      throw new Error('the manager closed the connection');
-    } finally {
-      clearTimeout(watchdog);
-    }
-  };
-  while (!signal.aborted)
-    await whileVisible(signal, read).catch((error: unknown) => {
-      publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } });
-      return sleep(RETRY_MS);
-    });
+export function followCluster(signal: AbortSignal): Promise<void> {
+  return followFeed<FeedMessage>(streams, {
+    signal,
+    onSync: ({ objects: current, leader, hasChanged }) => {
+      objects = current;
+      if (hasChanged || cluster.outage || cluster.leader !== leader)
+        publish({ ...(hasChanged && index()), isLoaded: true, leader, outage: undefined });
+    },
+    onOutage: (error) => publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } }),
+  });
 }

@@ -1,8 +1,9 @@
 import { lazy, useEffect, useState } from 'react';
+import { linesOf } from '../../src/client/live/transport.ts';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
-import { linesOf, messageOf, RETRY_MS, request, sleep, useApi, whileVisible } from '../data/api.ts';
+import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -108,10 +109,10 @@ function Events({ serviceId }: { serviceId: string }) {
     const stop = new AbortController();
     const filters = encodeURIComponent(JSON.stringify({ type: ['service', 'task', 'rollout'], service: [serviceId] }));
     const follow = async (signal: AbortSignal) => {
-      const response = await request(`/events?since=1&filters=${filters}`, { signal });
+      const { chunks } = await streams.open(`/events?since=1&filters=${filters}`, signal);
       setError(undefined);
       setEvents([]);
-      for await (const lines of linesOf(response)) {
+      for await (const lines of linesOf(chunks)) {
         const added = lines.map((line) => ({ ...JSON.parse(line), ID: crypto.randomUUID() })).reverse();
         setEvents((old) => [...added, ...old].slice(0, MAX_EVENTS));
       }

@@ -4,6 +4,7 @@ import type { EndpointInfo, EndpointUpdate } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
 import { collect } from '../options.ts';
 import { alignColumns } from '../output.ts';
 import {
@@ -52,7 +53,7 @@ export function registerEndpoint(program: Command): void {
     )
     .action(async (flags: EnableFlags) => {
       const { port, name, cert, key, clusterCert } = flags;
-      if (!cert !== !key) throw new Error('--cert and --key must be used together');
+      if (!cert !== !key) throw cliError('endpoint-key-pair-incomplete');
       const settings = {
         Enabled: true,
         ...(port !== undefined && { Port: Number(port) }),
@@ -138,8 +139,5 @@ function show(flags: CommonFlags, info: EndpointInfo): void {
     ...alignColumns(rows),
     ...(Enabled ? ['\nUsers log in with:\n', `    ruche login ${URLs[0]}${trust}`] : []),
   );
-  if (info.Error !== undefined)
-    throw new Error(
-      `this manager cannot serve the endpoint (${info.Error}); free the port, or run: ruche endpoint enable --port PORT`,
-    );
+  if (info.Error !== undefined) throw cliError('endpoint-not-served', { reason: info.Error });
 }

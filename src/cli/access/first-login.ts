@@ -3,6 +3,7 @@ import { isIPv6 } from 'node:net';
 import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../api/index.ts';
 import { fetchApi, LoginContext } from '../../client/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
+import { cliError } from '../errors.ts';
 import { fingerprintOf } from './flags.ts';
 import { saveLogin } from './login.ts';
 import { readSecret } from './prompt.ts';
@@ -33,7 +34,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     const update = { Version, Enabled: true, Names: [...new Set([...Names, ...hosts])] };
     const { Port, CACertificate: ca } = await manager.call<EndpointInfo>(ENDPOINT, update);
     if (knownCa && ca && fingerprintOf(knownCa) !== fingerprintOf(ca))
-      throw new Error(`the docker context "${name}" belongs to another cluster; choose another name with --name`);
+      throw cliError('context-of-other-cluster', { name });
     const [host = ''] = hosts;
     const url = new URL(`tcp://${isIPv6(host) ? `[${host}]` : host}:${Port}`);
     const failure = `the cluster is running, but its dashboard at https://${url.host} is unreachable`;

@@ -2,6 +2,7 @@ import { hash, X509Certificate } from 'node:crypto';
 import { type Command, Option } from 'commander';
 import { type Grant, parseDuration, type Role, roles } from '../../model/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
+import { cliError } from '../errors.ts';
 import { collect } from '../options.ts';
 
 export interface CommonFlags extends ConnectionOptions {
@@ -29,7 +30,7 @@ export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', n
 export function parseSeconds(option: string, value: string): number {
   if (/^\d+d$/.test(value)) return Number.parseInt(value, 10) * 86_400;
   const nanoseconds = parseDuration(value);
-  if (nanoseconds === undefined) throw new Error(`invalid ${option} "${value}"; use a duration such as 12h or 90d`);
+  if (nanoseconds === undefined) throw cliError('duration-flag-invalid', { option, value });
   return Math.ceil(nanoseconds / 1e9);
 }
 
@@ -58,7 +59,7 @@ export function addGrants(grants: readonly Grant[], { role: Role, stack, allow }
 /** Removes the grants for some stacks, or all grants. Throws if there is nothing to remove, which suggests a typo. */
 export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlags, 'stack'>): Grant[] {
   if (grants.length === 0 || stack?.some((name) => !grants.some(({ Stack }) => Stack === name)))
-    throw new Error(`there is no such grant; the current grants are: ${formatGrants(grants)}`);
+    throw cliError('grant-not-held', { grants: formatGrants(grants) });
   return stack === undefined ? [] : grants.filter(({ Stack = '' }) => !stack.includes(Stack));
 }
 

@@ -4,11 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { type Command, Option } from 'commander';
 import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
-import { messageOf } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import { type DaemonAddress, fetchApi, LoginContext } from '../../client/index.ts';
 import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { apiCommand, type CommonFlags, fingerprintOf, formatGrants, print } from './flags.ts';
 import { prompt, readSecret } from './prompt.ts';
@@ -78,7 +78,7 @@ export async function saveLogin(
 function parseEndpoint(address: string): URL {
   const authority = /^(?:https:\/\/)?([^/@?#]+)\/?$/.exec(address)?.[1];
   const url = authority && URL.parse(`tcp://${authority}`);
-  if (!url) throw new Error(`invalid endpoint "${address}"; use https://HOST:PORT`);
+  if (!url) throw cliError('login-address-invalid', { address });
   url.port ||= String(address.startsWith('https://') ? 443 : DEFAULT_HTTPS_PORT);
   return url;
 }
@@ -93,7 +93,7 @@ async function chooseCa(
   if (caFile !== undefined) return readCaFile(caFile, CACertificate);
   if (CACertificate === undefined) {
     if (fingerprint === undefined) return undefined;
-    throw new Error("the endpoint does not use the cluster's CA; omit --fingerprint, or use --ca-file");
+    throw cliError('login-fingerprint-unusable');
   }
   // The fingerprint covers only the first certificate, so any others are dropped.
   const ca = new X509Certificate(CACertificate).toString();
@@ -101,14 +101,11 @@ async function chooseCa(
   const known = context.trustedCa();
   if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;
   const advice = 'an administrator can print the correct one with: ruche endpoint show';
-  if (fingerprint !== undefined) throw new Error(`the endpoint has another fingerprint; ${advice}`);
-  if (known !== undefined)
-    throw new Error(
-      `the context "${context.name}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint show", and for a second cluster, use --name`,
-    );
+  if (fingerprint !== undefined) throw cliError('login-fingerprint-differs', { advice });
+  if (known !== undefined) throw cliError('login-ca-changed', { context: context.name });
   process.stderr.write(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
   if (/^y(es)?$/i.test(await prompt('Trust it? [y/N] ', '--fingerprint'))) return ca;
-  throw new Error('the login was canceled');
+  throw cliError('login-canceled');
 }
 
 /** After a rotation, the old CA still verifies the endpoint for a while. A new login must not go on trusting it. */
@@ -117,9 +114,7 @@ async function readCaFile(file: string, currentCa: string | undefined): Promise<
   if (currentCa === undefined) return content;
   const encoded = new X509Certificate(currentCa).raw.toString('base64');
   if (content.replace(/\s/g, '').includes(encoded)) return content;
-  throw new Error(
-    `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
-  );
+  throw cliError('login-ca-file-outdated', { file });
 }
 
 async function collectProof(
@@ -129,10 +124,7 @@ async function collectProof(
   const { Sso } = await fetchApi<LoginOptions>(daemon, LOGIN).catch((error: Error) => {
     const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException;
     if (!/CERT|SIGNATURE/.test(code)) throw error;
-    const advice = code.includes('ALTNAME')
-      ? 'an administrator can add this name with: ruche endpoint enable --name'
-      : 'name its CA with --ca-file';
-    throw new Error(`cannot verify the endpoint's certificate (${messageOf(error.cause)}); ${advice}`);
+    throw cliError(code.includes('ALTNAME') ? 'login-name-unverified' : 'login-ca-unverified', { cause: error.cause });
   });
   if (tokenFile !== undefined) return { Token: await readSecret(tokenFile) };
   if (Sso && username === undefined && passwordFile === undefined) return signOn(daemon);
@@ -162,7 +154,7 @@ async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
     response.end('You can close this page and return to the terminal.\n', () => resolve(url.href));
   });
   await once(server.listen(Number(CALLBACK.port), CALLBACK.hostname), 'listening');
-  const timer = setTimeout(() => reject(new Error('the browser did not return in time; log in again')), SSO_TIMEOUT_MS);
+  const timer = setTimeout(() => reject(cliError('login-browser-timeout')), SSO_TIMEOUT_MS);
   process.stderr.write(`To log in, open this address in a browser on this machine:\n\n    ${printable(start.URL)}\n\n`);
   try {
     return { Sso: { CallbackURL: await promise, State, CodeVerifier } };

@@ -2,10 +2,11 @@ import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { cliError } from '../errors.ts';
 
 /** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
 export async function prompt(question: string, option: string, { isHidden = false } = {}): Promise<string> {
-  if (!process.stdin.isTTY) throw new Error(`the standard input is not a terminal; use ${option}`);
+  if (!process.stdin.isTTY) throw cliError('prompt-needs-terminal', { option });
   const output = isHidden ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr;
   const terminal = createInterface({ input: process.stdin, output, terminal: true });
   if (isHidden) process.stderr.write(question);
@@ -27,5 +28,5 @@ export async function readNewPassword(file: string | undefined): Promise<string>
   if (file !== undefined) return readSecret(file);
   const password = await prompt('New password: ', '--password-file', { isHidden: true });
   if (password === (await prompt('Repeat it: ', '--password-file', { isHidden: true }))) return password;
-  throw new Error('the passwords differ');
+  throw cliError('passwords-differ');
 }

@@ -1,12 +1,6 @@
-import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterUsage, FeedMessage, FeedObject, NodeUsage, WorkloadUsage } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
-import { callApi, type DaemonAddress, openStream } from '../../client/index.ts';
-
-/** An idle feed sends a message every 5 seconds. */
-const SILENCE_MS = 12_000;
-const RETRY_MS = 1_000;
+import { callApi, type DaemonAddress, followFeed, responseError, streamTransport } from '../../client/index.ts';
 
 export type Usage = Pick<NodeUsage['Samples'][number], 'NanoCPUs' | 'MemoryBytes'> &
   Partial<NodeUsage['Samples'][number]>;
@@ -26,36 +20,20 @@ export interface ClusterState {
  */
 export async function followCluster(daemon: DaemonAddress, state: ClusterState, onChange: () => void): Promise<void> {
   let isLoaded = false;
-  for (;;) {
-    const attempt = new AbortController();
-    const watchdog = setTimeout(() => attempt.abort(new Error('the manager does not respond')), SILENCE_MS);
-    try {
-      const input = await openStream(daemon, '/ruche/v1/feed?kinds=node,service,task', attempt.signal);
-      let objects = new Map<string, FeedObject>();
-      for await (const line of createInterface({ input })) {
-        watchdog.refresh();
-        const message: FeedMessage = JSON.parse(line);
-        if (message.Type === 'reset') objects = new Map();
-        else if (message.Type === 'changes') {
-          for (const object of message.Put) objects.set(object.ID, object);
-          for (const { ID } of message.Remove) objects.delete(ID);
-        } else {
-          Object.assign(state, { objects, leader: message.Leader, outage: undefined });
-          isLoaded = true;
-          onChange();
-        }
-      }
-      throw new Error('the manager closed the connection');
-    } catch (error) {
-      if (!isLoaded) throw attempt.signal.reason ?? error;
-      state.outage = messageOf(attempt.signal.reason ?? error);
+  await followFeed<FeedMessage>(streamTransport(daemon), {
+    kinds: ['node', 'service', 'task'],
+    signal: new AbortController().signal,
+    onSync: ({ objects, leader }) => {
+      Object.assign(state, { objects, leader, outage: undefined });
+      isLoaded = true;
       onChange();
-    } finally {
-      clearTimeout(watchdog);
-      attempt.abort();
-    }
-    await sleep(RETRY_MS);
-  }
+    },
+    onOutage: (error) => {
+      if (!isLoaded) throw error;
+      state.outage = messageOf(error);
+      onChange();
+    },
+  });
 }
 
 /**
@@ -73,7 +51,7 @@ export async function readUsage(
   const usage = new Map<string, Usage>();
   const read = async (path: string) => {
     const response = await callApi(daemon, `/ruche/v1${path}`, { signal });
-    if (!response.ok && response.status >= 500) throw new Error(response.message);
+    if (!response.ok && response.status >= 500) throw responseError(response);
     // The object may have been removed, or the user may not read it.
     if (!response.ok) return undefined;
     const {

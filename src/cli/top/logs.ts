@@ -1,22 +1,10 @@
-import { StringDecoder } from 'node:string_decoder';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { FeedObject } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
-import { type DaemonAddress, demultiplex, openStream } from '../../client/index.ts';
+import { type DaemonAddress, type LogLine, mergeLogLines, readLog, streamTransport } from '../../client/index.ts';
 import { printable } from '../output.ts';
 
-const TAIL_LINES = 200;
 const MAX_LINES = 2_000;
 const MAX_LINE_LENGTH = 4_096;
-const RETRY_MS = 3_000;
-const LINE = /^(\d\S+) \S*?swarm\.task\.id=(\w+)\S* (.*)$/s;
-
-export interface LogLine {
-  /** RFC 3339 with nine fractional digits, so the text sorts by time. */
-  readonly time: string;
-  readonly taskId: string;
-  readonly text: string;
-}
 
 export interface LogView {
   readonly kind: 'log';
@@ -30,7 +18,7 @@ export interface LogView {
   problem?: string | undefined;
 }
 
-/** Follows the log of a service or task until the signal is aborted. It reads the tail again after a failure, and never rejects. */
+/** Follows the log of a service or task until the signal is aborted. It never rejects. */
 export async function followLog(
   daemon: DaemonAddress,
   view: LogView,
@@ -38,45 +26,27 @@ export async function followLog(
   signal: AbortSignal,
 ): Promise<void> {
   const { Kind, ID } = view.parent;
-  const path = `/${Kind}s/${ID}/logs?stdout=1&stderr=1&timestamps=1&details=1&follow=1&tail=${TAIL_LINES}`;
-  while (!signal.aborted) {
-    const received: LogLine[] = [];
-    // The previous lines stay until new ones arrive. Otherwise, the log of a stopped task would blink at each retry.
-    let lines: readonly LogLine[] = [];
-    const publish = () => {
-      lines = [...lines, ...received.splice(0)]
-        .sort((a, b) => Number(a.time > b.time) - Number(a.time < b.time))
-        .slice(-MAX_LINES);
-      view.lines = lines;
-      onChange();
-    };
-    try {
-      const response = await openStream(daemon, path, signal);
-      view.problem = undefined;
-      for await (const record of recordsOf(response, !response.headers['content-type']?.includes('multiplexed'))) {
-        const clipped = record.length > MAX_LINE_LENGTH ? `${record.slice(0, MAX_LINE_LENGTH)} [truncated]` : record;
-        const [, time, taskId = '', text = ''] = LINE.exec(clipped) ?? [];
-        if (time === undefined) view.problem = clipped;
-        else if (received.push({ time, taskId, text: printable(text).trimEnd() }) === 1) setImmediate(publish);
-      }
-    } catch (error) {
-      view.problem = messageOf(error);
-    }
+  const received: LogLine[] = [];
+  // This starts empty because the tail is read again. The view keeps its previous lines until new ones arrive.
+  let lines: readonly LogLine[] = [];
+  const publish = () => {
+    lines = mergeLogLines(lines, received.splice(0), MAX_LINES);
+    view.lines = lines;
     onChange();
-    await sleep(RETRY_MS);
-  }
-}
-
-/** Each frame is one record. The log of a task with a terminal has no frames, so it is split into lines. */
-async function* recordsOf(source: AsyncIterable<Buffer>, hasTerminal: boolean): AsyncGenerator<string> {
-  const decoder = new StringDecoder();
-  let rest = '';
-  for await (const { bytes } of demultiplex(source, hasTerminal)) {
-    if (!hasTerminal) yield bytes.toString();
-    else {
-      const lines = (rest + decoder.write(bytes)).split('\n');
-      rest = (lines.pop() ?? '').slice(0, MAX_LINE_LENGTH);
-      yield* lines;
-    }
-  }
+  };
+  const onProblem = (message: string | undefined) => {
+    view.problem = message;
+    onChange();
+  };
+  await readLog(streamTransport(daemon), `/${Kind}s/${ID}`, {
+    follow: true,
+    maxRecordLength: MAX_LINE_LENGTH,
+    signal,
+    onLine: (line) => {
+      if (received.length === 0) setImmediate(publish);
+      received.push({ ...line, text: printable(line.text).trimEnd() });
+    },
+    onProblem,
+    onInterrupted: (error) => onProblem(messageOf(error)),
+  });
 }

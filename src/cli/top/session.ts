@@ -6,6 +6,7 @@ import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import type { Service } from '../../model/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
+import { cliError } from '../errors.ts';
 import { plural } from '../output.ts';
 import { type ClusterState, followCluster, readUsage } from './cluster.ts';
 import { followLog } from './logs.ts';
@@ -238,7 +239,7 @@ export class TopSession {
   }
 
   async #scale({ ID, Name }: ServiceSummary, count: string): Promise<string> {
-    if (!/^\d{1,9}$/.test(count)) throw new Error(`"${count}" is not a number of replicas; press c to try again`);
+    if (!/^\d{1,9}$/.test(count)) throw cliError('replica-count-invalid', { count });
     const { Spec, Version } = await fetchApi<Service>(this.#daemon, `/services/${ID}`);
     const body = { ...Spec, Mode: { Replicated: { Replicas: Number(count) } } };
     await fetchApi(this.#daemon, `/services/${ID}/update?version=${Version.Index}`, { body });
@@ -257,7 +258,7 @@ export class TopSession {
     process.on('exit', stop);
     try {
       const { stderr: errors, code: status } = await waitForExit(child);
-      if (errors !== '') throw new Error(errors.replace(/^ruche: /, '').trim());
+      if (errors !== '') throw cliError('shell-failed', { reason: errors.replace(/^ruche: /, '').trim() });
       return `The shell in ${name} exited with status ${status}.${status === 126 || status === 127 ? ' The image may have no "sh".' : ''}`;
     } finally {
       process.off('exit', stop);

@@ -99,6 +99,13 @@ export function errorFromResponse(status: number, text: string): RucheError {
   );
 }
 
+/** Classifies a response with status 409. The engine tells its conflicts apart only by their text. */
+export function conflictOf(error: unknown): 'name-in-use' | 'removal-in-progress' | undefined {
+  if (!(error instanceof RucheError) || error.code !== 'engine-returned-conflict') return undefined;
+  if (error.message.includes('already in use')) return 'name-in-use';
+  return error.message.includes('already in progress') ? 'removal-in-progress' : undefined;
+}
+
 /** Extracts the message from an error body, which is either `{"message": …}` or plain text from a proxy. */
 function extractMessage(text: string): string {
   try {

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { messageOf, RucheError } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { type ContainerId, LOG_ATTRIBUTE_OPTIONS, type NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../interface/archives.ts';
@@ -21,7 +21,7 @@ import type {
 } from '../interface/engine.ts';
 import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
-import { toConnectionError } from './connection-errors.ts';
+import { conflictOf, toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo, type ManagedPlugin } from './describe.ts';
 import { containerCreateFields, rejectUnsupportedFields } from './field-versions.ts';
 import type { ListedContainer } from './list-inspector.ts';
@@ -188,8 +188,7 @@ export class DockerEngine implements Engine, ImageArchives {
       await this.#connectNetworks(Id, others, signal);
       return Id;
     } catch (error) {
-      const isNameConflict =
-        hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in use');
+      const isNameConflict = conflictOf(error) === 'name-in-use';
       throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : error;
     }
   }
@@ -232,9 +231,7 @@ export class DockerEngine implements Engine, ImageArchives {
       await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
     } catch (error) {
       if (hasErrorCode(error, 'engine-returned-not-found')) return;
-      const isInProgress =
-        hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in progress');
-      if (!isInProgress) throw error;
+      if (conflictOf(error) !== 'removal-in-progress') throw error;
       const removal = this.#post(id, 'wait', { condition: 'removed' }, this.#deadlines.removeMs, signal);
       await ignoreNotFound(removal);
     }

@@ -1,0 +1,185 @@
+import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
+
+export const cliError = defineErrors({
+  'shell-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'cluster-command-failed': {
+    kind: 'unavailable',
+    message: ({ lines }: { lines: readonly string[] }) =>
+      `${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`,
+  },
+  'input-file-missing': {
+    kind: 'notFound',
+    message: ({ what, file }: { what: string; file: string }) => `the ${what} ${file} does not exist; check the path`,
+  },
+  'input-file-unreadable': {
+    kind: 'invalid',
+    message: ({ what, file, cause }: { what: string; file: string; cause: unknown }) =>
+      `the ${what} ${file} cannot be read (${messageOf(cause)})`,
+  },
+  'login-name-unverified': {
+    kind: 'invalid',
+    message: ({ cause }: { cause: unknown }) =>
+      `cannot verify the endpoint's certificate (${messageOf(cause)}); an administrator can add this name with: ruche endpoint enable --name`,
+  },
+  'login-ca-unverified': {
+    kind: 'invalid',
+    message: ({ cause }: { cause: unknown }) =>
+      `cannot verify the endpoint's certificate (${messageOf(cause)}); name its CA with --ca-file`,
+  },
+  'endpoint-key-pair-incomplete': { kind: 'invalid', message: () => '--cert and --key must be used together' },
+  'endpoint-not-served': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `this manager cannot serve the endpoint (${reason}); free the port, or run: ruche endpoint enable --port PORT`,
+  },
+  'context-of-other-cluster': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `the docker context "${name}" belongs to another cluster; choose another name with --name`,
+  },
+  'duration-flag-invalid': {
+    kind: 'invalid',
+    message: ({ option, value }: { option: string; value: string }) =>
+      `invalid ${option} "${value}"; use a duration such as 12h or 90d`,
+  },
+  'grant-not-held': {
+    kind: 'notFound',
+    message: ({ grants }: { grants: string }) => `there is no such grant; the current grants are: ${grants}`,
+  },
+  'login-address-invalid': {
+    kind: 'invalid',
+    message: ({ address }: { address: string }) => `invalid endpoint "${address}"; use https://HOST:PORT`,
+  },
+  'login-fingerprint-unusable': {
+    kind: 'invalid',
+    message: () => "the endpoint does not use the cluster's CA; omit --fingerprint, or use --ca-file",
+  },
+  'login-fingerprint-differs': {
+    kind: 'invalid',
+    message: ({ advice }: { advice: string }) => `the endpoint has another fingerprint; ${advice}`,
+  },
+  'login-ca-changed': {
+    kind: 'conflict',
+    message: ({ context }: { context: string }) =>
+      `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint show", and for a second cluster, use --name`,
+  },
+  'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
+  'login-ca-file-outdated': {
+    kind: 'invalid',
+    message: ({ file }: { file: string }) =>
+      `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
+  },
+  'login-browser-timeout': { kind: 'unavailable', message: () => 'the browser did not return in time; log in again' },
+  'prompt-needs-terminal': {
+    kind: 'invalid',
+    message: ({ option }: { option: string }) => `the standard input is not a terminal; use ${option}`,
+  },
+  'passwords-differ': { kind: 'invalid', message: () => 'the passwords differ' },
+  'output-file-exists': {
+    kind: 'conflict',
+    message: ({ file }: { file: string }) => `${file} already exists; choose another file name or remove it`,
+  },
+  'backup-directory-missing': {
+    kind: 'notFound',
+    message: ({ directory }: { directory: string }) =>
+      `the directory ${directory} does not exist; create it or choose another path`,
+  },
+  'input-file-is-directory': {
+    kind: 'invalid',
+    message: ({ what, file }: { what: string; file: string }) => `the ${what} ${file} is a directory; specify a file`,
+  },
+  'passphrase-file-required': {
+    kind: 'invalid',
+    message: () => '--passphrase-file is required: specify a file with the passphrase or unlock key, or - for stdin',
+  },
+  'passphrase-file-empty': {
+    kind: 'invalid',
+    message: ({ file }: { file: string }) => `the passphrase in ${file} is empty`,
+  },
+  'manager-count-invalid': {
+    kind: 'invalid',
+    message: ({ machines }: { machines: number }) =>
+      `--managers must be an odd number, and at most the number of machines (${machines})`,
+  },
+  'cluster-command-interrupted': { kind: 'unavailable', message: () => 'interrupted' },
+  'dial-stdio-remote': {
+    kind: 'invalid',
+    message: () => 'the SSH host selects a remote daemon; add a socket path to the URL',
+  },
+  'network-doctor-needs-root': {
+    kind: 'forbidden',
+    message: () => "inspecting this node's networks requires root; run: sudo ruche network doctor",
+  },
+  'exec-option-misplaced': {
+    kind: 'invalid',
+    message: ({ option }: { option: string }) => `put options such as ${option} before the service name`,
+  },
+  'exec-session-ended': { kind: 'unavailable', message: () => 'the session ended while the command was still running' },
+  'explain-name-invalid': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) => `${JSON.stringify(name)} is not a valid service name or task ID`,
+  },
+  'explain-target-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
+  },
+  'token-flag-required': {
+    kind: 'invalid',
+    message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',
+  },
+  'export-directory-missing': {
+    kind: 'notFound',
+    message: ({ directory }: { directory: string }) => `the directory ${directory} does not exist; create it first`,
+  },
+  'export-declined': {
+    kind: 'invalid',
+    message: () => 'nothing was exported; to export without the values of the secrets, add --no-secrets',
+  },
+  'node-mapping-invalid': {
+    kind: 'invalid',
+    message: ({ pair }: { pair: string }) => `--node needs two hostnames as OLD=NEW, not "${pair}"`,
+  },
+  'migrate-command-interrupted': { kind: 'unavailable', message: () => 'the command was interrupted' },
+  'forward-ports-invalid': {
+    kind: 'invalid',
+    message: ({ text }: { text: string }) =>
+      `invalid ports "${text}"; use LOCAL:REMOTE with TCP ports from 1 to 65535, such as 8080:80`,
+  },
+  'forward-listen-failed': {
+    kind: 'conflict',
+    message: ({ local, cause, remote }: { local: number; cause: unknown; remote: number }) =>
+      `cannot listen on port ${local} (${messageOf(cause)}); choose another local port, or use :${remote} for a free one`,
+  },
+  'target-name-invalid': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) => `${JSON.stringify(name)} is not a service or task name`,
+  },
+  'target-task-not-running': {
+    kind: 'conflict',
+    message: ({ name, state }: { name: string; state: string }) => `task ${name} is not running; its state is ${state}`,
+  },
+  'target-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `no service or task is named "${name}"; to list the services, run: docker service ls`,
+  },
+  'target-has-no-task': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `service ${name} has no running task; run: ruche explain ${name}`,
+  },
+  'top-needs-terminal': {
+    kind: 'invalid',
+    message: () => 'top needs a terminal; use "ssh -t" on a remote host, or "ruche status --json" in a script',
+  },
+  'replica-count-invalid': {
+    kind: 'invalid',
+    message: ({ count }: { count: string }) => `"${count}" is not a number of replicas; press c to try again`,
+  },
+});
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    cli: CodeOf<typeof cliError>;
+  }
+}

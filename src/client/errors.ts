@@ -1,0 +1,63 @@
+import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
+
+export const clientError = defineErrors({
+  'daemon-unreachable': {
+    kind: 'unavailable',
+    message: ({ address, cause }: { address: string; cause: unknown }) =>
+      `cannot reach the daemon at ${address} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
+  },
+  'daemon-ca-unknown': {
+    kind: 'unavailable',
+    message: ({ address, cause }: { address: string; cause: unknown }) =>
+      `cannot reach the daemon at ${address} (${messageOf(cause)}); if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint show" prints`,
+  },
+  'daemon-request-timeout': {
+    kind: 'unavailable',
+    message: ({ timeoutMs }: { timeoutMs: number }) => `timed out after ${timeoutMs / 1000} s`,
+  },
+  /** The daemon responded with an error status. The API has no error codes, so callers branch on `status`. */
+  'daemon-rejected': { kind: 'internal', message: ({ text }: { text: string; status: number }) => text },
+  /** The daemon reported a failure within a response that had started well. */
+  'daemon-stream-failed': { kind: 'internal', message: ({ text }: { text: string }) => text },
+  'output-incomplete': {
+    kind: 'unavailable',
+    message: () => "lost the connection to the task's node, so the output is incomplete",
+  },
+  'feed-silent': { kind: 'unavailable', message: () => 'the manager stopped responding' },
+  'feed-closed': { kind: 'unavailable', message: () => 'the manager closed the connection' },
+  'ssh-connection-failed': { kind: 'unavailable', message: ({ reason }: { reason: string }) => reason },
+  'context-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `the docker context "${name}" does not exist; to list the contexts, run: docker context ls`,
+  },
+  'daemon-address-has-password': {
+    kind: 'invalid',
+    message: () => 'a daemon address cannot contain a password; use an SSH key or a certificate',
+  },
+  'daemon-address-invalid': {
+    kind: 'invalid',
+    message: ({ host }: { host: string }) =>
+      `invalid daemon address "${host}"; use unix:///PATH, tcp://HOST:PORT or ssh://USER@HOST`,
+  },
+  'docker-config-unreadable': {
+    kind: 'invalid',
+    message: ({ file, cause }: { file: string; cause: unknown }) =>
+      `cannot read ${file} (${messageOf(cause)}); repair it, or select a daemon with --host`,
+  },
+  'context-name-invalid': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) => `"${name}" is not a valid context name; choose another with --name`,
+  },
+  'context-name-taken': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `the docker context "${name}" already exists; choose another name with --name`,
+  },
+});
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    client: CodeOf<typeof clientError>;
+  }
+}
