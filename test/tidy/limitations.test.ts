@@ -113,8 +113,9 @@ function expandPlaceholder(feature: string): string | string[] {
     'the IPv6 host address … in --publish': 'an IPv6 host address in --publish',
     '--network …': '--network container:NAME',
     '--platform …': "--platform other than the node's",
-    'RUN …': 'other flags of RUN, such as --network',
-    'the trigger "…" of …': 'a base image with an ONBUILD trigger that has a flag of RUN',
+    '… --…': 'other flags of instructions, such as RUN --network, COPY --link and ADD --checksum',
+    'RUN --mount=type=…': 'RUN --mount with a type other than cache',
+    'the option … of a cache mount': 'the options from and source of a cache mount',
     'managing local networks (docker network)': [],
     'ContainerSpec.Privileges.CredentialSpec': [],
     'min-free-space': 'docker builder prune --min-free-space',
@@ -125,7 +126,7 @@ function expandPlaceholder(feature: string): string | string[] {
 function section(title: string, features: readonly string[]): string {
   const asCode = (text: string) =>
     text.replace(
-      /(?<=^|[ (])(?:docker [a-z]+(?: prune| URL)?(?: --[a-z-]+)?|(?:RUN )?--[a-z][a-z0-9=-]*(?: (?:type=\w+|volume-subpath|driver-opt|systempaths|none|\w+:[\w-]+))?)/g,
+      /(?<=^|[ (])(?:docker [a-z]+(?: prune| URL)?(?: --[a-z-]+)?|(?:RUN |COPY |ADD )?--[a-z][a-z0-9=-]*(?: (?:type=\w+|volume-subpath|driver-opt|systempaths|none|\w+:[\w-]+))?)/g,
       '`$&`',
     );
   const items = [...new Set(features)].map(

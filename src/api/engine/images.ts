@@ -1,4 +1,4 @@
-import { baseError, messageOf } from '../../base/index.ts';
+import { baseError, messageOf, RucheError } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
@@ -109,6 +109,9 @@ async function* encodeLines(lines: AsyncIterable<Document>): AsyncGenerator<stri
     for await (const line of lines) yield `${encodeJson(line)}\r\n`;
   } catch (error) {
     const message = messageOf(error);
-    yield `${encodeJson({ errorDetail: { message }, error: message })}\r\n`;
+    // The CLI exits with the status of a failed build step.
+    const code =
+      error instanceof RucheError && error.code === 'build-command-failed' ? error.params.exitCode : undefined;
+    yield `${encodeJson({ errorDetail: { ...(typeof code === 'number' && { code }), message }, error: message })}\r\n`;
   }
 }

@@ -245,6 +245,7 @@ export const embeddedError = defineErrors({
     message: ({ reason }: { reason: string }) => `invalid archive: ${reason}`,
   },
   'container-path-empty': { kind: 'invalid', message: () => 'bad parameter: path cannot be empty' },
+  'container-copy-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'container-path-missing': {
     kind: 'notFound',
     message: ({ path, name }: { path: string; name: string }) => `Could not find the file ${path} in container ${name}`,

@@ -1,4 +1,4 @@
-// Builds with buildah and pushes to Debian's docker-registry. The tests build on each other.
+// Builds images and pushes them to Debian's docker-registry. The tests build on each other.
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
@@ -162,10 +162,10 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
 
   test.each([
     ['FROM busybox\nFROB x', /build failed: .*FROB/],
-    ['FROM busybox\nRUN exit 7', /build failed: .*RUN exit 7.*exit status 7/],
-    ['FROM busybox\nCOPY ../Dockerfile/../ignore /', /build failed: .*(escaping|no such file)/],
-    ['FROM busybox\nCOPY host/passwd /', /build failed: .*no such file/],
-    ['FROM busybox\nRUN --mount=source=host,target=/x true', /RUN --mount is not supported/],
+    ['FROM busybox\nRUN exit 7', /status 7: .*The command '.bin.sh -c exit 7' returned a non-zero code: 7/s],
+    ['FROM busybox\nCOPY ../Dockerfile/../ignore /', /build failed: .*outside the build context/],
+    ['FROM busybox\nCOPY host/passwd /', /build failed: .*file not found in the build context/],
+    ['FROM busybox\nRUN --mount=source=host,target=/x true', /RUN --mount=type=bind is not supported/],
     [`FROM ${REGISTRY}/private`, /pull access denied/],
   ])('explains why %j fails', async (dockerfile, message) => {
     const directory = await context(dockerfile);
@@ -185,6 +185,55 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     const command = 'grep CapEff /proc/self/status';
     const expected = await docker(`run --rm --network none busybox ${command}`);
     expect(await docker(`build ${await context(`FROM busybox\nRUN ${command}`)}`)).toContain(expected);
+  });
+
+  test('keeps a cache mount between builds and out of the image', async () => {
+    const directory = await context(
+      'FROM busybox\nUSER nobody\nRUN --mount=type=cache,target=/cache,uid=65534,sharing=locked echo x >> /cache/log && cp /cache/log /tmp',
+    );
+    await docker(`build ${directory}`);
+    const id = await docker(`build -q --no-cache ${directory}`);
+    expect(await docker(`run --rm --network none ${id} sh -c cat</tmp/log;ls\t/cache`)).toBe('x\nx');
+  });
+
+  test('builds here-documents and --chmod, and warns about --cache-from', async () => {
+    const directory = await context(`FROM busybox
+ARG WORD=one
+COPY --chmod=640 <<A <<"B" /text/
+"$WORD"
+A
+$WORD
+B
+RUN <<EOF
+# This comment belongs to the script.
+stat -c %a /text/A > /text/C
+EOF
+RUN cat <<-EOF > /text/D
+\t$WORD
+\tEOF
+RUN <<EOF
+#!/bin/awk -f
+BEGIN { print "awk" > "/text/E" }
+EOF
+CMD cat /text/*`);
+    expect(await docker(`build -t documents --cache-from other ${directory}`)).toContain('--cache-from has no effect');
+    expect(await docker('run --rm --network none documents')).toBe('"one"\n$WORD\n640\none\nawk');
+  });
+
+  test('restores the layers of a removed image from the cache', async () => {
+    const directory = await context('FROM busybox\nRUN cat /proc/sys/kernel/random/uuid > /id');
+    const id = await docker(`build -q ${directory}`);
+    await docker(`rmi ${id}`);
+    expect(await docker(`build -q ${directory}`)).toBe(id);
+    expect(await docker(`run --rm --network none ${id} cat /id`)).toHaveLength(36);
+  });
+
+  test('inherits and sets the start interval of a health check', async () => {
+    await docker(`build -t checked ${await context('FROM busybox\nHEALTHCHECK --start-interval=1s CMD true')}`);
+    const id = await docker(`build -q ${await context('FROM checked\nCOPY Dockerfile /')}`);
+    expect(JSON.parse(await docker(`inspect ${id}`))).toMatchObject([
+      { Config: { Healthcheck: { StartInterval: 1e9 } } },
+    ]);
   });
 
   test('keeps a context inside its directory', async () => {

@@ -5,9 +5,8 @@ import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { buildError } from './errors.ts';
 
-/** How much of the end of the output is kept. This is enough for any image configuration. */
-const MAX_OUTPUT_CHARACTERS = 8 * 1024 * 1024;
-const MAX_ERROR_CHARACTERS = 16 * 1024;
+/** How much of the end of the output is kept. */
+const MAX_OUTPUT_CHARACTERS = 16 * 1024;
 /** buildah's limit on the open files and the processes of a `RUN` step. */
 const DEFAULT_LIMIT = 1_048_576;
 
@@ -17,7 +16,7 @@ const ISOLATION = '--pdeathsig KILL unshare --pid --kill-child --mount-proc --pr
 export interface BuildahOptions {
   /** The directory for buildah's images and working containers. */
   readonly cache: string;
-  /** The working directory, which also receives temporary files. */
+  /** The working directory. It has a containers.conf(5), and it receives temporary files. */
   readonly directory: string;
   readonly signal: AbortSignal;
   /** Receives standard output and standard error. buildah is paused until the promise resolves. */
@@ -47,7 +46,7 @@ export function limitFlags(): string[] {
 /**
  * Runs buildah. Returns its standard output, unless `onOutput` receives it.
  *
- * @throws {RucheError} With buildah's message if it fails. If `signal` aborts, buildah is killed first.
+ * @throws {RucheError} `build-tool-failed` with buildah's message and exit status. If `signal` aborts, buildah is killed first.
  */
 export async function buildah(args: readonly string[], options: BuildahOptions): Promise<string> {
   const { cache, directory, signal, onOutput } = options;
@@ -62,7 +61,12 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
   const merge = onOutput ? ['sh', '-c', 'exec "$@" 2>&1', 'sh'] : [];
   const child = spawn('setpriv', [...ISOLATION, ...merge, 'buildah', ...globals, ...args], {
     cwd: directory,
-    env: { ...TOOL_ENVIRONMENT, HOME: directory, TMPDIR: directory },
+    env: {
+      ...TOOL_ENVIRONMENT,
+      HOME: directory,
+      TMPDIR: directory,
+      CONTAINERS_CONF: join(directory, 'containers.conf'),
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const exited = waitForExit(child);
@@ -71,7 +75,7 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
   let output = '';
   const read = async () => {
     for await (const text of child.stdout.setEncoding('utf8')) {
-      output = (output + text).slice(onOutput ? -MAX_ERROR_CHARACTERS : -MAX_OUTPUT_CHARACTERS);
+      output = (output + text).slice(-MAX_OUTPUT_CHARACTERS);
       await onOutput?.(text);
     }
   };
@@ -82,7 +86,7 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
     const reason = /^(?:.*\n)?Error: (.+)/s.exec(`${output}\n${status.stderr}`)?.[1]?.trim();
     if (reason?.includes('could not find "netavark"'))
       throw embeddedError('engine-tool-missing', { tool: 'netavark', package: 'netavark' });
-    throw buildError('build-failed', { reason: reason ?? `buildah: ${describeExit(status)}` });
+    throw buildError('build-tool-failed', { reason: reason ?? describeExit(status), exitCode: status.code ?? null });
   } finally {
     signal.removeEventListener('abort', kill);
     kill();

@@ -1,47 +1,110 @@
-import { mkdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdir, rm, unlink, writeFile } from 'node:fs/promises';
+import { basename, dirname, join, normalize } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
 import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
+import { isIgnored } from '../archive/wildcards.ts';
 import { decompress } from '../images/layers/decompress.ts';
 import { readContent, resolveInLayers } from '../rootfs/union.ts';
+import type { BuildCache } from './cache.ts';
 import { buildError } from './errors.ts';
 
 const MAX_DOCKERFILE_BYTES = 1024 * 1024;
+const IGNORE_FILE = '.dockerignore';
 
-/**
- * Unpacks a build context into `directory`/context, and returns the text of its Dockerfile.
- *
- * The ignore file is copied to `directory`/ignore, because buildah would follow a symlink to the host.
- */
-export async function unpackContext(
-  archive: AsyncIterable<Buffer>,
-  directory: string,
-  dockerfilePath: string,
-  signal: AbortSignal,
-): Promise<string> {
-  const context = join(directory, 'context');
-  await mkdir(context, { recursive: true });
-  const target: ConfinedTree = {
-    tree: { name: 'the build context', root: '/context', readOnly: false, mounts: [] },
-    jail: { mounts: [{ kind: 'bind', source: context, target: '/context', readOnly: false }] },
-  };
-  const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } } as const;
-  try {
-    await Array.fromAsync(runArchiveHelper(target, operation, { input: decompress(archive), signal }));
-  } catch (cause) {
-    if (!(cause instanceof RucheError) || cause.code !== 'container-archive-outside') throw cause;
-    throw buildError('build-failed', { reason: cause.message.replace(/"\/"$/, 'the build context'), cause });
+/** The files that a client has sent. They are unpacked only if the cache cannot answer a question about them. */
+export class BuildContext {
+  /** Identifies the archive and the choice of the Dockerfile. */
+  readonly key: string;
+  readonly #directory: string;
+  readonly #dockerfilePath: string;
+  readonly #signal: AbortSignal;
+  #unpacked: Promise<string> | undefined;
+
+  private constructor(key: string, directory: string, dockerfilePath: string, signal: AbortSignal) {
+    this.key = key;
+    this.#directory = directory;
+    this.#dockerfilePath = dockerfilePath;
+    this.#signal = signal;
   }
-  const dockerfile = await readInside(context, dockerfilePath);
-  if (dockerfile === undefined) throw buildError('build-dockerfile-missing', { path: dockerfilePath });
-  await writeFile(join(directory, 'ignore'), (await readInside(context, '.dockerignore')) ?? '');
-  return dockerfile.toString();
+
+  /** Stores a plain or compressed tar archive in the build's directory. */
+  static async receive(
+    archive: AsyncIterable<Buffer>,
+    directory: string,
+    dockerfilePath: string,
+    signal: AbortSignal,
+  ): Promise<BuildContext> {
+    const hash = createHash('sha256');
+    async function* hashed(): AsyncGenerator<Buffer> {
+      for await (const chunk of archive) {
+        hash.update(chunk);
+        yield chunk;
+      }
+    }
+    await writeFile(join(directory, 'context.tar'), hashed(), { signal });
+    return new BuildContext(`${hash.digest('hex')} ${dockerfilePath}`, directory, normalize(dockerfilePath), signal);
+  }
+
+  /** Returns the text of the Dockerfile. */
+  async dockerfile(cache: BuildCache): Promise<string> {
+    const inputs = ['dockerfile', this.key];
+    const known = await cache.read<string>(inputs);
+    if (known !== undefined) return known;
+    this.#unpacked ??= this.#unpack();
+    const text = await this.#unpacked;
+    await cache.write(inputs, text);
+    return text;
+  }
+
+  /** Returns the directory with the files. They are untrusted. */
+  async files(): Promise<string> {
+    this.#unpacked ??= this.#unpack();
+    await this.#unpacked;
+    return join(this.#directory, 'context');
+  }
+
+  /** Unpacks the archive, and returns the text of the Dockerfile. */
+  async #unpack(): Promise<string> {
+    const root = join(this.#directory, 'context');
+    const archive = join(this.#directory, 'context.tar');
+    await mkdir(root);
+    const target: ConfinedTree = {
+      tree: { name: 'the build context', root: '/context', readOnly: false, mounts: [] },
+      jail: { mounts: [{ kind: 'bind', source: root, target: '/context', readOnly: false }] },
+    };
+    const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } } as const;
+    try {
+      const input = decompress(createReadStream(archive));
+      await Array.fromAsync(runArchiveHelper(target, operation, { input, signal: this.#signal }));
+    } catch (cause) {
+      if (!(cause instanceof RucheError) || cause.code !== 'container-archive-outside') throw cause;
+      throw buildError('build-failed', { reason: cause.message.replace(/"\/"$/, 'the build context'), cause });
+    }
+    await rm(archive);
+    const candidates = this.#dockerfilePath === 'Dockerfile' ? ['Dockerfile', 'dockerfile'] : [this.#dockerfilePath];
+    for (const path of candidates) {
+      const dockerfile = await readInside(root, path);
+      if (dockerfile === undefined) continue;
+      // The client has applied the ignore file, but it always sends these two files.
+      const ignoreFile = (await readInside(root, IGNORE_FILE)) ?? '';
+      for (const sent of [path, IGNORE_FILE]) if (isIgnored(ignoreFile, sent)) await removeInside(root, sent);
+      return dockerfile;
+    }
+    throw buildError('build-dockerfile-missing', { path: this.#dockerfilePath });
+  }
 }
 
-async function readInside(context: string, path: string): Promise<Buffer | undefined> {
-  await using entry = await resolveInLayers([context], path);
+async function readInside(root: string, path: string): Promise<string | undefined> {
+  await using entry = await resolveInLayers([root], path);
   if (!entry?.stats.isFile()) return undefined;
   if (entry.stats.size > MAX_DOCKERFILE_BYTES)
     throw buildError('build-failed', { reason: `${path} is larger than ${formatBytes(MAX_DOCKERFILE_BYTES)}` });
-  return await readContent(entry);
+  return (await readContent(entry)).toString();
+}
+
+async function removeInside(root: string, path: string): Promise<void> {
+  await using parent = await resolveInLayers([root], dirname(path));
+  if (parent !== undefined) await unlink(join(parent.hostPath, basename(path)));
 }

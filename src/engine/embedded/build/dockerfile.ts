@@ -1,145 +1,165 @@
-// Resolves the images that a Dockerfile needs. buildah interprets the file and reports most syntax errors.
-import { messageOf } from '../../../base/index.ts';
-import { computeDigest, shortId } from '../images/digest.ts';
-import { hostPlatform, platformName } from '../images/documents/platform.ts';
-import { expand, splitWords } from '../images/operations/shell-words.ts';
+// Parses Dockerfiles with dockerfile-ast, and rejects what the builder does not support before any step runs.
+import { DockerfileParser, ModifiableInstruction } from 'dockerfile-ast';
+import { parseJsonList, splitRawWords } from '../images/operations/shell-words.ts';
 import { buildError } from './errors.ts';
-import type { BuildOptions } from './options.ts';
 
-/** An image in a `FROM` or `COPY --from` instruction. */
-export interface BaseImage {
+/** The instructions and their flags. `parseHealthcheck` reads the flags of `HEALTHCHECK`. */
+const FLAGS = {
+  ADD: ['chown', 'chmod'],
+  ARG: [],
+  CMD: [],
+  COPY: ['chown', 'chmod', 'from'],
+  ENTRYPOINT: [],
+  ENV: [],
+  EXPOSE: [],
+  FROM: ['platform'],
+  HEALTHCHECK: [],
+  LABEL: [],
+  MAINTAINER: [],
+  ONBUILD: [],
+  RUN: ['mount'],
+  SHELL: [],
+  STOPSIGNAL: [],
+  USER: [],
+  VOLUME: [],
+  WORKDIR: [],
+} as const satisfies Record<string, readonly string[]>;
+
+export type Keyword = keyof typeof FLAGS;
+
+/** The rest of the file is parsed again after each instruction with a here-document. */
+const MAX_HEREDOCS = 100;
+/** A word that starts a here-document, such as `<<EOF` or `3<<-"EOF"`. */
+const HEREDOC_START = /^\d*<<(-?)(["']?)([^<"'\s]+)\2$/;
+
+export interface Heredoc {
+  /** The word of the instruction that refers to the document. */
+  readonly word: string;
   readonly name: string;
-  /** The value of `--platform`, or an empty string. */
-  readonly platform: string;
+  /** The text, without leading tabs after `<<-`. */
+  readonly content: string;
+  /** The lines as they were written, including the one with the delimiter. */
+  readonly source: string;
+  /** A quoted delimiter turns off the expansion of variables. */
+  readonly isQuoted: boolean;
 }
 
-const INSTRUCTIONS =
-  'ADD ARG CMD COPY ENTRYPOINT ENV EXPOSE FROM HEALTHCHECK LABEL MAINTAINER ONBUILD RUN SHELL STOPSIGNAL USER VOLUME WORKDIR'.split(
-    ' ',
-  );
-const BACKTICK_DIRECTIVE = /^(?:#[^=\r\n]*=.*\r?\n)*#\s*escape\s*=\s*`/i;
+export interface Instruction {
+  readonly keyword: Keyword;
+  /** The instruction on one line, without its here-documents. */
+  readonly text: string;
+  readonly flags: ReadonlyArray<{ readonly name: string; readonly value: string }>;
+  /** What follows the flags. Its quotes and variables are not resolved. */
+  readonly args: string;
+  readonly heredocs: readonly Heredoc[];
+  readonly escapeCharacter: string;
+}
 
-/**
- * Returns the stages up to `target`, with each image replaced by the name that `provide` returns for it.
- *
- * @throws {RucheError} If the file has a feature that needs BuildKit, or if `provide` fails.
- */
-export async function resolveImages(
-  dockerfile: string,
-  { args, target }: Pick<BuildOptions, 'args' | 'target'>,
-  provide: (image: BaseImage) => Promise<string>,
-): Promise<string> {
-  const variables = platformVariables();
-  const stages: string[] = [];
-  const resolve = async (text: string, platform = '') => {
-    const name = expand(text, variables);
-    if (name === '') throw new Error('the image name is empty');
-    const stage = ['scratch', ...stages].find((other) => other === name.toLowerCase());
-    return stage ?? (await provide({ name, platform: expand(platform, variables) }));
-  };
-  const rewrite = async (instruction: string, flags: string, rest: string) => {
-    const source = /--from=(?!\d+\s)(\S+)/.exec(flags)?.[1];
-    if (instruction === 'COPY' && source !== undefined)
-      return `COPY ${flags.replace(/--from=\S+/, `--from=${await resolve(source)}`)}${rest}`;
-    if (instruction === 'ARG' && stages.length === 0) declareArguments(rest, args, variables);
-    if (instruction !== 'FROM') return undefined;
-    const [image = '', ...alias] = rest.split(/\s+/);
-    const resolved = await resolve(image, /--platform=(\S+)/.exec(flags)?.[1]);
-    // Docker ignores the case of stage names, but buildah does not.
-    if (alias[1] !== undefined) alias[1] = alias[1].toLowerCase();
-    stages.push(alias[1] ?? '');
-    return ['FROM', flags + resolved, ...alias].join(' ');
-  };
-  const cacheKeys = new CacheKeys(args);
-  const lines = logicalLines(dockerfile);
-  const output = BACKTICK_DIRECTIVE.test(dockerfile) ? ['# escape=`'] : [];
-  for (const line of lines) {
-    const [, keyword = '', flags = '', rest = ''] = /^(\S*)\s*((?:--\S+\s+)*)(.*)$/s.exec(line) ?? [];
-    const instruction = keyword.toUpperCase();
-    if (instruction === 'FROM' && target !== '' && stages.at(-1) === target) break;
-    rejectUnknownInstruction(instruction, line);
-    rejectRunFlags(instruction, flags, rest);
-    const delimiter = /<<-?["']?(\w+)/.exec(rest)?.[1];
-    if (delimiter !== undefined && (rest.startsWith('<<') || lines.includes(delimiter)))
-      throw buildError('build-unsupported', { what: 'a here-document' });
-    try {
-      output.push(...cacheKeys.stepsBefore(instruction, flags, rest));
-      output.push((await rewrite(instruction, flags, rest)) ?? line);
-    } catch (cause) {
-      throw buildError('build-failed', { reason: `${line}: ${messageOf(cause)}`, cause });
+/** @throws {RucheError} `build-failed` for a syntax error, and `build-unsupported` for a flag that needs BuildKit. */
+export function parseDockerfile(dockerfile: string): Instruction[] {
+  let lines = dockerfile.replace(/^\uFEFF/, '').split(/\r?\n/);
+  let parsed = parseLines(lines);
+  const escapeCharacter = parsed.getEscapeCharacter();
+  const instructions: Instruction[] = [];
+  for (let heredocCount = 0; heredocCount <= MAX_HEREDOCS; heredocCount++) {
+    let rest: string[] | undefined;
+    for (const node of parsed.getInstructions()) {
+      const { start, end } = node.getRange();
+      const text = joinLines(lines.slice(start.line, end.line + 1), escapeCharacter);
+      const instruction = parseInstruction(text, escapeCharacter);
+      const { heredocs, nextLine } = readHeredocs(instruction, lines, end.line + 1);
+      instructions.push({ ...instruction, heredocs });
+      if (heredocs.length === 0) continue;
+      rest = lines.slice(nextLine);
+      break;
     }
+    if (rest === undefined) return instructions;
+    lines = [`# escape=${escapeCharacter}`, '', ...rest];
+    parsed = parseLines(lines);
   }
-  return output.join('\n');
+  throw syntaxError(`the Dockerfile has more than ${MAX_HEREDOCS} instructions with here-documents`);
 }
 
-/**
- * Works around the cache of buildah 1.28, which ignores `--chown`, `--chmod`, and the values of arguments outside of `RUN`.
- * It does compare the names of arguments, so an affected step is preceded by an argument whose name contains a hash.
- */
-class CacheKeys {
-  readonly #args: BuildOptions['args'];
-  /** A hash of everything that the value of each declared argument depends on. */
-  readonly #hashes = new Map<string, string>();
+/** Parses an `ONBUILD` trigger. A base image's triggers are untrusted, and they pass the same checks as the Dockerfile. */
+export function parseTrigger(trigger: string): Instruction {
+  const [instruction, ...others] = parseDockerfile(trigger);
+  if (instruction === undefined || others.length > 0)
+    throw syntaxError(`the ONBUILD trigger ${JSON.stringify(trigger)} must be a single instruction`);
+  if (['FROM', 'MAINTAINER', 'ONBUILD'].includes(instruction.keyword))
+    throw syntaxError(`${instruction.keyword} isn't allowed as an ONBUILD trigger`);
+  return instruction;
+}
 
-  constructor(args: BuildOptions['args']) {
-    this.#args = args;
+/** Returns the arguments of an instruction, followed by its here-documents as they were written. */
+export function argsWithHeredocs({ args, heredocs }: Instruction): string {
+  return [args, ...heredocs.map(({ source }) => source)].join('\n');
+}
+
+/** Hides here-documents from the library, which also finds them inside quotes and then swallows the rest of the file. */
+function parseLines(lines: readonly string[]) {
+  return DockerfileParser.parse(lines.join('\n').replaceAll('<<', '__'));
+}
+
+/** Joins continued lines. The library's own result keeps comments that are between quotes, which Docker removes. */
+function joinLines(lines: readonly string[], escapeCharacter: string): string {
+  const withoutEscape = (line: string) => {
+    const trimmed = line.trimEnd();
+    return trimmed.endsWith(escapeCharacter) ? trimmed.slice(0, -1) : line;
+  };
+  const isCode = (line: string) => line.trim() !== '' && !line.trimStart().startsWith('#');
+  return lines.filter(isCode).map(withoutEscape).join('').trim();
+}
+
+function parseInstruction(text: string, escapeCharacter: string): Instruction {
+  const [word = ''] = text.split(/\s/, 1);
+  const keyword = word.toUpperCase();
+  if (!isKeyword(keyword)) throw syntaxError(`Unknown instruction: "${keyword}" in the line "${text}"`);
+  const [node] = parseLines([text]).getInstructions();
+  const flags: Array<{ name: string; value: string }> = [];
+  let args = text.slice(word.length).trim();
+  for (const flag of node instanceof ModifiableInstruction && keyword !== 'HEALTHCHECK' ? node.getFlags() : []) {
+    if (!args.startsWith(flag.toString())) break;
+    const name = flag.getName();
+    const value = flag.getValue();
+    const known: readonly string[] = FLAGS[keyword];
+    if (!known.includes(name)) throw buildError('build-unsupported', { what: `${keyword} --${name}` });
+    if (value === null) throw syntaxError(`${text}: the flag --${name} needs a value`);
+    if (name !== 'mount' && flags.some((other) => other.name === name))
+      throw syntaxError(`${text}: the flag --${name} is repeated`);
+    flags.push({ name, value });
+    args = args.slice(flag.toString().length).trimStart();
   }
+  if (args.startsWith('--') && keyword !== 'HEALTHCHECK') throw syntaxError(`${text}: unknown flag`);
+  if (args === '' && keyword !== 'CMD' && keyword !== 'ENTRYPOINT')
+    throw syntaxError(`${keyword} requires at least one argument`);
+  return { keyword, text, flags, args, heredocs: [], escapeCharacter };
+}
 
-  /** Returns the instructions to insert before this one. Call it for each instruction in order. */
-  stepsBefore(instruction: string, flags: string, rest: string): string[] {
-    const text = flags + rest;
-    const used = [...text.matchAll(/\$\{?(\w+)/g)].flatMap(([, name = '']) => this.#hashes.get(name) ?? []);
-    const hash = (...more: unknown[]) => shortId(computeDigest(Buffer.from(JSON.stringify([text, used, more]))));
-    if (instruction === 'ARG')
-      for (const [name] of rest.matchAll(/(?<=^|\s)\w+/g))
-        this.#hashes.set(name, hash(this.#args[name], this.#hashes.get(name)));
-    if (['ARG', 'FROM', 'RUN', 'CMD', 'ENTRYPOINT'].includes(instruction)) return [];
-    return used.length > 0 || /--ch(own|mod)/.test(flags) ? [`ARG RUCHE_CACHE_${hash()}=1`] : [];
+/** Reads the here-documents of an instruction, which start at the index `firstLine`. */
+function readHeredocs({ keyword, args, text }: Instruction, lines: readonly string[], firstLine: number) {
+  const heredocs: Heredoc[] = [];
+  let nextLine = firstLine;
+  const mayHaveHeredocs = /^(RUN|COPY|ADD)\b/i.test(keyword === 'ONBUILD' ? args : keyword) && args.includes('<<');
+  for (const word of mayHaveHeredocs && parseJsonList(args) === undefined ? splitRawWords(args) : []) {
+    const [, dash, quote, name] = HEREDOC_START.exec(word) ?? [];
+    if (name === undefined) continue;
+    const strip = (line: string) => (dash === '-' ? line.replace(/^\t+/, '') : line);
+    const length = lines.slice(nextLine).findIndex((line) => strip(line) === name);
+    // In a shell command, the word may be something else, as in $(( 1 <<n )).
+    if (length < 0 && args.includes('((')) continue;
+    if (length < 0) throw syntaxError(`${text}: the here-document is not terminated by a line with ${name}`);
+    const source = lines.slice(nextLine, nextLine + length + 1);
+    const content = source.slice(0, -1).map((line) => `${strip(line)}\n`);
+    heredocs.push({ word, name, content: content.join(''), source: source.join('\n'), isQuoted: quote !== '' });
+    nextLine += source.length;
   }
+  return { heredocs, nextLine };
 }
 
-function declareArguments(text: string, args: BuildOptions['args'], variables: Map<string, string>): void {
-  for (const word of splitWords(text, variables)) {
-    const [name = '', fallback] = word.split(/=(.*)/s);
-    variables.set(name, args[name] ?? fallback ?? variables.get(name) ?? '');
-  }
+function isKeyword(word: string): word is Keyword {
+  return Object.hasOwn(FLAGS, word);
 }
 
-/** buildah would run the earlier steps first, and then print its internal state. */
-function rejectUnknownInstruction(instruction: string, line: string): void {
-  if (line !== '' && !INSTRUCTIONS.includes(instruction))
-    throw buildError('build-failed', { reason: `Unknown instruction: "${instruction}" in the line "${line}"` });
-}
-
-/** The mounts of Debian 12's buildah can reach the host's files (CVE-2024-1753). */
-function rejectRunFlags(instruction: string, flags: string, rest: string): void {
-  if (/^(ONBUILD +)?RUN\s+(--\S+\s+)*--mount/i.test(`${instruction} ${flags}${rest}`))
-    throw buildError('build-unsupported', { what: 'RUN --mount' });
-  if (instruction === 'RUN' && flags !== '') throw buildError('build-unsupported', { what: `RUN ${flags.trim()}` });
-}
-
-/** Rejects an image whose `ONBUILD` triggers would run with flags, such as `RUN --mount`. */
-export function rejectUnsafeTriggers(name: string, triggers: readonly string[]): void {
-  // buildah parses a trigger as a Dockerfile, so it can have several lines and its own escape character.
-  const unsafe = triggers.find((trigger) => /[\r\n]|^\s*RUN\s+--/i.test(trigger));
-  if (unsafe !== undefined) throw buildError('build-unsupported', { what: `the trigger "${unsafe}" of ${name}` });
-}
-
-/** Removes comments and joins continued lines. */
-function logicalLines(dockerfile: string): string[] {
-  return dockerfile
-    .split(/\r?\n/)
-    .filter((line) => !/^\s*(#|$)/.test(line))
-    .join('\n')
-    .replace(BACKTICK_DIRECTIVE.test(dockerfile) ? /`[ \t]*\n/g : /\\[ \t]*\n/g, '')
-    .split('\n')
-    .map((line) => line.trim());
-}
-
-function platformVariables(): Map<string, string> {
-  const host = hostPlatform();
-  const values = Object.entries({ PLATFORM: platformName(host), OS: host.os, ARCH: host.architecture });
-  return new Map(
-    ['BUILD', 'TARGET'].flatMap((prefix) => values.map(([name, value]) => [prefix + name, value] as const)),
-  );
+function syntaxError(reason: string): Error {
+  return buildError('build-failed', { reason });
 }

@@ -13,6 +13,15 @@ export const buildError = defineErrors({
       `Cannot locate specified Dockerfile: ${path}: it must be a file inside the build context`,
   },
   'build-failed': { kind: 'invalid', message: ({ reason }: { reason: string }) => `build failed: ${reason}` },
+  'build-command-failed': {
+    kind: 'invalid',
+    message: ({ command, exitCode }: { command: string; exitCode: number }) =>
+      `The command '${command}' returned a non-zero code: ${exitCode}`,
+  },
+  'build-tool-failed': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string; exitCode: number | null }) => `buildah: ${reason}`,
+  },
 });
 
 declare module '../../../base/index.ts' {

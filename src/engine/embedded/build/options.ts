@@ -20,7 +20,10 @@ export interface BuildOptions {
   readonly extraHosts: readonly string[];
   readonly isQuiet: boolean;
   readonly alwaysPull: boolean;
-  /** The options that buildah implements by itself, as its flags. */
+  readonly usesCache: boolean;
+  /** Explains the options that are accepted without effect. */
+  readonly warnings: readonly string[];
+  /** The resource limits of `RUN` steps, as flags of buildah. */
   readonly flags: readonly string[];
 }
 
@@ -36,7 +39,6 @@ const TEXT_FLAGS = { cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
 /** The query parameters that are rejected, and their names in the CLI. */
 export const UNSUPPORTED = {
   remote: 'a context URL',
-  cachefrom: '--cache-from',
   cgroupparent: '--cgroup-parent',
   outputs: '--output',
   securityopt: '--security-opt',
@@ -51,7 +53,7 @@ const argsSchema = Unsafe<Record<string, string>>({
 });
 const ulimitsSchema = list(struct({ Name: text, Soft: integer, Hard: integer }));
 
-/** Parses the query of `POST /build`. Throws if a parameter is invalid or would have no effect. */
+/** Parses the query of `POST /build`. Throws if a parameter is invalid or unsupported. */
 export function parseBuildOptions(query: URLSearchParams): BuildOptions {
   const get = (name: string) => query.get(name) ?? '';
   const isSet = (name: string) => !/^(|0|no|false|none|null|\[\])$/i.test(get(name));
@@ -73,15 +75,16 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
     extraHosts: query.getAll('extrahosts').filter(Boolean),
     isQuiet: isSet('q'),
     alwaysPull: isSet('pull'),
+    usesCache: !isSet('nocache'),
+    warnings: isSet('cachefrom')
+      ? ["--cache-from has no effect: the embedded engine uses only this node's build cache"]
+      : [],
     flags: [
-      ...(target === '' ? [] : [`--target=${target}`]),
       ...Object.entries(LIMIT_FLAGS).flatMap(([name, flag]) => (isSet(name) ? `--${flag}=${get(name)}` : [])),
       ...Object.entries(TEXT_FLAGS).flatMap(([name, flag]) => (get(name) ? `--${flag}=${get(name)}` : [])),
-      ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),
       ...parseDocument(ulimitsSchema, json('ulimits', '[]'), 'ulimits').map(
         ({ Name, Soft = 0, Hard = 0 }) => `--ulimit=${Name}=${Soft}:${Hard}`,
       ),
-      ...(isSet('nocache') ? ['--no-cache'] : []),
     ],
   };
 }

@@ -3,10 +3,11 @@ import type { ContainerId } from '../../../model/index.ts';
 import type { PullOptions } from '../../interface/engine.ts';
 import type { ImageSource, ResolvedImage } from '../image-source.ts';
 import { type Digest, isDigest, shortId } from './digest.ts';
+import type { ImageConfig } from './documents/image-config.ts';
 import { hostPlatform, type Platform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
 import { imageError } from './errors.ts';
 import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
-import { addBuiltImage, type BuiltImage, withImageDirectory } from './operations/directories.ts';
+import { BuildStore } from './operations/build-store.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
 import { type Filters, listImages, pruneCandidates } from './operations/filters.ts';
 import { findImage, imageNames, nameKey, requireImage, requireImages, withNamedImage } from './operations/find.ts';
@@ -31,7 +32,7 @@ import type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './op
 import { familiarName, parseReference, withDefaultTag } from './reference.ts';
 import { parseCredentials } from './registry/credentials.ts';
 import { handleLogin, type LoginResponse } from './registry/login.ts';
-import { DEFAULT_TIMEOUTS, HttpTransport } from './registry/transport.ts';
+import { DEFAULT_TIMEOUTS, type HttpResponse, HttpTransport } from './registry/transport.ts';
 import { ContentStore } from './store/content.ts';
 
 /** Opens the image store. Removes incomplete files left by a crash, and drops corrupt images with a warning. */
@@ -92,17 +93,33 @@ export class Images implements ImageSource {
     this.#emit('push', familiarName(reference), familiarName(reference));
   }
 
-  /** Presents an image to the builder in the new directory `path` while `use` runs. */
-  withDirectory(name: string, path: string, use: () => Promise<unknown>): Promise<void> {
-    return withImageDirectory(this.#content, requireImage(this.#content.state, name).id, path, use);
+  /** Gives a build access to layers. Dispose of the result when the build ends. */
+  openBuildStore(): BuildStore {
+    return new BuildStore(this.#content);
   }
 
-  /** Adds the result of a build and returns its ID. Each of `tags` has the form `name:tag`. */
-  async addBuilt(image: BuiltImage, tags: readonly string[]): Promise<string> {
+  /** Adds or tags the result of a build. Each of `tags` has the form `name:tag`. */
+  async addBuilt(store: BuildStore, image: Digest | ImageConfig, tags: readonly string[]): Promise<Digest> {
     const taggedAt = new Date(wallTime(this.#options.clock)).toISOString();
-    const id = await addBuiltImage(this.#content, image, tags.map(parseReference), taggedAt);
+    const id = await store.addImage(image, tags.map(parseReference), taggedAt);
     for (const tag of tags) this.#emit('tag', id, tag);
     return id;
+  }
+
+  /** Requests a URL with the proxies and certificate authorities that registries use, and follows redirects. */
+  download(url: URL, signal: AbortSignal): Promise<HttpResponse> {
+    const credentials = Buffer.from(`${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`);
+    const headers: Record<string, string> = {};
+    if (url.username !== '') headers.authorization = `Basic ${credentials.toString('base64')}`;
+    const address = url.origin + url.pathname + url.search;
+    return this.#transport.send({
+      method: 'GET',
+      url: address,
+      registry: url.origin,
+      headers,
+      isInsecure: false,
+      signal,
+    });
   }
 
   retain(imageId: string, containerId: ContainerId): boolean {

@@ -3,6 +3,7 @@ import { RucheError, unreachable } from '../../../../base/index.ts';
 import type { TaskChannel } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { displayName, toRawName } from '../../rootfs/descriptors.ts';
+import { writeCopyLayer } from './copy-layer.ts';
 import { type Entry, FileTree, type Location } from './file-tree.ts';
 import { checkWrite, resolveMounts } from './mounts.ts';
 import { ArchiveWriter } from './pack.ts';
@@ -17,6 +18,7 @@ export async function perform(request: ArchiveRequest, channel: TaskChannel<File
     await performOperation(request, channel);
   } catch (cause) {
     if (operation.kind === 'export') throw fileError(cause, '/');
+    if (operation.kind === 'copy') throw fileError(cause, operation.destination);
     throw fileError(cause, operation.kind === 'write' ? operation.path : operation.requested.path);
   }
 }
@@ -48,6 +50,8 @@ async function performOperation(
         });
       return await writer.finish();
     }
+    case 'copy':
+      return await writeCopyLayer(tree, operation, channel.sendData);
     case 'export': {
       using root = tree.ensureDirectory('/', () => undefined);
       await writer.addContents(root, '');

@@ -25,6 +25,7 @@ const MAX_MODIFIED_AT = 0o77777777777;
 export class ArchiveWriter {
   readonly #tree: FileTree;
   readonly #send: (bytes: Buffer) => void;
+  readonly #encode: (header: TarHeader) => Buffer;
   /** Entries that are not written yet. Those with content keep their file open. */
   #batch: Array<{ readonly header: TarHeader; readonly file?: Entry }> = [];
   /** The first name of each file with several hard links, by device and inode. */
@@ -32,9 +33,11 @@ export class ArchiveWriter {
   #output: Buffer[] = [];
   #outputBytes = 0;
 
-  constructor(tree: FileTree, send: (bytes: Buffer) => void) {
+  /** @param encode Turns each header into bytes. It may change the header, except for its size, and put other entries before it. */
+  constructor(tree: FileTree, send: (bytes: Buffer) => void, encode = encodeHeader) {
     this.#tree = tree;
     this.#send = send;
+    this.#encode = encode;
   }
 
   /** Adds the file `name` in `directory` as `archiveName`, with everything below it. Returns false for a socket or a missing file. */
@@ -79,6 +82,12 @@ export class ArchiveWriter {
     this.#flush();
   }
 
+  /** Writes the remaining entries, so that another writer can continue the archive. */
+  async drain(): Promise<void> {
+    await this.#writeBatch();
+    this.#flush();
+  }
+
   /** Takes ownership of `file`. */
   async #addFile(file: Entry, name: string): Promise<void> {
     const { stats } = file;
@@ -105,7 +114,7 @@ export class ArchiveWriter {
         files.filter(({ stats }) => (stats.mode & 0o111n) !== 0n && stats.size > 0),
       );
       for (const { header, file } of batch) {
-        this.#write(encodeHeader({ ...header, xattrs: (file && xattrs.get(file)) ?? header.xattrs }));
+        this.#write(this.#encode({ ...header, xattrs: (file && xattrs.get(file)) ?? header.xattrs }));
         if (file !== undefined) this.#writeContent(file, header.sizeBytes);
       }
     } finally {
@@ -189,7 +198,7 @@ function metadataOf(stats: BigIntStats): Pick<TarHeader, 'mode' | 'uid' | 'gid' 
 }
 
 /** Returns the header of anything but a regular file, or `undefined` for a socket. */
-function headerOf(stats: BigIntStats, name: string): TarHeader | undefined {
+export function headerOf(stats: BigIntStats, name: string): TarHeader | undefined {
   const header = (kind: TarKind): TarHeader => ({ ...BARE_HEADER, ...metadataOf(stats), kind, name });
   if (stats.isDirectory()) return { ...header('directory'), name: name.endsWith('/') ? name : `${name}/` };
   if (stats.isSymbolicLink()) return header('symlink');

@@ -28,7 +28,29 @@ export interface RequestedPath {
   readonly isDirectory: boolean;
 }
 
+/** A source of `COPY` or `ADD`. */
+export type CopySource =
+  /** A path in the source tree. It may have wildcards. */
+  | { readonly kind: 'pattern'; readonly pattern: string }
+  /** A download or a here-document. `file` is a trusted path in the jail, and `name` is the name that it is copied as. */
+  | { readonly kind: 'file'; readonly file: string; readonly name: string };
+
+/** A build step that adds files to the tree. Without sources, it only creates the destination directory. */
+export interface CopyOperation {
+  readonly kind: 'copy';
+  /** The tree that the patterns refer to. */
+  readonly from: Pick<TreeDescription, 'name' | 'root'>;
+  readonly sources: readonly CopySource[];
+  /** An absolute path. It is a directory if it ends in a slash. */
+  readonly destination: string;
+  readonly unpacksArchives: boolean;
+  readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+  readonly mode?: number | undefined;
+}
+
 export type Operation =
+  /** Sends the layer that the step adds, as a tar archive. The tree is only read. */
+  | CopyOperation
   /** Sends a `FileInfo`. */
   | { readonly kind: 'stat'; readonly requested: RequestedPath }
   /** Sends a `FileInfo` and then a tar archive. */

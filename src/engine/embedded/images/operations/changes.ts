@@ -1,45 +1,53 @@
 import { posix } from 'node:path';
 import { messageOf, RucheError } from '../../../../base/index.ts';
+import { parseSignal } from '../../spec/signals.ts';
 import type { RunConfig } from '../documents/image-config.ts';
 import { imageError } from '../errors.ts';
 import { parseHealthcheck } from './healthcheck.ts';
-import { expand, splitWords, type Variables } from './shell-words.ts';
+import { expand, parseJsonList, splitRawWords, splitWords, type Variables } from './shell-words.ts';
 
-/** Matches an EXPOSE argument: a port or port range with an optional protocol. */
-const PORT = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/i;
+/** Matches an EXPOSE argument: a port or port range with an optional protocol. Docker ignores a host part before it. */
+const PORT = /^(?:.*:)?(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp)?)?$/i;
 
-interface Instruction {
+/** The arguments of an instruction, and what is needed to interpret them. */
+export interface Change {
   readonly args: string;
   readonly config: RunConfig;
   readonly variables: Variables;
+  readonly escapeCharacter: string;
 }
 
-type Apply = (instruction: Instruction) => Partial<RunConfig>;
+type Apply = (change: Change) => Partial<RunConfig>;
 
-/** The instructions that `docker import -c` accepts. */
-const INSTRUCTIONS: Readonly<Record<string, Apply>> = {
-  CMD: ({ args }) => ({ Cmd: parseCommand(args) }),
-  ENTRYPOINT: ({ args }) => ({ Entrypoint: parseCommand(args) }),
-  ENV: ({ args, config, variables }) => ({
-    Env: mergeEnvironment(config.Env ?? [], parsePairs(args, variables, 'ENV')),
-  }),
-  EXPOSE: ({ args, config, variables }) => ({
-    ExposedPorts: { ...config.ExposedPorts, ...toKeySet(splitWords(args, variables).flatMap(parsePorts)) },
-  }),
+const expandIn = (text: string, change: Change) => expand(text, change.variables, change.escapeCharacter);
+const wordsOf = (change: Change) => splitWords(change.args, change.variables, change.escapeCharacter);
+
+/** The instructions that change an image's configuration. Builds and `docker import -c` share them. */
+export const CONFIG_INSTRUCTIONS = {
+  CMD: ({ args, config }) => ({ Cmd: parseCommand(args, config) }),
+  ENTRYPOINT: ({ args, config }) => ({ Entrypoint: parseCommand(args, config) }),
+  ENV: (change) => ({ Env: mergeEnvironment(change.config.Env ?? [], parsePairs(change, 'ENV')) }),
+  EXPOSE: (change) => {
+    // Only this instruction splits the values of variables.
+    const words = wordsOf(change).flatMap((word) => word.split(/\s+/).filter(Boolean));
+    return { ExposedPorts: { ...change.config.ExposedPorts, ...toKeySet(words.flatMap(parsePorts)) } };
+  },
   HEALTHCHECK: ({ args }) => ({ Healthcheck: parseHealthcheck(args) }),
-  LABEL: ({ args, config, variables }) => ({
-    Labels: { ...config.Labels, ...Object.fromEntries(parsePairs(args, variables, 'LABEL')) },
-  }),
+  LABEL: (change) => ({ Labels: { ...change.config.Labels, ...Object.fromEntries(parsePairs(change, 'LABEL')) } }),
   ONBUILD: ({ args, config }) => ({ OnBuild: [...(config.OnBuild ?? []), validateTrigger(args)] }),
-  STOPSIGNAL: ({ args, variables }) => ({ StopSignal: validateSignal(expand(args, variables)) }),
-  USER: ({ args, variables }) => ({ User: expand(args, variables) }),
-  VOLUME: ({ args, config, variables }) => ({
-    Volumes: { ...config.Volumes, ...toKeySet(parseJsonList(args) ?? splitWords(args, variables)) },
-  }),
-  WORKDIR: ({ args, config, variables }) => ({
-    WorkingDir: posix.resolve('/', config.WorkingDir ?? '/', expand(args, variables)),
-  }),
-};
+  STOPSIGNAL: (change) => ({ StopSignal: validateSignal(expandIn(change.args, change)) }),
+  USER: (change) => ({ User: expandIn(change.args, change) }),
+  VOLUME: (change) => {
+    const paths = parseJsonList(change.args)?.map((path) => expandIn(path.trim(), change)) ?? wordsOf(change);
+    if (paths.includes('')) throw invalidChange('VOLUME specified can not be an empty string');
+    return { Volumes: { ...change.config.Volumes, ...toKeySet(paths) } };
+  },
+  WORKDIR: (change) => {
+    const path = expandIn(change.args, change);
+    if (path === '') throw invalidChange('WORKDIR specified can not be an empty string');
+    return { WorkingDir: posix.resolve('/', change.config.WorkingDir ?? '/', path) };
+  },
+} as const satisfies Record<string, Apply>;
 
 /** Applies Dockerfile instructions in order, one per line. The syntax and the errors match Docker's. */
 export function applyChanges(config: RunConfig, changes: readonly string[]): RunConfig {
@@ -50,47 +58,45 @@ function applyChange(config: RunConfig, line: string): RunConfig {
   const text = line.trim();
   if (text === '' || text.startsWith('#')) return config;
   const [, name = '', args = ''] = /^(\S+)\s*(.*)$/s.exec(text) ?? [];
-  const apply = INSTRUCTIONS[name.toUpperCase()];
+  const instructions: Readonly<Record<string, Apply>> = CONFIG_INSTRUCTIONS;
+  const apply = instructions[name.toUpperCase()];
   if (apply === undefined) throw invalidChange(`${name.toLowerCase()} is not a valid change command`);
   if (args === '') throw invalidChange(`${name.toUpperCase()} requires at least one argument`);
-  const variables = new Map((config.Env ?? []).map((entry) => split(entry)));
   try {
-    return { ...config, ...apply({ args, config, variables }) };
+    return { ...config, ...apply({ args, config, variables: variablesOf(config), escapeCharacter: '\\' }) };
   } catch (error) {
     throw error instanceof RucheError ? error : invalidChange(`${name.toUpperCase()}: ${messageOf(error)}`);
   }
 }
 
-/** Parses a command. A JSON array is the exec form, and anything else is the shell form. */
-function parseCommand(args: string): readonly string[] {
-  return parseJsonList(args) ?? ['/bin/sh', '-c', args];
+/** Returns the environment variables of a configuration. */
+export function variablesOf(config: RunConfig): Map<string, string> {
+  return new Map((config.Env ?? []).map(split));
 }
 
-function parseJsonList(args: string): readonly string[] | undefined {
-  if (!args.startsWith('[')) return undefined;
-  try {
-    const list: unknown = JSON.parse(args);
-    return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined;
-  } catch {
-    // Docker also treats invalid JSON as the shell form.
-    return undefined;
-  }
+/** Parses a command. A JSON array is the exec form, and anything else is passed to the image's shell. */
+export function parseCommand(args: string, { Shell = [] }: RunConfig): readonly string[] {
+  if (args === '') return [];
+  return parseJsonList(args) ?? [...(Shell.length > 0 ? Shell : ['/bin/sh', '-c']), args];
 }
 
 /** Parses `A=b C="d e"` or the legacy form `A the rest of the line`. */
-function parsePairs(args: string, variables: Variables, name: string): Array<[string, string]> {
-  const first = /^\S+/.exec(args)?.[0] ?? '';
+function parsePairs(change: Change, name: string): Array<[string, string]> {
+  const words = splitRawWords(change.args, change.escapeCharacter);
+  const toPair = (rawKey: string, rawValue: string): [string, string] => {
+    const key = expandIn(rawKey, change);
+    if (key === '') throw invalidChange(`${name} names can not be blank`);
+    return [key, expandIn(rawValue, change)];
+  };
+  const [first = ''] = words;
   if (!first.includes('=')) {
-    const value = args.slice(first.length).trim();
-    if (value === '') throw invalidChange(`${name} must have two arguments`);
-    return [[first, expand(value, variables)]];
+    if (words.length < 2) throw invalidChange(`${name} must have two arguments`);
+    return [toPair(first, change.args.slice(first.length).trim())];
   }
-  return splitWords(args, variables).map((word) => {
+  return words.map((word) => {
     if (!word.includes('='))
       throw invalidChange(`Syntax error - can't find = in ${JSON.stringify(word)}. Must be of the form: name=value`);
-    const [key, value] = split(word);
-    if (key === '') throw invalidChange(`${name} names can not be blank`);
-    return [key, value];
+    return toPair(...split(word));
   });
 }
 
@@ -115,8 +121,13 @@ function validateTrigger(args: string): string {
 }
 
 function validateSignal(text: string): string {
-  if (/^\d{1,2}$/.test(text) || /^(SIG)?[A-Z][A-Z0-9]*([+-]\d{1,2})?$/i.test(text)) return text;
-  throw invalidChange(`Invalid signal: ${text}`);
+  if (text === '') throw invalidChange('Invalid signal: it is empty');
+  try {
+    parseSignal(text);
+    return text;
+  } catch {
+    throw invalidChange(`Invalid signal: ${text}`);
+  }
 }
 
 function toKeySet(names: readonly string[]): Record<string, unknown> {

@@ -1,5 +1,6 @@
 import { parseDuration } from '../../../../model/index.ts';
 import type { ImageRunConfig } from '../../image-source.ts';
+import { expand, parseJsonList } from './shell-words.ts';
 
 type Healthcheck = NonNullable<ImageRunConfig['Healthcheck']>;
 
@@ -18,8 +19,9 @@ export function parseHealthcheck(args: string): Healthcheck {
   let remaining = args;
   for (let match = OPTION.exec(remaining); match !== null; match = OPTION.exec(remaining)) {
     const [matched, name = '', value = ''] = match;
-    const [field, number] = parseOption(name, value);
-    options[field] = number;
+    const [field, number] = parseOption(name, expand(value, new Map()));
+    // Zero selects the default, and Docker omits it.
+    if (number !== 0) options[field] = number;
     remaining = remaining.slice(matched.length);
   }
   const [, kind = '', command = ''] = /^(\S+)\s*(.*)$/s.exec(remaining) ?? [];
@@ -49,9 +51,7 @@ function parseOption(name: string, value: string): [string, number] {
 }
 
 function parseTest(command: string): readonly string[] {
-  if (!command.startsWith('[')) return ['CMD-SHELL', command];
-  const list: unknown = JSON.parse(command);
-  if (!Array.isArray(list) || !list.every((item) => typeof item === 'string'))
-    throw new Error('CMD must be an array of strings');
-  return ['CMD', ...list];
+  const list = parseJsonList(command);
+  if (list?.length === 0) throw new Error('Missing command after HEALTHCHECK CMD');
+  return list === undefined ? ['CMD-SHELL', command] : ['CMD', ...list];
 }

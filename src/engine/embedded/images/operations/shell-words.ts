@@ -1,39 +1,86 @@
 /** Environment variables of an image, by name. */
 export type Variables = ReadonlyMap<string, string>;
 
+/** The deepest nesting of `${a:-${b}}`. It keeps the recursion from overflowing the stack. */
+const MAX_NESTING = 32;
+/** Variables can double in size with each instruction. Linux limits one argument or variable to the same size. */
+const MAX_WORD_CHARACTERS = 128 * 1024;
+
 /**
- * Splits the arguments of a Dockerfile instruction on whitespace and resolves quotes, backslashes and variables: `a="b
- * c" d\ e $F`. See "Environment replacement" in the Dockerfile reference.
+ * Splits the arguments of a Dockerfile instruction on whitespace and resolves quotes, escapes and variables: `a="b c"
+ * d\ e $F`. The values of variables are not split. See "Environment replacement" in the Dockerfile reference.
  */
-export function splitWords(text: string, variables: Variables): string[] {
-  const words: string[] = [];
-  const reader = new WordReader(text, variables);
-  for (let word = reader.next(); word !== undefined; word = reader.next()) words.push(word);
-  return words;
+export function splitWords(text: string, variables: Variables, escapeCharacter = '\\'): string[] {
+  return splitRawWords(text, escapeCharacter).map((word) => expand(word, variables, escapeCharacter));
 }
 
-/** Resolves quotes, backslashes and variables without splitting on whitespace. */
-export function expand(text: string, variables: Variables): string {
-  return new WordReader(text, variables).readAll();
+/** Splits on whitespace that is neither quoted nor escaped, and leaves each word as it is. */
+export function splitRawWords(text: string, escapeCharacter = '\\'): string[] {
+  const words: string[] = [];
+  let word = '';
+  let quote = '';
+  for (let at = 0; at < text.length; at++) {
+    const character = text.charAt(at);
+    if (quote === '' && /\s/.test(character)) {
+      if (word !== '') words.push(word);
+      word = '';
+      continue;
+    }
+    word += character;
+    if (character === escapeCharacter && quote !== "'") word += text.charAt(++at);
+    else if (character === quote) quote = '';
+    else if (quote === '' && (character === '"' || character === "'")) quote = character;
+  }
+  return word === '' ? words : [...words, word];
+}
+
+/** Resolves quotes, escapes and variables without splitting on whitespace. */
+export function expand(text: string, variables: Variables, escapeCharacter = '\\'): string {
+  return new WordReader(text, variables, escapeCharacter).read();
+}
+
+/** Resolves variables in the text of a here-document. Quotes are ordinary characters there, and only `\$` and `\\` are escapes. */
+export function expandDocument(text: string, variables: Variables): string {
+  return new WordReader(text, variables, '\\').readDocument();
 }
 
 class WordReader {
   readonly #text: string;
   readonly #variables: Variables;
+  readonly #escape: string;
   #position = 0;
+  #nesting = 0;
+  #expandedCharacters = 0;
 
-  constructor(text: string, variables: Variables) {
+  constructor(text: string, variables: Variables, escapeCharacter: string) {
     this.#text = text;
     this.#variables = variables;
+    this.#escape = escapeCharacter;
   }
 
-  next(): string | undefined {
-    while (/\s/.test(this.#peek())) this.#position += 1;
-    return this.#position < this.#text.length ? this.#read((character) => /\s/.test(character)) : undefined;
+  /** Reads up to the end of the text, or up to an unquoted `end`, which it does not consume. */
+  read(end?: string): string {
+    let word = '';
+    while (this.#position < this.#text.length && this.#peek() !== end) {
+      const character = this.#consume();
+      if (character === "'") word += this.#readSingleQuoted();
+      else if (character === '"') word += this.#readDoubleQuoted();
+      else if (character === this.#escape) word += this.#consume();
+      else if (character === '$') word += this.#readVariable();
+      else word += character;
+    }
+    return word;
   }
 
-  readAll(): string {
-    return this.#read(() => false);
+  readDocument(): string {
+    let text = '';
+    while (this.#position < this.#text.length) {
+      const character = this.#consume();
+      if (character === '$') text += this.#readVariable();
+      else if (character === this.#escape && ['$', this.#escape].includes(this.#peek())) text += this.#consume();
+      else text += character;
+    }
+    return text;
   }
 
   #peek(): string {
@@ -44,17 +91,12 @@ class WordReader {
     return this.#text.charAt(this.#position++);
   }
 
-  #read(isEnd: (character: string) => boolean): string {
-    let word = '';
-    while (this.#position < this.#text.length && !isEnd(this.#peek())) {
-      const character = this.#consume();
-      if (character === "'") word += this.#readSingleQuoted();
-      else if (character === '"') word += this.#readDoubleQuoted();
-      else if (character === '\\') word += this.#consume();
-      else if (character === '$') word += this.#readVariable();
-      else word += character;
-    }
-    return word;
+  /** Consumes and returns the match of a sticky pattern, or an empty string. */
+  #match(pattern: RegExp): string {
+    pattern.lastIndex = this.#position;
+    const match = pattern.exec(this.#text)?.[0] ?? '';
+    this.#position += match.length;
+    return match;
   }
 
   #readSingleQuoted(): string {
@@ -71,25 +113,50 @@ class WordReader {
       const character = this.#consume();
       if (character === '"') return inside;
       if (character === '$') inside += this.#readVariable();
-      else if (character === '\\' && /["$\\]/.test(this.#peek())) inside += this.#consume();
+      else if (character === this.#escape && ['"', '$', this.#escape].includes(this.#peek())) inside += this.#consume();
       else inside += character;
     }
     throw new Error('unexpected end of statement while looking for matching double-quote');
   }
 
+  /** Reads what follows a dollar sign. As in Docker, the shell's special parameters, such as `$1` and `$$`, are unset. */
   #readVariable(): string {
-    const rest = this.#text.slice(this.#position);
-    const plain = /^[A-Za-z_][A-Za-z0-9_]*/.exec(rest)?.[0];
-    if (plain !== undefined) {
-      this.#position += plain.length;
-      return this.#variables.get(plain) ?? '';
-    }
-    const [match, name = '', operator, alternative = ''] =
-      /^\{([A-Za-z_][A-Za-z0-9_]*)(?::([-+])([^}]*))?\}/.exec(rest) ?? [];
-    if (match === undefined) return '$';
-    this.#position += match.length;
-    const value = this.#variables.get(name) ?? '';
-    if (operator === '-') return value === '' ? alternative : value;
-    return operator === '+' ? (value === '' ? '' : alternative) : value;
+    const hasBraces = this.#match(/\{/y) !== '';
+    const name = this.#match(/\d+|[@*#?$!-]|[\p{L}\d_]+/uy);
+    if (name === '' && hasBraces) throw new Error('syntax error: bad substitution');
+    if (name === '') return '$';
+    const value = hasBraces ? this.#readModifier(name) : (this.#variables.get(name) ?? '');
+    this.#expandedCharacters += value.length;
+    if (this.#expandedCharacters > MAX_WORD_CHARACTERS) throw new Error('the values of the variables are too long');
+    return value;
   }
+
+  /** Reads the rest of `${name}`, `${name:-default}`, `${name:+alternative}` or `${name:?message}`. The colon is optional. */
+  #readModifier(name: string): string {
+    const modifier = this.#match(/:?[-+?]/y);
+    if (++this.#nesting > MAX_NESTING) throw new Error('the substitutions are nested too deeply');
+    const word = modifier === '' ? '' : this.read('}');
+    this.#nesting--;
+    const end = this.#consume();
+    if (end === '') throw new Error("syntax error: missing '}'");
+    if (end !== '}') throw new Error(`unsupported modifier (${end}) in the substitution of ${name}`);
+    const value = this.#variables.get(name);
+    const isMissing = value === undefined || (value === '' && modifier.startsWith(':'));
+    if (modifier.endsWith('+')) return isMissing ? '' : word;
+    if (isMissing && modifier.endsWith('?')) throw new Error(`${name}: ${word || 'is not allowed to be unset'}`);
+    return isMissing ? word : value;
+  }
+}
+
+/** Parses the exec form of an instruction. Returns `undefined` for anything but a JSON array, which is the shell form. */
+export function parseJsonList(args: string): readonly string[] | undefined {
+  if (!args.startsWith('[')) return undefined;
+  let list: unknown[];
+  try {
+    list = JSON.parse(args);
+  } catch {
+    return undefined;
+  }
+  if (list.every((item) => typeof item === 'string')) return list;
+  throw new Error('when using JSON array syntax, arrays must be comprised of strings only');
 }

@@ -131,7 +131,7 @@ export class ContentStore {
   }
 
   /** Returns the lower directories for overlayfs, topmost first. */
-  lowerDirectories(config: ImageConfig): string[] {
+  lowerDirectories(config: Pick<ImageConfig, 'diffIds'>): string[] {
     const paths: string[] = [];
     for (const diffId of config.diffIds.toReversed()) {
       const layer = this.layer(diffId);

@@ -1,0 +1,125 @@
+import { createReadStream } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { wallTime } from '../../../base/index.ts';
+import type { Digest } from '../images/digest.ts';
+import { decompress } from '../images/layers/decompress.ts';
+import { parseReference } from '../images/reference.ts';
+import { selectRegistryAuth } from '../images/registry/credentials.ts';
+import { readTar } from '../images/tar/reader.ts';
+import type { Build } from './build.ts';
+import type { BuildContext } from './context.ts';
+import { checksumOf, writeCopyLayer } from './copy-step.ts';
+import type { BuildBackend, MakeLayer, Snapshot, StepResult } from './interpreter.ts';
+import { StepRunner } from './run-step.ts';
+import type { CopyStep, RunStep } from './steps.ts';
+
+/** The parts of a request that pulls need. */
+export interface BuildClient {
+  /** The X-Registry-Config header. */
+  readonly registryConfig: string | undefined;
+  /** Receives the lines of the response. */
+  readonly emit: (line: object) => void;
+}
+
+/** Performs the steps of one build with the image store and the cache. */
+export class Backend implements BuildBackend {
+  readonly #build: Build;
+  readonly #context: BuildContext;
+  readonly #client: BuildClient;
+  readonly #runner: StepRunner;
+  /** A name means the same image throughout the build, even if its tag moves. */
+  readonly #images = new Map<string, Snapshot>();
+  /** The archives that `prepareCopy` has written for the current step. */
+  readonly #prepared: string[] = [];
+
+  constructor(build: Build, context: BuildContext, client: BuildClient) {
+    this.#build = build;
+    this.#context = context;
+    this.#client = client;
+    this.#runner = new StepRunner(build);
+  }
+
+  print(line: string): void {
+    this.#client.emit({ stream: `${line}\n` });
+  }
+
+  async image(name: string, platform: string): Promise<Snapshot> {
+    const { images, store, options, signal } = this.#build;
+    const key = `${platform} ${name}`;
+    const known = this.#images.get(key);
+    if (known !== undefined) return known;
+    let image = options.alwaysPull ? undefined : await images.resolve(name);
+    if (image === undefined) {
+      const RegistryAuth = selectRegistryAuth(this.#client.registryConfig, parseReference(name).domain);
+      const onProgress = this.#client.emit;
+      image = await images.pull(name, { credentials: { RegistryAuth }, platform, onProgress, signal });
+    } else if (platform !== '') images.requirePlatform(name, platform);
+    const snapshot = { ...store.useImage(image.id), isStored: true };
+    this.#images.set(key, snapshot);
+    return snapshot;
+  }
+
+  async cached(inputs: unknown, makeLayer?: MakeLayer): Promise<StepResult> {
+    const { cache, options, engine, signal } = this.#build;
+    signal.throwIfAborted();
+    let result = options.usesCache ? await cache.read<StepResult>(['step', inputs]) : undefined;
+    if (result !== undefined && (await this.#restoreLayer(result))) this.print(' ---> Using cache');
+    else {
+      const diffId = await makeLayer?.();
+      result = { created: new Date(wallTime(engine.clock)).toISOString(), diffId };
+      // After --no-cache, this replaces the older result.
+      await cache.write(['step', inputs], result);
+    }
+    for (const archive of this.#prepared.splice(0)) await rm(archive, { force: true });
+    return result;
+  }
+
+  async run(layers: readonly Digest[], step: RunStep): Promise<Digest | undefined> {
+    const layer = await this.#runner.run(layers, step);
+    return 'diffId' in layer ? layer.diffId : await this.#addLayer(layer.archive);
+  }
+
+  async prepareCopy(layers: readonly Digest[], step: CopyStep) {
+    const { cache, signal } = this.#build;
+    const write = () => writeCopyLayer(this.#build, this.#context, layers, step);
+    // The same inputs always have the same checksum, so an unchanged build reads no files. Only a URL can change by itself.
+    const readsContext = step.from === undefined && step.sources.length > 0;
+    const inputs = ['checksum', layers, step, readsContext ? this.#context.key : ''];
+    const hasUrl = step.sources.some(({ kind }) => kind === 'url');
+    const known = hasUrl ? undefined : await cache.read<Digest>(inputs);
+    if (known !== undefined) return { checksum: known, makeLayer: async () => this.#addLayer(await write()) };
+    const archive = await write();
+    this.#prepared.push(archive);
+    const checksum = await checksumOf(archive, signal);
+    if (!hasUrl) await cache.write(inputs, checksum);
+    return { checksum, makeLayer: () => this.#addLayer(archive) };
+  }
+
+  /** Adds a layer to the image store and to the cache, unless it is empty. */
+  async #addLayer(archive: string): Promise<Digest | undefined> {
+    const { store, cache, signal } = this.#build;
+    if (await isEmpty(archive)) return undefined;
+    const diffId = await store.addLayer(archive, signal);
+    await cache.keepLayer(diffId, archive);
+    return diffId;
+  }
+
+  /** Makes sure that the image store has the layer of a cached step. Returns false if the step must run again. */
+  async #restoreLayer({ diffId }: StepResult): Promise<boolean> {
+    const { store, cache, engine, signal } = this.#build;
+    if (diffId === undefined || store.useLayer(diffId)) return true;
+    try {
+      await store.addLayer(cache.layerPath(diffId), signal, diffId);
+      return true;
+    } catch (cause) {
+      signal.throwIfAborted();
+      engine.log.warn({ diffId, cause }, 'failed to restore a layer from the build cache');
+      return false;
+    }
+  }
+}
+
+async function isEmpty(archive: string): Promise<boolean> {
+  for await (const _entry of readTar(decompress(createReadStream(archive)))) return false;
+  return true;
+}

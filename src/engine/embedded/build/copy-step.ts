@@ -1,0 +1,116 @@
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { chmod, mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import type { JailMount } from '../../../os/index.ts';
+import type { CopyOperation, CopySource } from '../archive/helper/protocol.ts';
+import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
+import { readAccounts } from '../containers/accounts.ts';
+import type { Digest } from '../images/digest.ts';
+import { encodeHeader } from '../images/tar/encode.ts';
+import { readTar } from '../images/tar/reader.ts';
+import { toRawName } from '../rootfs/descriptors.ts';
+import { resolveUser } from '../spec/user.ts';
+import type { Build } from './build.ts';
+import type { BuildContext } from './context.ts';
+import type { CopyStep, StepSource } from './steps.ts';
+
+const READ_BYTES = 256 * 1024;
+
+/** Writes the layer archive of a step to a temporary file, and returns its path. The archive helper reads all files in a jail. */
+export async function writeCopyLayer(
+  build: Build,
+  context: BuildContext,
+  layers: readonly Digest[],
+  step: CopyStep,
+): Promise<string> {
+  const { store, signal } = build;
+  const directory = await mkdtemp(join(build.directory, 'copy-'));
+  const files = join(directory, 'files');
+  await mkdir(files);
+  const mounts: JailMount[] = [
+    await layersMount(directory, 'image', store.directories(layers)),
+    { kind: 'bind', source: files, target: '/files', readOnly: true },
+  ];
+  if (step.from !== undefined) mounts.push(await layersMount(directory, 'source', store.directories(step.from.layers)));
+  else if (step.sources.some(({ kind }) => kind === 'pattern'))
+    mounts.push({ kind: 'bind', source: await context.files(), target: '/source', readOnly: true });
+  const sources: CopySource[] = [];
+  for (const source of step.sources) sources.push(await provideSource(build, source, join(files, `${sources.length}`)));
+  const sourceName = step.from
+    ? `the stage or image ${step.from.name}`
+    : 'the build context, or excluded by .dockerignore';
+  const operation: CopyOperation = {
+    kind: 'copy',
+    from: { name: sourceName, root: '/source' },
+    sources,
+    destination: toRawName(step.destination),
+    unpacksArchives: step.unpacksArchives,
+    owner: step.owner === undefined ? undefined : await resolveOwner(step.owner, store.directories(layers)),
+    mode: step.mode,
+  };
+  const image: ConfinedTree = {
+    tree: { name: 'the build', root: '/image', readOnly: true, mounts: [] },
+    // The helper runs xz and bzip2 as an unprivileged user, and it must be able to stop them.
+    jail: { mounts, extraCapabilities: step.unpacksArchives ? ['setuid', 'setgid', 'kill'] : [] },
+    cwd: directory,
+  };
+  async function* archive(): AsyncGenerator<Buffer> {
+    for await (const output of runArchiveHelper(image, operation, { signal }))
+      if (output.kind === 'data') yield output.bytes;
+  }
+  const path = join(directory, 'layer.tar');
+  await writeFile(path, archive());
+  await rm(files, { recursive: true });
+  return path;
+}
+
+/** Returns a digest of the names, metadata and content in an archive. As in Docker's cache, times do not count. */
+export async function checksumOf(archive: string, signal: AbortSignal): Promise<Digest> {
+  const hash = createHash('sha256');
+  for await (const { header, body } of readTar(createReadStream(archive, { signal, highWaterMark: READ_BYTES }))) {
+    hash.update(encodeHeader({ ...header, modifiedAt: '0' }));
+    for await (const chunk of body()) hash.update(chunk);
+  }
+  return `sha256:${hash.digest('hex')}` as Digest;
+}
+
+/** Returns a read-only mount of layers at /`name`. Short symlinks keep its options within the kernel's limit. */
+async function layersMount(directory: string, name: string, layers: readonly string[]): Promise<JailMount> {
+  await mkdir(join(directory, name, 'empty'), { recursive: true });
+  for (const [index, layer] of layers.entries()) await symlink(layer, join(directory, name, `${index}`));
+  // Without an upper directory, overlayfs needs at least two lower ones.
+  const lower = [...layers.keys(), 'empty'].map((each) => `${name}/${each}`);
+  return { kind: 'overlay', options: `lowerdir=${lower.join(':')}`, target: `/${name}` };
+}
+
+/** Stores a download or a here-document as `path`, and describes the source to the helper. */
+async function provideSource(build: Build, source: StepSource, path: string): Promise<CopySource> {
+  if (source.kind === 'pattern') return { kind: 'pattern', pattern: toRawName(source.pattern) };
+  if (source.kind === 'text') await writeFile(path, source.content);
+  const name = source.kind === 'text' ? source.name : await download(build, new URL(source.url), path);
+  await chmod(path, source.kind === 'text' ? 0o644 : 0o600);
+  return { kind: 'file', file: `/files/${basename(path)}`, name: name === '.' || name === '..' ? '' : toRawName(name) };
+}
+
+/** Downloads a file and returns its name, which is empty if neither the URL nor the response has one. */
+async function download({ images, signal }: Build, url: URL, path: string): Promise<string> {
+  const { status, headers, body } = await images.download(url, signal);
+  if (status !== 200) {
+    await body.dump();
+    throw new Error(`the server responded with status ${status}`);
+  }
+  await writeFile(path, body);
+  const modifiedAt = new Date(Date.parse(headers.get('last-modified') ?? '') || 0);
+  await utimes(path, modifiedAt, modifiedAt);
+  const suggested = /filename="?([^";]+)/.exec(headers.get('content-disposition') ?? '')?.[1] ?? '';
+  return basename(url.pathname.endsWith('/') ? suggested : decodeURIComponent(url.pathname));
+}
+
+/** Resolves `--chown`. The default group has the user's name or number. Without such a group, it is the user's primary group. */
+async function resolveOwner(owner: string, layers: readonly string[]): Promise<{ uid: number; gid: number }> {
+  const accounts = await readAccounts(layers);
+  const hasNamesake = /^\d+$/.test(owner) || accounts.group.split('\n').some((line) => line.startsWith(`${owner}:`));
+  const { uid, gid } = resolveUser(hasNamesake && !owner.includes(':') ? `${owner}:${owner}` : owner, [], accounts);
+  return { uid, gid };
+}

@@ -1,0 +1,83 @@
+import { createReadStream } from 'node:fs';
+import { computeDigest, type Digest } from '../digest.ts';
+import { encodeImageConfig, type ImageConfig } from '../documents/image-config.ts';
+import type { Reference } from '../reference.ts';
+import type { ContentStore } from '../store/content.ts';
+import type { Lease } from '../store/lease.ts';
+import { requireImage, withNamedImage } from './find.ts';
+
+/** The stored archive of a layer. It may be compressed. */
+export interface LayerArchive {
+  readonly path: string;
+  readonly digest: Digest;
+  readonly sizeBytes: number;
+}
+
+/** One build's access to the image store. No layer that the build has used is deleted before it is disposed of. */
+export class BuildStore implements Disposable {
+  readonly #content: ContentStore;
+  readonly #lease: Lease;
+
+  constructor(content: ContentStore) {
+    this.#content = content;
+    this.#lease = content.lease();
+  }
+
+  /** Returns the ID and the configuration of a stored image, and keeps its layers. */
+  useImage(name: string): { readonly id: Digest; readonly config: ImageConfig } {
+    const { id } = requireImage(this.#content.state, name);
+    const config = this.#content.config(id);
+    for (const digest of [id, ...config.diffIds]) this.#lease.pin(digest);
+    return { id, config };
+  }
+
+  /** Returns whether the store has a layer, and keeps it if so. */
+  useLayer(diffId: Digest): boolean {
+    this.#lease.pin(diffId);
+    return this.#content.state.layers.has(diffId);
+  }
+
+  /** Copies and unpacks a layer archive, and returns its diff ID. Throws if that is not `expected`. */
+  async addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
+    const { blobs } = this.#content;
+    const file = await blobs.spool(createReadStream(path), { signal });
+    this.#lease.pin(file.digest);
+    await blobs.commit(file.path, file.digest, file.sizeBytes);
+    const options = { lease: this.#lease, signal, onBytes: () => undefined };
+    return await this.#content.ensureLayer({ blob: file.digest, diffId: expected }, options);
+  }
+
+  /** Returns the directories of unpacked layers, topmost first. */
+  directories(diffIds: readonly Digest[]): string[] {
+    return this.#content.lowerDirectories({ diffIds });
+  }
+
+  archive(diffId: Digest): LayerArchive {
+    const { blobs } = this.#content;
+    const digest = this.#content.layer(diffId).blob;
+    return { path: blobs.pathOf(digest), digest, sizeBytes: blobs.sizeOf(digest) ?? 0 };
+  }
+
+  /** Stores and names an image whose layers this build uses, and returns its ID. An ID stands for an unchanged base image. */
+  async addImage(image: Digest | ImageConfig, names: readonly Reference[], taggedAt: string): Promise<Digest> {
+    const content = this.#content;
+    const bytes = typeof image === 'string' ? undefined : encodeImageConfig(image);
+    const id = bytes === undefined ? (image as Digest) : computeDigest(bytes);
+    this.#lease.pin(id);
+    const change: Parameters<ContentStore['addImage']>[1] = (state) => withNamedImage(state, id, names, taggedAt);
+    // An image that is already stored needs no flush of the file system.
+    let isStored = false;
+    await content.metadata.update((state) => {
+      isStored = state.images.has(id);
+      return isStored ? change(state) : state;
+    });
+    if (isStored) return id;
+    if (bytes !== undefined) await content.blobs.put(bytes);
+    await content.addImage(id, change);
+    return id;
+  }
+
+  [Symbol.dispose](): void {
+    this.#lease.release();
+  }
+}
