@@ -16,6 +16,22 @@ export const osError = defineErrors({
     message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) =>
       `${what} made no progress for ${formatMs(timeoutMs)}: check that the disks and file servers involved respond`,
   },
+  'path-unresponsive': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ path, timeoutMs }: { path: string; timeoutMs: number }) =>
+      `${path} did not respond within ${formatMs(timeoutMs)}: check the disk or file server that provides it`,
+  },
+  'path-inaccessible': {
+    kind: 'invalid',
+    message: ({ path, reason }: { path: string; reason: string }) => `cannot access ${path}: ${reason}`,
+  },
+  'path-check-failed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `cannot start a process to access ${path}: ${reason}`,
+  },
 });
 
 declare module '../base/index.ts' {

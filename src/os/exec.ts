@@ -42,6 +42,8 @@ export interface ExecOptions {
   readonly timeoutMs?: number;
   /** Aborting kills the program. */
   readonly signal?: AbortSignal | undefined;
+  /** Called when a timeout or an abort has killed the program. It may stay blocked in the kernel for any time. */
+  readonly onKill?: (child: ChildProcess) => void;
   /** Output beyond this limit is read and discarded. Applies to each stream. */
   readonly maxOutputBytes?: number;
   /** Runs the program in its own process group, so that a timeout or abort also kills its children. */
@@ -104,6 +106,7 @@ export async function exec(file: string, args: readonly string[], options: ExecO
     else if (child.pid !== undefined) child.kill('SIGKILL');
     child.stdout?.destroy();
     child.stderr?.destroy();
+    options.onKill?.(child);
     killed.reject(reason);
   };
   const onAbort = () => kill(signal?.reason);

@@ -1,6 +1,6 @@
 import { readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads';
 import { type ChildProcess, spawn } from './exec.ts';
 import { findByArguments, ifExists } from './processes.ts';
 
@@ -14,8 +14,11 @@ export const HELPER_ENTRIES = {
   launcher: 'src/engine/embedded/host/launcher-main.ts',
   'file-worker': 'src/engine/embedded/host/file-worker-main.ts',
   archive: 'src/engine/embedded/archive/helper/main.ts',
+  'tmpfs-modes': 'src/engine/embedded/containers/tmpfs-modes-main.ts',
+  'backup-directory': 'src/node/backup/directory-main.ts',
   'log-relay': 'src/engine/embedded/logs/shipping/relay-main.ts',
   raft: 'src/daemon/raft-thread-main.ts',
+  'wal-disk': 'src/wal/disk-thread-main.ts',
   'lab-ports': 'src/lab/ports-main.ts',
 } as const;
 
@@ -42,11 +45,18 @@ export interface HelperProgram {
 
 /** Returns the helper that belongs to the running code, even if the bundle on disk has since been replaced. */
 export function helperProgram(name: HelperName): HelperProgram {
+  const inherited = getEnvironmentData(`helper ${name}`);
+  if (inherited !== undefined) return inherited as HelperProgram;
   const node = process.execPath;
   if (typeof BUNDLED_HELPERS === 'undefined')
     return { name, node, id: 'source', file: fileURLToPath(new URL(`../../${HELPER_ENTRIES[name]}`, import.meta.url)) };
   const { id, text } = BUNDLED_HELPERS[name];
   return { name, node, id: `${id} ${process.version}`, text };
+}
+
+/** Lets the threads that start from now on start this helper. Their own code does not contain any helpers. */
+export function shareHelperWithThreads(name: HelperName): void {
+  setEnvironmentData(`helper ${name}`, helperProgram(name));
 }
 
 /** Starts a helper as a worker thread. */

@@ -29,6 +29,7 @@ export {
   helperProgram,
   notifyReady,
   releaseHelper,
+  shareHelperWithThreads,
   startHelperProcess,
   startHelperThread,
   waitUntilReady,
@@ -44,8 +45,17 @@ export {
   type TaskOutput,
 } from './helper-task.ts';
 export { isListeningOn, readRoutes } from './host-network.ts';
+export {
+  isEmptyHostDirectory,
+  makeHostDirectory,
+  readHostFile,
+  requireResponsivePath,
+  resolveHostPath,
+  statHostPath,
+} from './host-paths.ts';
 export { type Jail, type JailMount, jailCommand } from './jail.ts';
 export { tryLock, waitForLock } from './lock.ts';
+export { withoutOomProtection } from './oom.ts';
 export {
   errorCode,
   findByArgument,

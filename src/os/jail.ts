@@ -2,6 +2,7 @@
  * Runs a program so that it can reach only the files that it was given. See docs/decisions/54-confined-file-access.md.
  */
 import { existsSync } from 'node:fs';
+import { withoutOomProtection } from './oom.ts';
 
 /** A file system in a jail. `target` is a constant of the caller, never a name from a container. */
 export type JailMount =
@@ -103,14 +104,11 @@ export function jailCommand(jail: Jail, command: readonly string[]): [file: stri
   const systemMounts = SYSTEM_DIRECTORIES.filter((path) => existsSync(path)).map((path) => programMount(path));
   const capabilities = [...FILE_CAPABILITIES, ...(jail.extraCapabilities ?? [])].map((name) => `+${name}`).join(',');
   const { mountNamespaceFd } = jail;
-  return [
-    'setpriv',
-    [
-      '--pdeathsig=KILL',
-      ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
-      ...['unshare', '--mount', '--propagation=slave', '--pid', '--kill-child', '--net', '--ipc'],
-      ...['/bin/sh', '-c', ENTER_JAIL, 'sh', ...[...systemMounts, ...jail.mounts].flatMap(mountArguments), '--'],
-      ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
-    ],
-  ];
+  return withoutOomProtection('setpriv', [
+    '--pdeathsig=KILL',
+    ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
+    ...['unshare', '--mount', '--propagation=slave', '--pid', '--kill-child', '--net', '--ipc'],
+    ...['/bin/sh', '-c', ENTER_JAIL, 'sh', ...[...systemMounts, ...jail.mounts].flatMap(mountArguments), '--'],
+    ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],
+  ]);
 }
