@@ -1,5 +1,6 @@
-import { constants } from 'node:fs';
-import { mkdtemp, readdir, readFile, readlink, rm } from 'node:fs/promises';
+import { execFileSync } from 'node:child_process';
+import { closeSync, constants, openSync } from 'node:fs';
+import { mkdtemp, open, readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -71,4 +72,29 @@ test('only small writes block the thread, and they still detect an unlinked file
   await rm(join(directory, 'log'));
   await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon was running');
   await file.close();
+});
+
+test('works while every thread of the shared pool is blocked', async () => {
+  const pipe = join(directory, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  // Opening a pipe for reading blocks until it has a writer.
+  const readers = Array.from({ length: Number(process.env.UV_THREADPOOL_SIZE ?? 4) }, () => open(pipe, 'r'));
+  try {
+    const disk = await openNodeDisk(join(directory, 'log'));
+    const spare = await disk.open('spare', { create: true });
+    await spare.preallocate(100_000);
+    await spare.close();
+    await disk.rename('spare', 'segment');
+    await disk.syncDirectory('segment-name');
+    const segment = await disk.open('segment', { create: false, syncWrites: 'batch' });
+    await segment.write(0, Buffer.from('entry'));
+    expect(await segment.read(0, 5)).toEqual(Buffer.from('entry'));
+    await segment.close();
+    await disk.remove('segment');
+    expect(await disk.list()).toEqual([]);
+  } finally {
+    const writer = openSync(pipe, 'r+');
+    for (const reader of readers) await (await reader).close();
+    closeSync(writer);
+  }
 });

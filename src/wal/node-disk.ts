@@ -1,8 +1,9 @@
-import { constants, readlinkSync, write, writeSync } from 'node:fs';
-import { type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { constants } from 'node:fs';
 import { join } from 'node:path';
-import { syncDirectory } from '../os/index.ts';
+import { assert } from '../base/index.ts';
+import { HelperSupervisor, startHelperThread } from '../os/index.ts';
 import { type Disk, type DiskFile, DiskFullError, type OpenFileOptions } from './disk.ts';
+import { type DiskCall, type DiskResult, performDiskCall } from './disk-calls.ts';
 
 /** Zeros are written in small chunks, because the kernel processes a whole cached chunk for every later small write. */
 const ZERO_CHUNK = Buffer.alloc(64 * 1024);
@@ -10,20 +11,51 @@ const ZERO_CHUNK = Buffer.alloc(64 * 1024);
 /** A write of up to this many bytes takes barely longer than its sync. */
 const MAX_BLOCKING_WRITE_BYTES = 64 * 1024;
 
+/** Performs calls one at a time, in order. The first call starts the thread, and an idle thread does not keep the process alive. */
+class DiskThread {
+  readonly #helper = new HelperSupervisor<DiskCall, DiskResult>('wal-disk', () =>
+    // The calling thread also uses the descriptors, so they must stay open if this thread dies.
+    startHelperThread('wal-disk', {
+      env: {},
+      trackUnmanagedFds: false,
+      resourceLimits: { maxYoungGenerationSizeMb: 1 },
+    }),
+  );
+
+  /** The kind of the call determines the type of the result. */
+  async call<Value = void>(call: DiskCall): Promise<Value> {
+    return unwrap(await this.#helper.call(call)) as Value;
+  }
+}
+
+/** Appends to the log have their own thread, so that they do not wait for a snapshot or for the preallocation of a segment. */
+const appendThread = new DiskThread();
+const generalThread = new DiskThread();
+
+function unwrap(result: DiskResult): unknown {
+  if ('value' in result) return result.value;
+  const { message, code } = result.error;
+  const error = Object.assign(new Error(message), { code });
+  throw code === 'ENOSPC' || code === 'EDQUOT' ? new DiskFullError(error) : error;
+}
+
 /**
  * Opens a local directory as a `Disk`. Files are created with mode 0600.
  *
+ * The disk does not use the thread pool of Node.js. All threads of a process share that pool, so image layers, container logs or one
+ * blocked file system could delay every commit.
+ *
  * @param mayBlock Reports whether the current thread may block. If so, small synced writes are synchronous, because a
- *   round trip to the thread pool adds a tenth to their duration.
+ *   round trip to another thread adds a tenth to their duration.
  */
 export async function openNodeDisk(directory: string, mayBlock: () => boolean = () => false): Promise<Disk> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await generalThread.call({ kind: 'make-directory', path: directory });
   return {
-    open: (name, options) => mapDiskFullError(() => openFile(join(directory, name), options, mayBlock)),
-    list: () => readdir(directory),
-    rename: (from, to) => mapDiskFullError(() => rename(join(directory, from), join(directory, to))),
-    remove: (name) => rm(join(directory, name), { force: true }),
-    syncDirectory: () => syncDirectory(directory),
+    open: (name, options) => openFile(join(directory, name), options, mayBlock),
+    list: () => generalThread.call({ kind: 'list', path: directory }),
+    rename: (from, to) => generalThread.call({ kind: 'rename', path: join(directory, from), to: join(directory, to) }),
+    remove: (name) => generalThread.call({ kind: 'remove', path: join(directory, name) }),
+    syncDirectory: () => generalThread.call({ kind: 'sync-directory', path: directory }),
   };
 }
 
@@ -33,105 +65,70 @@ async function openFile(
   mayBlock: () => boolean,
 ): Promise<DiskFile> {
   const isSynced = syncWrites !== undefined;
-  // With O_DSYNC, the kernel performs the equivalent of fdatasync before a write returns. This takes one thread pool
-  // round trip instead of two.
+  // With O_DSYNC, the kernel performs the equivalent of fdatasync before a write returns. This takes one round trip
+  // instead of two.
   const flags = constants.O_RDWR | (create ? constants.O_CREAT : 0) | (isSynced ? constants.O_DSYNC : 0);
-  return new NodeFile(await open(path, flags, 0o600), path, { isSynced, mayBlock });
+  const thread = isSynced ? appendThread : generalThread;
+  return new NodeFile({ fd: await thread.call({ kind: 'open', path, flags }), path, thread, isSynced, mayBlock });
+}
+
+interface OpenFile {
+  readonly fd: number;
+  readonly path: string;
+  /** All calls for one file use the same thread, so `close` follows the calls that are still pending. */
+  readonly thread: DiskThread;
+  readonly isSynced: boolean;
+  readonly mayBlock: () => boolean;
 }
 
 class NodeFile implements DiskFile {
-  readonly #handle: FileHandle;
-  readonly #path: string;
-  readonly #isSynced: boolean;
-  readonly #mayBlock: () => boolean;
+  readonly #file: OpenFile;
+  #closing: Promise<void> | undefined;
 
-  constructor(
-    handle: FileHandle,
-    path: string,
-    { isSynced, mayBlock }: { readonly isSynced: boolean; readonly mayBlock: () => boolean },
-  ) {
-    this.#handle = handle;
-    this.#path = path;
-    this.#isSynced = isSynced;
-    this.#mayBlock = mayBlock;
+  constructor(file: OpenFile) {
+    this.#file = file;
+  }
+
+  /** The number of a closed descriptor may already refer to another file. */
+  get #fd(): number {
+    assert(this.#closing === undefined, 'the file must be open', { path: this.#file.path });
+    return this.#file.fd;
   }
 
   async size(): Promise<number> {
-    return (await this.#handle.stat()).size;
+    return await this.#file.thread.call({ kind: 'size', fd: this.#fd });
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {
-    const buffer = Buffer.alloc(length);
-    let filled = 0;
-    while (filled < length) {
-      const { bytesRead } = await this.#handle.read(buffer, filled, length - filled, offset + filled);
-      if (bytesRead === 0) break;
-      filled += bytesRead;
-    }
-    return buffer.subarray(0, filled);
+    const bytes = await this.#file.thread.call<Uint8Array>({ kind: 'read', fd: this.#fd, offset, length });
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   async write(offset: number, bytes: Uint8Array): Promise<void> {
-    const shouldBlock = this.#isSynced && bytes.length <= MAX_BLOCKING_WRITE_BYTES && this.#mayBlock();
-    await mapDiskFullError(() => (shouldBlock ? writeAllBlocking : writeAll)(this.#handle.fd, bytes, offset));
-    if (this.#isSynced) this.#throwIfUnlinked();
+    const { path, thread, isSynced, mayBlock } = this.#file;
+    const call = { kind: 'write', fd: this.#fd, path, offset, bytes, isSynced } as const;
+    if (isSynced && bytes.length <= MAX_BLOCKING_WRITE_BYTES && mayBlock()) unwrap(performDiskCall(call));
+    // A message would copy the whole buffer behind a view.
+    else await thread.call(bytes.length === bytes.buffer.byteLength ? call : { ...call, bytes: new Uint8Array(bytes) });
   }
 
-  truncate(sizeBytes: number): Promise<void> {
-    return this.#handle.truncate(sizeBytes);
+  async truncate(sizeBytes: number): Promise<void> {
+    await this.#file.thread.call({ kind: 'truncate', fd: this.#fd, sizeBytes });
   }
 
   async preallocate(sizeBytes: number): Promise<void> {
     for (let at = await this.size(); at < sizeBytes; at += ZERO_CHUNK.length) {
       await this.write(at, ZERO_CHUNK.subarray(0, Math.min(ZERO_CHUNK.length, sizeBytes - at)));
     }
-    await mapDiskFullError(() => this.#handle.datasync());
+    await this.sync();
   }
 
   async sync(): Promise<void> {
-    await this.#handle.datasync();
-    this.#throwIfUnlinked();
+    await this.#file.thread.call({ kind: 'sync', fd: this.#fd, path: this.#file.path });
   }
 
   close(): Promise<void> {
-    return this.#handle.close();
-  }
-
-  /**
-   * Throws if the file has been unlinked, because its data would be missing after a restart. The check does no disk
-   * I/O.
-   *
-   * It avoids `fstat` on purpose. Since Linux 6.13, reading a file's timestamps makes the next write update them. On
-   * ext4 without a journal, every sync would then write the inode too.
-   */
-  #throwIfUnlinked(): void {
-    if (readlinkSync(`/proc/self/fd/${this.#handle.fd}`).endsWith(' (deleted)'))
-      throw new Error(`${this.#path} was removed while the daemon was running`);
-  }
-}
-
-/** Uses the callback API, because `FileHandle` promise overhead dominates a small write (`lifecycle` benchmark). */
-function writeAll(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const writeFrom = (at: number): void =>
-      write(descriptor, bytes, at, bytes.length - at, offset + at, (error, written) => {
-        if (error !== null) reject(error);
-        else if (at + written < bytes.length) writeFrom(at + written);
-        else resolve();
-      });
-    writeFrom(0);
-  });
-}
-
-async function writeAllBlocking(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
-  for (let at = 0; at < bytes.length; ) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
-}
-
-async function mapDiskFullError<T>(operation: () => Promise<T>): Promise<T> {
-  try {
-    return await operation();
-  } catch (error) {
-    const code = error instanceof Error && 'code' in error ? error.code : undefined;
-    throw code === 'ENOSPC' || code === 'EDQUOT' ? new DiskFullError(error) : error;
+    this.#closing ??= this.#file.thread.call({ kind: 'close', fd: this.#file.fd });
+    return this.#closing;
   }
 }

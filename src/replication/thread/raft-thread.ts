@@ -2,7 +2,7 @@ import { MessageChannel, type Worker } from 'node:worker_threads';
 import { type Channel, deserializeError } from '../../base/index.ts';
 import type { RekeyableLog } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { startHelperThread } from '../../os/index.ts';
+import { shareHelperWithThreads, startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';
 import { batchedPortChannel, portChannel } from '../ipc/channels.ts';
@@ -49,6 +49,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     acceptRelayedConnections(batchedPortChannel(links.port1), peers);
     this.#control = portChannel(control.port1);
     this.#control.listen((message) => this.#handleMessage(message));
+    shareHelperWithThreads('wal-disk');
     this.#worker = startHelperThread('raft', {
       workerData: { ports, ...start } satisfies RaftThreadData,
       transferList: Object.values(ports),
