@@ -61,15 +61,19 @@ export function checkStackVolume(mount: Mount, existing: EngineVolume): void {
 }
 
 const PLUGIN_SLOT_TIMEOUT_MS = 100;
+/** A bind mount or a volume with a device may be on a file server. This is several times the duration of a normal start. */
+const HOST_PATH_SLOT_TIMEOUT_MS = 250;
 /** A volume that the spec only names may also belong to a plugin, but it is usually local. */
 const VOLUME_SLOT_TIMEOUT_MS = 2_000;
 
 /**
  * Returns how long an engine operation for a task with these mounts may occupy a slot of the work queue, or `undefined`
- * if there is no limit. The limit keeps a volume plugin that hangs from blocking other tasks.
+ * if there is no limit. The limit keeps a volume plugin or a file server that hangs from blocking other tasks.
  */
 export function volumeSlotTimeoutMs(mounts: readonly Mount[] = []): number | undefined {
   if (mounts.some(({ VolumeOptions }) => (VolumeOptions?.DriverConfig?.Name || 'local') !== 'local'))
     return PLUGIN_SLOT_TIMEOUT_MS;
+  const hasDevice = ({ VolumeOptions }: Mount) => VolumeOptions?.DriverConfig?.Options?.device !== undefined;
+  if (mounts.some((mount) => mount.Type === 'bind' || hasDevice(mount))) return HOST_PATH_SLOT_TIMEOUT_MS;
   return mounts.some(({ Type, Source }) => Type === 'volume' && Source) ? VOLUME_SLOT_TIMEOUT_MS : undefined;
 }

@@ -48,6 +48,8 @@ export interface EngineContext {
   readonly logDefaults: LogDefaults | undefined;
   readonly logShipping: LogShipping;
   readonly startLimiter: Semaphore;
+  /** See `EmbeddedEngineOptions`. */
+  readonly secretsDirectory?: string | undefined;
   readonly autoRemover: AutoRemover;
   readonly restarter: Restarter;
   /** A cache of `/etc/passwd` and `/etc/group` by image ID. Entries stay valid because images are immutable. */

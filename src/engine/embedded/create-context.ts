@@ -30,6 +30,8 @@ export interface EmbeddedEngineOptions {
   readonly stateDirectory: string;
   /** Storage for runc's state and for execs. Its contents are invalid after a reboot. */
   readonly runDirectory: string;
+  /** The tmpfs directory in which the agent writes the files of secrets and configs. */
+  readonly secretsDirectory?: string;
   readonly images: ImageSource;
   readonly clock: Clock;
   readonly random: Random;
@@ -84,6 +86,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     log: options.log,
     host,
     runDirectory,
+    secretsDirectory: options.secretsDirectory,
     resolveBindSource: options.resolveBindSource,
     files,
     journal: new Journal(directories.containers, files),

@@ -1,16 +1,16 @@
-import { createReadStream } from 'node:fs';
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BackupPort } from '../../api/index.ts';
 import { type Clock, type Instant, messageOf, sleep } from '../../base/index.ts';
 import { openBackup } from '../../ca/index.ts';
-import { syncDirectory } from '../../os/index.ts';
+import { readHostFile } from '../../os/index.ts';
 import type { Log } from '../context.ts';
+import { BackupDirectory } from './directory.ts';
 
 /** The interval at which the schedule checks the node's role and the time. */
 const CHECK_INTERVAL_MS = 1_000;
 const RETRY_DELAY_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 600_000;
+const MAX_PASSPHRASE_BYTES = 1_048_576;
 
 export interface BackupScheduleOptions {
   readonly directory: string;
@@ -42,12 +42,14 @@ export interface BackupReport {
  */
 export class BackupSchedule {
   readonly #options: BackupScheduleOptions;
+  readonly #directory: BackupDirectory;
   #latest: { readonly prefix: string; readonly at: Instant } | undefined;
   #retryAt = Number.NEGATIVE_INFINITY;
   #failures = 0;
 
   constructor(options: BackupScheduleOptions) {
     this.#options = options;
+    this.#directory = new BackupDirectory(options.directory);
   }
 
   /** Returns `undefined` unless the node is a manager. */
@@ -73,7 +75,7 @@ export class BackupSchedule {
     try {
       if (this.#latest?.prefix !== prefix) {
         this.#latest = undefined;
-        const newest = (await this.#list(prefix)).find(({ at }) => at <= wall.now());
+        const newest = (await this.#list(prefix, signal)).find(({ at }) => at <= wall.now());
         this.#latest = { prefix, at: newest?.at ?? Number.NEGATIVE_INFINITY };
       }
       // The age is negative if the clock was set back.
@@ -93,36 +95,34 @@ export class BackupSchedule {
 
   async #write(prefix: string, signal: AbortSignal): Promise<void> {
     const { directory, passphraseFile, retention, backup, wall, log } = this.#options;
-    const passphrase = (await readFile(passphraseFile, 'utf8')).replace(/\r?\n$/, '');
+    const passphrase = (await readHostFile(passphraseFile, MAX_PASSPHRASE_BYTES)).replace(/\r?\n$/, '');
     if (passphrase === '') throw new Error(`the passphrase in ${passphraseFile} is empty`);
-    const earlier = await this.#list(prefix);
+    const earlier = await this.#list(prefix, signal);
     const at = wall.now();
-    const file = join(directory, `${prefix}${new Date(at).toISOString().replaceAll(/[-:]|\.\d+/g, '')}.backup`);
-    const partial = join(directory, `.${prefix}partial`);
+    const name = `${prefix}${new Date(at).toISOString().replaceAll(/[-:]|\.\d+/g, '')}.backup`;
+    const partial = `.${prefix}partial`;
     try {
-      await rm(partial, { force: true });
-      await writeFile(partial, await backup(passphrase, signal), { flag: 'wx', mode: 0o600, flush: true, signal });
+      await this.#directory.write(partial, await backup(passphrase, signal), signal);
       // Decryption authenticates every chunk, and it detects a truncated file.
-      for await (const _ of (await openBackup(createReadStream(partial, { signal }), passphrase)).chunks);
-      await rename(partial, file);
-    } finally {
-      await rm(partial, { force: true });
+      await using written = this.#directory.read(partial, signal);
+      for await (const _ of (await openBackup(written, passphrase)).chunks);
+      await this.#directory.rename(partial, name);
+    } catch (error) {
+      await this.#directory.remove(partial);
+      throw error;
     }
-    await syncDirectory(directory);
     this.#latest = { prefix, at };
-    log.info({ file }, 'wrote a scheduled backup');
-    for (const { path } of earlier.filter((other) => other.path !== file).slice(retention - 1))
-      await rm(path, { force: true });
+    log.info({ file: join(directory, name) }, 'wrote a scheduled backup');
+    for (const expired of earlier.filter((other) => other.name !== name).slice(retention - 1))
+      await this.#directory.remove(expired.name);
   }
 
   /** Lists this manager's backups, newest first. */
-  async #list(prefix: string): Promise<Array<{ path: string; at: Instant }>> {
-    const { directory } = this.#options;
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+  async #list(prefix: string, signal: AbortSignal): Promise<Array<{ name: string; at: Instant }>> {
     const pattern = new RegExp(`^${prefix}(\\d{4})(\\d\\d)(\\d\\dT\\d\\d)(\\d\\d)(\\d\\dZ)\\.backup$`);
-    return (await readdir(directory))
+    return (await this.#directory.list(signal))
       .filter((name) => pattern.test(name))
-      .map((name) => ({ path: join(directory, name), at: Date.parse(name.replace(pattern, '$1-$2-$3:$4:$5')) }))
+      .map((name) => ({ name, at: Date.parse(name.replace(pattern, '$1-$2-$3:$4:$5')) }))
       .sort((a, b) => b.at - a.at);
   }
 }

@@ -1,5 +1,4 @@
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { type Agent, type AgentOptions, createAgent, fileStateStorage } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { parseNodeCertificate, readKeyFile, type StoredIdentity } from '../../ca/index.ts';
@@ -9,7 +8,7 @@ import { memoryTransport } from '../../rpc/index.ts';
 import type { EngineContext, MemberContext } from '../context.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
-import { ownerName } from '../runtime/embedded/embedded.ts';
+import { secretsDirectory } from '../runtime/embedded/embedded.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
 import { type Member, readMember, readNodeId } from './member-file.ts';
@@ -21,7 +20,6 @@ export async function commonAgentOptions(
   { clock, random, log, node, configuration }: EngineContext & { readonly node: NodeEngine },
   directory: SwarmDirectory,
 ): Promise<Omit<AgentOptions, 'nodeId' | 'transport'>> {
-  const { runDirectory, stateDirectory } = configuration;
   return {
     clock,
     random,
@@ -29,7 +27,7 @@ export async function commonAgentOptions(
     bootId: (await readBoot(configuration.bootIdFile)).id,
     engine: node.engine,
     state: fileStateStorage(directory.agentFile),
-    files: await TmpfsFiles.open(join(runDirectory, `${ownerName(stateDirectory)}-secrets`)),
+    files: await TmpfsFiles.open(secretsDirectory(configuration)),
     network: node.network,
     prefersLocalImages: configuration.preferLocalImages,
   };

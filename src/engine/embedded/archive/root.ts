@@ -4,6 +4,7 @@ import { messageOf } from '../../../base/index.ts';
 import { FIRST_TASK_FD, isAlive, type JailMount, type TaskOptions, type TaskOutput } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { Container } from '../containers/container.ts';
+import { requireResponsiveMounts } from '../containers/mounts.ts';
 import type { EngineContext } from '../context.ts';
 import { runCommand } from '../host/command.ts';
 import { descriptorPath, O_PATH, toRawName } from '../rootfs/descriptors.ts';
@@ -40,7 +41,7 @@ export async function* accessFiles(
 
 /** Prepares a container's file system. A stopped container cannot be started or removed until the result is disposed of. */
 export async function openRoot(context: EngineContext, container: Container, view: View): Promise<ContainerRoot> {
-  if (view === 'full') await requireResponsiveVolumes(container.record);
+  if (view === 'full') await requireResponsiveVolumes(context, container.record);
   const running = await openRunning(container, view);
   if (running !== undefined) return running;
   // If the container is still recorded as running, its init process has exited and its monitor is about to exit.
@@ -66,10 +67,11 @@ export async function openRoot(context: EngineContext, container: Container, vie
   }
 }
 
-async function mountVolumes({ volumes }: EngineContext, record: Container['record']): Promise<void> {
+async function mountVolumes(context: EngineContext, record: Container['record']): Promise<void> {
+  const { volumes } = context;
   try {
     await volumes.mount(record);
-    await requireResponsiveVolumes(record);
+    await requireResponsiveVolumes(context, record);
   } catch (cause) {
     await volumes.unmount(record);
     throw cause;
@@ -77,10 +79,10 @@ async function mountVolumes({ volumes }: EngineContext, record: Container['recor
 }
 
 /**
- * Throws if the file system of a mounted plugin volume hangs. The helper would stall too, but much later and without
- * naming the volume. The check reads the file system's statistics, which the kernel does not cache.
+ * Throws if the file system of a mount hangs. The helper would stall too, but it would occupy one of the limited slots for much longer.
+ * For a plugin's volume, the check reads the file system's statistics, which the kernel does not cache.
  */
-async function requireResponsiveVolumes({ mounts }: Container['record']): Promise<void> {
+async function requireResponsiveVolumes(context: EngineContext, { mounts }: Container['record']): Promise<void> {
   for (const mount of mounts) {
     if (mount.kind !== 'volume' || mount.driver === undefined) continue;
     const { volumeName: name = '', driver, source } = mount;
@@ -89,6 +91,7 @@ async function requireResponsiveVolumes({ mounts }: Container['record']): Promis
       throw volumeError('volume-plugin-unavailable', { action: 'open', name, driver, reason: messageOf(cause), cause });
     });
   }
+  await requireResponsiveMounts(context, mounts);
 }
 
 async function openRunning(container: Container, view: View): Promise<ContainerRoot | undefined> {

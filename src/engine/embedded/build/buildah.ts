@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
+import { describeExit, spawn, waitForExit, withoutOomProtection } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { buildError } from './errors.ts';
@@ -59,7 +59,7 @@ export async function buildah(args: readonly string[], options: BuildahOptions):
   ];
   // One pipe keeps the two streams in order.
   const merge = onOutput ? ['sh', '-c', 'exec "$@" 2>&1', 'sh'] : [];
-  const child = spawn('setpriv', [...ISOLATION, ...merge, 'buildah', ...globals, ...args], {
+  const child = spawn(...withoutOomProtection('setpriv', [...ISOLATION, ...merge, 'buildah', ...globals, ...args]), {
     cwd: directory,
     env: {
       ...TOOL_ENVIRONMENT,

@@ -1,7 +1,8 @@
 // The options that give a container access to the host or to another container: --privileged, --device, --pid and --uts.
-import type { BigIntStats } from 'node:fs';
+import { type BigIntStats, constants } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { resolveHostPath, statHostPath } from '../../../os/index.ts';
 import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -48,7 +49,7 @@ export async function resolveHostAccess(context: EngineContext, config: HostConf
   const isPrivileged = config.Privileged === true;
   const devices = isPrivileged ? await findDevices('/dev', '/dev', 'rwm') : [];
   for (const { PathOnHost = '', PathInContainer, CgroupPermissions } of config.Devices ?? []) {
-    const found = await findDevices(PathOnHost, PathInContainer || PathOnHost, CgroupPermissions || 'rwm');
+    const found = await findRequestedDevices(PathOnHost, PathInContainer || PathOnHost, CgroupPermissions || 'rwm');
     if (found.length === 0) reject(`cannot add device "${PathOnHost}": it does not exist or is not a device node`);
     devices.push(...found);
   }
@@ -65,6 +66,20 @@ function pidNamespace(context: EngineContext, mode: string): HostAccess['pid'] {
   const { id, state } = context.containers.require(mode.slice(CONTAINER_PREFIX.length)).record;
   if (state.kind !== 'running') throw embeddedError('container-not-running', { id });
   return { kind: 'joined', path: `/proc/${state.pid}/ns/pid` };
+}
+
+/** Like `findDevices`, for a path that a user chose. A path outside /dev may hang, so it must name a single device node. */
+async function findRequestedDevices(requested: string, path: string, access: string): Promise<Device[]> {
+  const source = await resolveHostPath(requested);
+  if (source === undefined) return [];
+  if (`${source}/`.startsWith('/dev/')) return await findDevices(source, path, access);
+  const stats = await statHostPath(source);
+  if (stats === undefined) return [];
+  const { mode, major, minor, uid, gid } = stats;
+  const fileType = mode & constants.S_IFMT;
+  if (fileType !== constants.S_IFBLK && fileType !== constants.S_IFCHR) return [];
+  const type = fileType === constants.S_IFBLK ? 'b' : 'c';
+  return [{ path, type, major, minor, fileMode: mode & 0o777, uid, gid, access }];
 }
 
 /** Returns the device node at `source`, or those below it if it is a directory. */

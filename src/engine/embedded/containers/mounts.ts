@@ -1,5 +1,6 @@
-import { mkdir } from 'node:fs/promises';
+import { normalize } from 'node:path';
 import type { ContainerId } from '../../../model/index.ts';
+import { makeHostDirectory, requireResponsivePath, statHostPath } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { pathExists } from '../host/path-exists.ts';
@@ -34,6 +35,26 @@ export function inheritedMounts(context: EngineContext, volumesFrom: readonly st
       return [{ kind: 'volume', name, target, readOnly, copy: false, labels: {}, options: {} }];
     });
   });
+}
+
+/** Reports whether a bind mount's source is a secret or config. Those files are in memory, so accessing them needs no process. */
+function isSecretFile({ secretsDirectory }: EngineContext, source: string): boolean {
+  return secretsDirectory !== undefined && source === normalize(source) && source.startsWith(`${secretsDirectory}/`);
+}
+
+/** Returns the host paths of the mounts that may be on a file server. */
+export function foreignSources(context: EngineContext, mounts: readonly ResolvedMount[]): string[] {
+  return mounts.flatMap((mount) => (mount.kind === 'tmpfs' || isSecretFile(context, mount.source) ? [] : mount.source));
+}
+
+/**
+ * Checks the sources of bind mounts and mounted volumes. runc and the archive helper would also block on a source that hangs, but for
+ * longer and without naming it.
+ *
+ * @throws {RucheError} `path-unresponsive`, which is retryable.
+ */
+export async function requireResponsiveMounts(context: EngineContext, mounts: readonly ResolvedMount[]): Promise<void> {
+  for (const source of foreignSources(context, mounts)) await requireResponsivePath(source);
 }
 
 async function resolveVolume(
@@ -77,13 +98,16 @@ export async function resolveMounts(
     else if (request.kind === 'tmpfs') resolved.push(request);
     else {
       const source = (await context.resolveBindSource?.(request.source)) ?? request.source;
-      if (!(await pathExists(source))) {
+      const exists = isSecretFile(context, source)
+        ? await pathExists(source)
+        : (await statHostPath(source)) !== undefined;
+      if (!exists) {
         if (!request.createSource)
           throw embeddedError('container-mount-invalid', {
             type: 'bind',
             reason: `bind source path does not exist: ${source}`,
           });
-        await mkdir(source, { recursive: true });
+        await makeHostDirectory(source);
       }
       const { createSource: _createSource, ...mount } = request;
       resolved.push({ ...mount, source });

@@ -1,11 +1,11 @@
-import { readFile, realpath } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { RucheError, wallTime } from '../../../base/index.ts';
+import { RucheError, sleep, wallTime } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
-import { identify, killNow, processArguments, readIfExists } from '../../../os/index.ts';
+import { identify, killNow, processArguments, readIfExists, resolveHostPath } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { ignoreMissing, pathExists } from '../host/path-exists.ts';
+import { pathExists } from '../host/path-exists.ts';
 import type { LogFile } from '../logs/files.ts';
 import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
@@ -13,6 +13,7 @@ import { isHelperProcess } from '../runtime/runc.ts';
 import { checkSourcePropagation } from '../spec/propagation.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import type { Container } from './container.ts';
+import { foreignSources, requireResponsiveMounts } from './mounts.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
 import { checkProcMounts, ensureDevDirectory } from './runtime-guards.ts';
@@ -21,6 +22,9 @@ import { applyTmpfsModes } from './tmpfs-modes.ts';
 
 /** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
+
+/** A start that accesses paths of the host counts toward the limit for at most this long, which is several times a normal start. */
+const START_SLOT_TIMEOUT_MS = 250;
 
 /** Removes everything left over from a run: the monitor, processes, cgroup, runc state and files. It is idempotent. */
 export async function cleanUpRun(context: EngineContext, container: Container, mayBeStarting: boolean): Promise<void> {
@@ -127,7 +131,7 @@ async function checkPropagation(mounts: ContainerRecord['mounts']): Promise<void
   for (const mount of mounts) {
     if (mount.kind !== 'bind' || mount.propagation.endsWith('private')) continue;
     // runc reports a source that no longer exists.
-    const source = await ignoreMissing(realpath(mount.source));
+    const source = await resolveHostPath(mount.source);
     if (source !== undefined)
       checkSourcePropagation(source, mount.propagation, await readFile('/proc/self/mountinfo', 'utf8'));
   }
@@ -146,11 +150,12 @@ async function run(
   if (!isTaskContainer(container.record)) await context.files.perform(await bundleFileSteps(context, container.record));
   await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
+  await requireResponsiveMounts(context, container.record.mounts);
   await ensureDevDirectory(container.bundle, container.record.image.layers);
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
   await checkProcMounts(outcome.pid, container.record);
-  await applyTmpfsModes(outcome.pid, container.record.mounts);
+  await applyTmpfsModes(context, outcome.pid, container.record.mounts);
   // The monitor has created the log file by now.
   await startLogRotation(context, container);
   await container.runBeforeStartHooks((cause) =>
@@ -232,6 +237,21 @@ async function startLocked(
   }
 }
 
+/** Runs a start within the limit on concurrent starts. A start that waits for a plugin or a file server must not delay the others. */
+async function limitStart(context: EngineContext, record: ContainerRecord, start: () => Promise<void>): Promise<void> {
+  const { mounts, create } = record;
+  if (mounts.some((mount) => mount.kind === 'volume' && mount.driver !== undefined)) return await start();
+  const mayHang = foreignSources(context, mounts).length > 0 || (create.HostConfig?.Devices ?? []).length > 0;
+  if (!mayHang) return await context.startLimiter.run(start);
+  const { started } = await context.startLimiter.run(async () => {
+    const settled = new AbortController();
+    const started = start().finally(() => settled.abort());
+    await Promise.race([started, sleep(context.clock, START_SLOT_TIMEOUT_MS, settled.signal)]);
+    return { started };
+  });
+  await started;
+}
+
 /** The sandbox may have to wait for a manager, so it is prepared before the start counts toward the limit. */
 async function startWithSandbox(
   context: EngineContext,
@@ -251,9 +271,7 @@ async function startWithSandbox(
       signal.throwIfAborted();
       await startLocked(context, container, network, restartCount);
     };
-    // A volume plugin may hang, and other containers must still be able to start.
-    const needsPlugin = container.record.mounts.some((mount) => mount.kind === 'volume' && mount.driver !== undefined);
-    await (needsPlugin ? start() : context.startLimiter.run(start));
+    await limitStart(context, container.record, start);
   } finally {
     if (!container.isRunning) await context.networking?.release(container.record.id);
   }

@@ -69,6 +69,12 @@ export const volumeError = defineErrors({
     kind: 'invalid',
     message: ({ key, value }: { key: string; value: string }) => `Invalid filter '${key}=[${value}]'`,
   },
+  'volume-device-unavailable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `cannot mount volume ${name}: ${reason}. Check the disk or file server that provides it`,
+  },
   'volume-mount-failed': {
     kind: 'internal',
     message: ({ target, reason }: { target: string; reason: string }) =>

@@ -1,11 +1,13 @@
 import { lookup } from 'node:dns/promises';
 import { mkdir, readFile } from 'node:fs/promises';
+import { messageOf } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { requireResponsivePath } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { hostnameToResolve, mountArguments } from './driver-options.ts';
 import { volumeError } from './errors.ts';
-import { needsMount } from './volume-record.ts';
+import { needsMount, type VolumeRecord } from './volume-record.ts';
 import type { VolumeStore } from './volume-store.ts';
 
 /** A mount blocks in the kernel if the file server is unreachable. Docker waits equally long. */
@@ -24,6 +26,8 @@ export class VolumeMounts {
   readonly #store: VolumeStore;
   readonly #launcher: Pick<Launcher, 'run'>;
   readonly #users = new Map<string, Set<ContainerId>>();
+  /** The error of each volume's latest failed mount. */
+  readonly #failures = new WeakMap<VolumeRecord, unknown>();
 
   constructor(store: VolumeStore, launcher: Pick<Launcher, 'run'>) {
     this.#store = store;
@@ -69,9 +73,17 @@ export class VolumeMounts {
   async #acquire(name: string, container: ContainerId): Promise<void> {
     const record = this.#store.find(name);
     if (record === undefined || !needsMount(record)) return;
+    const earlierFailure = this.#failures.get(record);
     await this.#store.withLock(name, async () => {
       const users = this.#users.get(name) ?? new Set();
-      if (!(await this.isDeviceMounted(name))) await this.#mountDevice(name, record.options);
+      if (!(await this.isDeviceMounted(name))) {
+        // Containers that waited for a failed attempt share its error. Otherwise, each would add a timeout to the wait of the next.
+        if (this.#failures.get(record) !== earlierFailure) throw this.#failures.get(record);
+        await this.#mountDevice(name, record.options).catch((error: unknown) => {
+          this.#failures.set(record, error);
+          throw error;
+        });
+      }
       this.#users.set(name, users.add(container));
     });
   }
@@ -87,13 +99,15 @@ export class VolumeMounts {
     } catch (cause) {
       throw mountError(`failed to resolve host ${hostName}`, cause);
     }
+    const isBind = (options.o ?? '').split(',').some((option) => option === 'bind' || option === 'rbind');
+    if (isBind) await requireResponsivePath(options.device ?? '');
     // A removal that was interrupted by a crash may have deleted the mount point.
     await mkdir(target, { recursive: true });
-    const { code, stderr } = await this.#launcher.run(
-      'mount',
-      mountArguments(options, target, address),
-      MOUNT_TIMEOUT_MS,
-    );
+    const { code, stderr } = await this.#launcher
+      .run('mount', mountArguments(options, target, address), MOUNT_TIMEOUT_MS)
+      .catch((cause: unknown) => {
+        throw volumeError('volume-device-unavailable', { name, reason: messageOf(cause), cause });
+      });
     if (code !== 0) throw mountError(formatMountError(stderr));
   }
 
@@ -107,10 +121,11 @@ export class VolumeMounts {
   async #unmountDevice(name: string): Promise<void> {
     if (!(await this.isDeviceMounted(name))) return;
     const path = this.#store.path(name);
+    // With --no-canonicalize, the tools do not access the file system, which may hang.
     // Make the mount private first. Otherwise, unmounting a bind of shared mounts would also unmount the originals.
-    await this.#runTool('mount', ['--make-rprivate', '--', path]);
+    await this.#runTool('mount', ['--no-canonicalize', '--make-rprivate', '--', path]);
     // Unmount lazily, because a host process may be using the directory.
-    await this.#runTool('umount', ['-i', '-l', '--', path]);
+    await this.#runTool('umount', ['--no-canonicalize', '-i', '-l', '--', path]);
   }
 
   async #runTool(tool: string, args: readonly string[]): Promise<void> {

@@ -3,7 +3,14 @@ import { mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
-import { jailCommand, readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
+import {
+  isEmptyHostDirectory,
+  jailCommand,
+  readIfExists,
+  replaceFile,
+  requireResponsivePath,
+  syncDirectory,
+} from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
@@ -151,7 +158,8 @@ export class VolumeStore {
   populate(name: string, source: CopySource): Promise<void> {
     return this.withLock(name, async () => {
       const target = this.path(name);
-      if ((await readdir(target)).length > 0) return;
+      // An administrator may have mounted a file share on the directory.
+      if (!(await isEmptyHostDirectory(target))) return;
       const copy = join(this.#directory, name, '_copy');
       await removeTree(copy);
       await mkdir(copy);
@@ -174,6 +182,8 @@ export class VolumeStore {
 
   /** Copies the image's content to `target` if that is empty. Only a jail accesses it, because it may hang or be changed by other nodes. */
   async populateAt(name: string, source: CopySource, target: string): Promise<void> {
+    // The copy's timeout is too long for detecting a file system that hangs.
+    await requireResponsivePath(target);
     const volume = { kind: 'bind', source: target, target: '/volume', readOnly: false, recursive: true } as const;
     const jail = { mounts: [rootMount(source.layerCount, '/rootfs'), volume] };
     const { code, stderr } = await runCommand(...jailCommand(jail, ['/bin/sh', '-c', COPY_IF_EMPTY]), {

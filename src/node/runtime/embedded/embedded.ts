@@ -54,6 +54,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
+    secretsDirectory: secretsDirectory(configuration),
     images,
     clock,
     random,
@@ -156,4 +157,9 @@ function imageMessage({ action, actor, name }: ImageEvent, now: number): ApiEven
 /** Stops the containers of the embedded engine when the host shuts down. The daemon must have exited. */
 export async function stopEmbeddedContainers({ stateDirectory }: Pick<NodeConfig, 'stateDirectory'>): Promise<void> {
   await stopForHostShutdown(join(stateDirectory, 'engine'), (await readBoot()).id);
+}
+
+/** Returns the directory in which the agent writes the files of secrets and configs. */
+export function secretsDirectory(directories: Pick<NodeConfig, 'stateDirectory' | 'runDirectory'>): string {
+  return join(directories.runDirectory, `${ownerName(directories.stateDirectory)}-secrets`);
 }

@@ -1,11 +1,11 @@
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { readFile, stat } from 'node:fs/promises';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { unreachable } from '../../../../base/index.ts';
 import { parseLogFlag } from '../../../../model/index.ts';
+import { readHostFile, requireResponsivePath, statHostPath } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import type { DatagramRelays } from './datagram-relays.ts';
 import type { EncodedBatch } from './formats.ts';
@@ -13,8 +13,12 @@ import type { ShippingSettings } from './target.ts';
 
 /** A bundle of all public root certificates has about 200 KiB. */
 const MAX_PEM_BYTES = 1_048_576;
+/** Reading a PEM file takes two processes, so the connections of this period share its contents. */
+const PEM_CACHE_MS = 10_000;
 /** Only this much of a collector's response is kept. An acknowledgment has 30 bytes. */
 const MAX_RESPONSE_BYTES = 256;
+
+const recentPems = new Map<string, string>();
 
 /** A connection to a collector. Its calls must not overlap, and the caller limits their duration. */
 export interface Connection {
@@ -35,6 +39,10 @@ export async function connect(
     case 'udp':
       return openUdp(address.host, address.port, signal);
     case 'unix':
+      // Connecting looks up the path on the main thread, so a path that hangs would stop the whole daemon.
+      await requireResponsivePath(address.path);
+      signal.throwIfAborted();
+      return openStream(connectPlain(address), 'connect', signal);
     case 'tcp':
       return openStream(connectPlain({ ...address, noDelay: true }), 'connect', signal);
     case 'tls': {
@@ -58,12 +66,18 @@ async function tlsOptions(options: ShippingSettings['options']): Promise<Connect
 }
 
 /** A service chooses the path. Devices, pipes and files in /proc report a size of 0, and reading them may never end. */
-async function readPem(path: string | undefined): Promise<Buffer | undefined> {
+async function readPem(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
-  const { size } = await stat(path);
-  if (size === 0 || size > MAX_PEM_BYTES)
+  const recent = recentPems.get(path);
+  if (recent !== undefined) return recent;
+  const stats = await statHostPath(path);
+  if (stats === undefined) throw embeddedError('log-shipping-failed', { reason: `${path} does not exist` });
+  if (stats.sizeBytes === 0 || stats.sizeBytes > MAX_PEM_BYTES)
     throw embeddedError('log-shipping-failed', { reason: `${path} is not a PEM file` });
-  return readFile(path);
+  const pem = await readHostFile(path, MAX_PEM_BYTES);
+  recentPems.set(path, pem);
+  setTimeout(() => recentPems.delete(path), PEM_CACHE_MS).unref();
+  return pem;
 }
 
 /**

@@ -1,7 +1,14 @@
-import { stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { type Cancel, type Clock, messageOf } from '../../../../base/index.ts';
-import { type ChildProcess, describeExit, helperProgram, killNow, spawn, waitForExit } from '../../../../os/index.ts';
+import {
+  type ChildProcess,
+  describeExit,
+  helperProgram,
+  killNow,
+  spawn,
+  statHostPath,
+  waitForExit,
+} from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { TOOL_ENVIRONMENT } from '../../host/command.ts';
 
@@ -22,8 +29,9 @@ export class DatagramRelays {
 
   /** Resolves when the receiving socket has queued each frame as one datagram. */
   async send(path: string, frames: readonly Buffer[]): Promise<void> {
-    // Retries for a missing socket must not start any processes.
-    if (!this.#relays.has(path)) await stat(path);
+    // A relay is too expensive to start at each retry for a socket that is missing or hangs.
+    if (!this.#relays.has(path) && (await statHostPath(path)) === undefined)
+      throw embeddedError('log-shipping-failed', { reason: `${path} does not exist` });
     const relay = this.#relays.get(path) ?? new Relay(path, this.#clock, () => this.#relays.delete(path));
     this.#relays.set(path, relay);
     await relay.send(frames);
