@@ -104,6 +104,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly nextTurn?: NextTurn;
   /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
   readonly queryManager?: QueryManager;
+  /** Tells a manager whose daemon has crashed from one whose host is dead. It must not reject. */
+  readonly isHostRunning?: (address: string) => Promise<boolean>;
   /** The maximum number of tasks per assignments message. Tests use it to force smaller chunks. */
   readonly maxChunkTasks?: number;
 }

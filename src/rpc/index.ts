@@ -59,12 +59,13 @@ export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';
-export type { Link, LinkListener } from './transport/link.ts';
+export { type Link, type LinkListener, PEER_CLOSED, wasClosedByPeer } from './transport/link.ts';
 export type { Authorizer, PeerLink, Remote } from './transport/peers/network.ts';
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
 export { type RejectionEvent, RejectionLog } from './transport/peers/rejection-log.ts';
 export type { Stream } from './transport/streams/message-stream.ts';
 export { Tunnel } from './transport/streams/tunnel.ts';
 export type { CertificateReader, TlsCredentials } from './transport/tls/credentials.ts';
+export { isHostRunning } from './transport/tls/host-probe.ts';
 export { listenTls, type TlsListener } from './transport/tls/listen.ts';
 export { tlsNetwork } from './transport/tls/network.ts';

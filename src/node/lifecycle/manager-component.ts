@@ -2,7 +2,7 @@ import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '.
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
-import { networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
+import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
@@ -222,7 +222,15 @@ function openManager(
     (await peers.call(manager, networksSync, change, { signal })).index;
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
   const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal: fatal };
-  return startManager({ nodeId, ...ports, ...startup, ...snapshots, ...hooks, jobs: createLeaderJobs() });
+  return startManager({
+    nodeId,
+    isHostRunning,
+    ...ports,
+    ...startup,
+    ...snapshots,
+    ...hooks,
+    jobs: createLeaderJobs(),
+  });
 }
 
 interface FeatureLevelOptions {

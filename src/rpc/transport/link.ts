@@ -1,3 +1,11 @@
+/** The reason for a close that the other side's kernel announced. It does so when a process exits, but not when its host dies. */
+export const PEER_CLOSED = 'the other side closed the connection';
+
+/** Reports whether the reason for the end of a connection shows that the other side's host was still running. */
+export function wasClosedByPeer(reason: string): boolean {
+  return reason.includes(PEER_CLOSED);
+}
+
 /** An ordered, reliable byte stream, over TLS or in memory. */
 export interface Link {
   /** Queues the bytes for sending and takes ownership of them. */

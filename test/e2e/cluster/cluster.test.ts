@@ -180,13 +180,15 @@ test('a killed worker is marked down within 4 s, its tasks are rescheduled, and 
   await cluster.waitForTaskNodes('steady', (taskNodes) => taskNodes.join() === names.join());
   const worker = cluster.node('node2');
   const [id, container] = [await nodeIdOf('node2'), await worker.dockerOk(['ps', '-q', '--no-trunc'])];
-  await worker.kill();
+  // A stopped process is as silent as a dead host. A killed one would close its connection and get a grace period.
+  process.kill(worker.pid, 'SIGSTOP');
   const killedAt = performance.now();
   // Poll the API directly, because CLI startup time would skew the measurement.
   const isDown = async () =>
     ((await cluster.manager.get(`/nodes/${id}`)).body as { Status: { State: string } }).Status.State === 'down';
   await waitFor('node2 is down', isDown);
   expect(performance.now() - killedAt).toBeLessThan(4_000);
+  await worker.kill();
   expect(await cluster.docker('node', 'inspect', '--format', '{{.Status.Message}}', 'node2')).toBe('heartbeat failure');
   await cluster.waitForTaskNodes('steady', (taskNodes) => taskNodes.length === 4 && !taskNodes.includes('node2'));
   const logs = await cluster.manager.docker(['service', 'logs', 'steady']);

@@ -30,6 +30,10 @@ export class FakeAgent {
     });
   }
 
+  disconnect(reason: string): void {
+    this.#connection.close(reason);
+  }
+
   send(message: AgentMessage): void {
     this.#connection.send(message);
   }
@@ -97,7 +101,16 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     return dispatcher;
   };
   const dispatcher = startDispatcher('manager');
-  const leader = new UnownedNodes({ ...shared, nodeId: 'manager' as NodeId, managers: () => reachable, silentMs });
+  /** The addresses of the managers whose hosts respond to a probe. */
+  const runningHosts = new Set<string>();
+  const isHostRunning = async (address: string) => runningHosts.has(address);
+  const leader = new UnownedNodes({
+    ...shared,
+    isHostRunning,
+    nodeId: 'manager' as NodeId,
+    managers: () => reachable,
+    silentMs,
+  });
   store.onCommit((commit) => leader.onCommit(commit));
   leader.start();
   const connect = (peer?: Peer, to = dispatcher) => {
@@ -114,7 +127,7 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     agent.take();
     return Object.assign(agent, { joinedSessionId: sessionId });
   };
-  return { store, clock, log, proposer, dispatcher, leader, startDispatcher, reachable, connect, join };
+  return { store, clock, log, proposer, dispatcher, leader, startDispatcher, reachable, runningHosts, connect, join };
 }
 
 export function node(store: Store, id = 'node1'): Node {

@@ -3,6 +3,7 @@ import { node, onNode1, setUp } from '../../../../test/support/manager/dispatche
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../../model/index.ts';
+import { PEER_CLOSED } from '../../../rpc/index.ts';
 import type { Store } from '../../../store/index.ts';
 import { MASS_RECONNECT_NODES, MAX_MASS_RECONNECT_MS } from './unowned-nodes.ts';
 
@@ -201,4 +202,45 @@ test('rejects a session from a cloned node while the original is still alive', a
   await settle();
   expect((await connectClone()).closed).toBeUndefined();
   expect(node(store).Internal.SessionOwner).toBe('other');
+});
+
+test.each([
+  { host: 'running', isRunning: true, downAfterMs: 15_000 },
+  { host: 'dead', isRunning: false, downAfterMs: 1_500 },
+])("marks a lost manager's node down after $downAfterMs ms if its host is $host", async (expected) => {
+  const { store, clock, join, startDispatcher, reachable, runningHosts } = setUp({ nodes: [{ id: 'other' }] });
+  setRole(store, other, 'manager');
+  const ManagerStatus = { Reachability: 'reachable', Addr: '192.0.2.2:2377' } as const;
+  write(store, [put('node', { ...node(store, other), ManagerStatus })]);
+  if (expected.isRunning) runningHosts.add(ManagerStatus.Addr);
+  const second = startDispatcher('other');
+  await join('other', second);
+  reachable.delete(other);
+  second.stop('crashed');
+  for (const stepMs of [1_000, expected.downAfterMs - 1]) {
+    clock.advance(stepMs);
+    await settle();
+  }
+  expect(node(store, other).Status.State).toBe('unknown');
+  clock.advance(1);
+  await settle();
+  expect(node(store, other).Status.State).toBe('down');
+});
+
+test('gives a node whose host closed the connection a grace period, but not at its next failure', async () => {
+  const { store, clock, join } = setUp();
+  const stateAfter = async (delayMs: number) => {
+    await settle();
+    clock.advance(delayMs);
+    await settle();
+    return node(store).Status.State;
+  };
+  (await join()).disconnect(PEER_CLOSED);
+  expect(await stateAfter(3_000)).toBe('disconnected');
+  expect(await stateAfter(14_999)).toBe('disconnected');
+  expect(await stateAfter(1)).toBe('down');
+  (await join()).disconnect(PEER_CLOSED);
+  expect(await stateAfter(1_000)).toBe('ready');
+  await join();
+  expect(await stateAfter(3_000)).toBe('down');
 });

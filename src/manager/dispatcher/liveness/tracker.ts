@@ -20,10 +20,12 @@ const PLANNED_RECONNECT_MS = 15_000;
 
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
 const DAEMON_STOPPED = "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
+const DAEMON_EXITED =
+  "the node's daemon closed its connection; its tasks keep running while the cluster waits for it to return";
 
 /** Why a node has no session here. `missingNodes` counts the nodes that timed out together, including this one. */
 type Absence =
-  | { readonly reason: 'dispatcher-restarted' | 'disconnected' | 'daemon-stopped' }
+  | { readonly reason: 'dispatcher-restarted' | 'disconnected' | 'daemon-stopped' | 'daemon-exited' }
   | { readonly reason: 'heartbeat-timeout'; readonly missingNodes: number };
 
 export interface LivenessTrackerOptions extends DispatcherOptions {
@@ -41,6 +43,8 @@ export class LivenessTracker {
   readonly #absences = new Map<NodeId, Absence>();
   /** The time until which each node may take to reconnect; see `expectReconnect`. */
   readonly #reconnectBy = new Map<NodeId, Instant>();
+  /** The nodes whose last session was closed from their side; see `onClosedByHost`. */
+  readonly #closedByHost = new Set<NodeId>();
   readonly #deadlines: HeartbeatDeadlines;
   readonly #writer: NodeWriter;
 
@@ -65,6 +69,7 @@ export class LivenessTracker {
   stop(): void {
     this.#absences.clear();
     this.#reconnectBy.clear();
+    this.#closedByHost.clear();
     this.#deadlines.clear();
     this.#writer.stop();
   }
@@ -72,6 +77,7 @@ export class LivenessTracker {
   onSessionOpened(session: Session): void {
     this.#absences.delete(session.nodeId);
     this.#reconnectBy.delete(session.nodeId);
+    this.#closedByHost.delete(session.nodeId);
     this.renewDeadline(session);
   }
 
@@ -87,6 +93,14 @@ export class LivenessTracker {
     if (!this.#deadlines.has(nodeId)) return;
     this.#reconnectBy.set(nodeId, uptimeNow() + PLANNED_RECONNECT_MS);
     this.renewDeadline(sessions.get(nodeId) ?? { nodeId, heartbeatPeriodMs: 0 });
+  }
+
+  /**
+   * Records that the node's host closed the connection. A dead host closes nothing, so the daemon has probably crashed, and its
+   * containers still run. If the node misses its deadline, it gets the same grace period as after a graceful shutdown.
+   */
+  onClosedByHost(nodeId: NodeId): void {
+    this.#closedByHost.add(nodeId);
   }
 
   /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
@@ -125,10 +139,16 @@ export class LivenessTracker {
     this.#deadlines.delete(nodeId);
     this.#absences.delete(nodeId);
     this.#reconnectBy.delete(nodeId);
+    this.#closedByHost.delete(nodeId);
   }
 
   #onTimeout(nodeId: NodeId, missingNodes: number): void {
     this.#options.onTimeout(nodeId);
+    if (this.#closedByHost.delete(nodeId)) {
+      this.#options.log.info({ nodeId }, 'node disconnected; waiting for its daemon to return');
+      this.#markAbsent(nodeId, { reason: 'daemon-exited' });
+      return;
+    }
     this.#options.log.warn({ nodeId }, 'node lost');
     this.#markAbsent(nodeId, { reason: 'heartbeat-timeout', missingNodes });
   }
@@ -156,6 +176,8 @@ export class LivenessTracker {
         return withoutSession(node, 'disconnected', FINDING_NEW_MANAGER);
       case 'daemon-stopped':
         return withoutSession(node, 'disconnected', DAEMON_STOPPED);
+      case 'daemon-exited':
+        return withoutSession(node, 'disconnected', DAEMON_EXITED);
       case 'heartbeat-timeout':
         return markedDown(node, HEARTBEAT_FAILURE, { By: self, LostCount: absence.missingNodes }, storeNow());
     }

@@ -31,6 +31,9 @@ export const MAX_MASS_RECONNECT_MS = 120_000;
 /** The interval for checking which managers are reachable. */
 const POLL_INTERVAL_MS = 1_000;
 
+/** An expired deadline is postponed in steps of this length while the probe of the manager's host is pending. */
+const PROBE_WAIT_MS = 50;
+
 const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currently trying to find new manager";
 
 export interface UnownedNodesOptions
@@ -39,6 +42,8 @@ export interface UnownedNodesOptions
   readonly managers: () => ReadonlySet<string>;
   /** Returns the milliseconds since this leader, or the previous leader's followers, last heard from a manager. */
   readonly silentMs: (manager: NodeId) => number;
+  /** Reports within a second whether the host at a manager's address responds. Without it, every host counts as dead. */
+  readonly isHostRunning?: (address: string) => Promise<boolean>;
 }
 
 /**
@@ -54,8 +59,10 @@ export class UnownedNodes {
   /** Owned nodes, grouped by session owner. */
   readonly #nodesByOwner = new Map<NodeId, Set<NodeId>>();
   readonly #reconnectDeadlines: HeartbeatDeadlines;
-  /** Deadlines for the nodes of unreachable managers. Their agents share that process, so there is no grace period. */
+  /** Deadlines for the nodes of unreachable managers. They get no grace period, unless their host proves to be running. */
   readonly #managerNodeDeadlines: HeartbeatDeadlines;
+  /** The unreachable managers whose hosts are being probed. */
+  readonly #probing = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
   #managers: ReadonlySet<string> = new Set();
@@ -73,7 +80,10 @@ export class UnownedNodes {
     });
     this.#managerNodeDeadlines = new HeartbeatDeadlines({
       ...shared,
-      onExpired: (nodeId, missingNodes) => this.#onExpired(nodeId, missingNodes),
+      onExpired: (nodeId, missingNodes) => {
+        if (this.#probing.has(nodeId)) this.#managerNodeDeadlines.set(nodeId, PROBE_WAIT_MS);
+        else this.#onExpired(nodeId, missingNodes);
+      },
     });
   }
 
@@ -130,10 +140,24 @@ export class UnownedNodes {
         // A demoted manager has left Raft, but its process still runs, and its agent looks for another manager.
         const isManagerNode = nodeId === owner && this.#options.view.get('node', nodeId)?.Spec.Role === 'manager';
         this.#setDeadline(nodeId, isManagerNode);
+        if (isManagerNode) void this.#probeHost(nodeId);
         this.#writer.sync(nodeId);
       }
     }
     this.#cancelPoll = this.#options.clock.after(POLL_INTERVAL_MS, () => this.#pollManagers());
+  }
+
+  /** Gives a manager's node the grace period if only its daemon has failed, because its containers then still run. */
+  async #probeHost(nodeId: NodeId): Promise<void> {
+    const { view, isHostRunning } = this.#options;
+    const address = view.get('node', nodeId)?.ManagerStatus?.Addr;
+    if (isHostRunning === undefined || address === undefined) return;
+    this.#probing.add(nodeId);
+    const isRunning = await isHostRunning(address);
+    this.#probing.delete(nodeId);
+    if (!isRunning || !this.#managerNodeDeadlines.has(nodeId)) return;
+    this.#managerNodeDeadlines.delete(nodeId);
+    this.#setDeadline(nodeId, false);
   }
 
   #setDeadline(nodeId: NodeId, isManagerNode: boolean): void {

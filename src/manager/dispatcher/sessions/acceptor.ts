@@ -66,11 +66,11 @@ export class ConnectionAcceptor {
       if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(OPEN_TIMEOUT_MS)}`);
     });
     connection.onMessage((message) => this.#onMessage(client, message));
-    connection.onClose(() => {
+    connection.onClose((reason) => {
       client.isClosed = true;
       cancelTimeout();
       this.#connectionCount--;
-      if (client.phase.kind === 'open') sessionManager.onClosed(client.phase.session);
+      if (client.phase.kind === 'open') sessionManager.onConnectionClosed(client.phase.session, reason);
     });
   }
 

@@ -1,6 +1,6 @@
 import { messageOf } from '../../../base/index.ts';
 import { type Node, type NodeId, newId } from '../../../model/index.ts';
-import type { AgentMessage } from '../../../rpc/index.ts';
+import { type AgentMessage, wasClosedByPeer } from '../../../rpc/index.ts';
 import type { AssignmentPublisher } from '../assignments/publisher.ts';
 import type { EndpointDrainer } from '../endpoints/drainer.ts';
 import { withdrawEndpoints } from '../endpoints/withdrawal.ts';
@@ -143,6 +143,14 @@ export class SessionManager {
     const { sessions } = this.#options;
     for (const session of sessions.values()) session.close(reason, false);
     sessions.clear();
+  }
+
+  /** Handles the end of a session's connection, whichever side caused it. */
+  onConnectionClosed(session: Session, reason: string): void {
+    const { sessions, liveness } = this.#options;
+    const mayReturn = sessions.get(session.nodeId) === session && !this.#leaving.has(session);
+    if (mayReturn && wasClosedByPeer(reason)) liveness.onClosedByHost(session.nodeId);
+    this.onClosed(session);
   }
 
   /** Cleans up after a session. The node's heartbeat deadline keeps running, so the node has time to reconnect. */

@@ -1,6 +1,7 @@
 import { assert, type Cancel, type Clock, messageOf, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Envelope } from '../../protocol/agent-methods.ts';
+import { PEER_CLOSED } from '../link.ts';
 import type { Stream } from '../streams/message-stream.ts';
 import type { Connection } from './transport.ts';
 
@@ -8,8 +9,6 @@ import type { Connection } from './transport.ts';
 const CLOSE_TIMEOUT_MS = 5_000;
 /** The limit of log messages that wait for their stream to open. A manager grants a session less credit than this. */
 const MAX_PENDING_OUTPUT = 4096;
-
-const PEER_CLOSED = 'the other side closed the connection';
 
 interface HasKind {
   readonly kind: string;

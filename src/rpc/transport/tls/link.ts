@@ -1,8 +1,6 @@
 import type { TLSSocket } from 'node:tls';
 import { messageOf } from '../../../base/index.ts';
-import type { Link, LinkListener } from '../link.ts';
-
-const PEER_CLOSED = 'the other side closed the connection';
+import { type Link, type LinkListener, PEER_CLOSED } from '../link.ts';
 
 /** A link over a TLS socket that has completed its handshake. */
 export class TlsLink implements Link {

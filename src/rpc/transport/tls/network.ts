@@ -68,7 +68,7 @@ function dial(
   });
 }
 
-function parseHostPort(address: string): { readonly host: string; readonly port: number } {
+export function parseHostPort(address: string): { readonly host: string; readonly port: number } {
   const colon = address.lastIndexOf(':');
   return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port: Number(address.slice(colon + 1)) };
 }
