@@ -92,6 +92,6 @@ async function stallLeader(cluster: FailoverCluster, times: number, signal: Abor
 const cases: readonly { readonly name: string; readonly failure: FailureMode; readonly measure: Measure }[] = [
   { name: 'leader killed', failure: 'killed', measure: failLeader },
   { name: 'leader partitioned', failure: 'partitioned', measure: failLeader },
-  { name: 'worker killed', failure: 'killed', measure: failWorker },
+  // A worker whose connection is closed gets a fixed grace period, which is not worth measuring.
   { name: 'worker partitioned', failure: 'partitioned', measure: failWorker },
 ];
