@@ -80,7 +80,7 @@ RUN echo app:x:1000:1001::/home/app:/bin/sh >> /etc/passwd && printf 'app:x:1001
  && mkdir -m 777 /out && mknod /out/null c 1 3 && mkfifo /out/fifo && ping -c1 127.0.0.1 && ping -c1 localhost \
  && mknod /tmp/disk b 7 0 && ! head -c1 /tmp/disk && ! mount -t tmpfs x /tmp && ! unshare -m true \
  && (grep -E '^(CapEff|CapBnd|NoNewPrivs|Seccomp):' /proc/self/status; umask; echo §§; cat; ls /.dockerenv; id; pwd; \
-     grep -c §(hostname) /etc/hostname; grep extra /etc/hosts; hostname -i | wc -l; test -t 1 || echo pipe) > /out/root \
+     grep -c §(hostname) /etc/hostname; grep extra /etc/hosts; grep -c §(hostname) /etc/hosts; test -t 1 || echo pipe) > /out/root \
  && echo changed >> /etc/hosts && echo '# changed' >> /etc/resolv.conf \
  && rm -r /home /bin/vi && mkdir /home && chmod 4755 /out/root && ln /out/root /out/hard && touch /run/kept
 USER app
