@@ -70,6 +70,12 @@ describe('task lifecycle', () => {
     expect(world.running()).toEqual([]);
   });
 
+  test('does not let starts that hang keep other tasks from starting', async () => {
+    const world = await worldWith(['t1', 't2', 't3'], { engine: { startParallelism: 2, times: { start: 25_000 } } });
+    await world.advance(37_000);
+    expect(world.running()).toHaveLength(3);
+  });
+
   test("limits concurrent starts to the engine's parallelism and does not queue stops behind starts", async () => {
     const options = { engine: { startParallelism: 2, times: { start: 1000, create: 10 } } };
     const world = await worldWith(['t1', 't2', 't3', 't4', 't5', 't6'], options);

@@ -47,6 +47,11 @@ export const agentError = defineErrors({
     message: ({ kind, name, reason }: { kind: string; name: string; reason: string }) =>
       `failed to expand templated ${kind} ${name}: ${reason}`,
   },
+  'payloads-too-large': {
+    kind: 'invalid',
+    message: ({ limitMib }: { limitMib: number }) =>
+      `the secret and config files of the task exceed ${limitMib} MiB in total; put large files in the image or a volume`,
+  },
   'task-template-missing': {
     kind: 'internal',
     message: ({ taskId, specVersion }: { taskId: string; specVersion: number }) =>

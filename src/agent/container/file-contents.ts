@@ -18,16 +18,21 @@ export interface FilesPlan {
   readonly environment: readonly string[];
 }
 
+/** Each file is a copy in the node's memory, and a small spec can mount one large config thousands of times. */
+const MAX_TOTAL_MIB = 64;
+
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
  * Returns the contents of the files, with templates expanded. As in Docker Swarm, a template can read only the task's
  * own secrets and configs, by target name.
  *
- * @throws {RucheError} `payload-template-failed`, or any error from `payloadFor`.
+ * @throws {RucheError} `payloads-too-large`, `payload-template-failed`, or any error from `payloadFor`.
  */
 export function fileContents(plan: FilesPlan, payloadFor: (file: PayloadFile) => Payload): readonly TaskFile[] {
   const resolved = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
+  const totalBytes = resolved.reduce((sum, { payload }) => sum + Buffer.byteLength(payload.Data, 'base64'), 0);
+  if (totalBytes > MAX_TOTAL_MIB * 1024 * 1024) throw agentError('payloads-too-large', { limitMib: MAX_TOTAL_MIB });
   const budget = new TemplateBudget();
   return resolved.map((file) => {
     const { payload, uid, gid, mode } = file;

@@ -39,6 +39,17 @@ test('mounts secrets and configs as read-only files and keeps their data out of 
   expect(['key.2', 'sesame', secret.Data].filter((text) => written.includes(text))).toEqual(['key.2']);
 });
 
+test('rejects a task that mounts a large config too many times', async () => {
+  const Configs = Array.from({ length: 200 }, (_, n) => ({ ConfigID: 'c', ConfigName: 'c', File: { Name: `${n}` } }));
+  const world = new AgentWorld();
+  const payloads = [payload('c', 'x'.repeat(500_000))];
+  world.manager.assign({ ...complete(1, [task('t')], [template({ Configs })]), payloads });
+  await world.start();
+  await world.advance(1_000);
+  expect(world.manager.statusOf('t')).toMatchObject({ State: 'rejected', Err: expect.stringContaining('64 MiB') });
+  expect(taskFiles(world)).toBeUndefined();
+});
+
 test('empties the files when the task stops and deletes them when the task is removed', async () => {
   const world = await worldWithPayloads();
   world.manager.assign(increment(1, 2, { tasks: [task('t', 'shutdown')], removedPayloads: ['s', 'c'] }));

@@ -18,6 +18,12 @@ const MAX_CONCURRENT_PULLS = 3;
 const STOPS_PER_START = 4;
 /** A stop releases its slot after this time, because waiting out the grace period puts no load on the engine. */
 const STOP_SLOT_TIMEOUT_MS = 500;
+/** A start releases its slot after this time, because an image can make its own start hang. */
+const START_SLOT_TIMEOUT_MS = 10_000;
+const SLOT_TIMEOUTS_MS: Readonly<Partial<Record<WorkKind, number>>> = {
+  stop: STOP_SLOT_TIMEOUT_MS,
+  start: START_SLOT_TIMEOUT_MS,
+};
 /**
  * Maximum operations in flight per pool, with or without a slot. This is half of the limit on concurrent Docker Engine
  * requests, which leaves capacity for other requests.
@@ -79,7 +85,7 @@ export class WorkQueue {
     kind: WorkKind,
     signal: AbortSignal,
     work: () => Promise<T>,
-    slotTimeoutMs: number | undefined = kind === 'stop' ? STOP_SLOT_TIMEOUT_MS : undefined,
+    slotTimeoutMs: number | undefined = SLOT_TIMEOUTS_MS[kind],
   ): Promise<T> {
     const pool = this.#poolFor(kind);
     await this.#acquireSlot(pool, kind, signal);

@@ -176,6 +176,14 @@ describe('users', () => {
     expect(resolveUser(user, [], accounts)).toEqual(is);
   });
 
+  test('looks up many groups in a long file, and rejects too many different ones', () => {
+    const ids = Array.from({ length: 60_000 }, (_, id) => String(id));
+    const long = { passwd: '', group: `${ids.map((id) => `g${id}:x:${id}:\n`).join('')}g59999:x:1:\n` };
+    // A search of the file for each group would exceed the test's timeout.
+    expect(resolveUser('', Array(100_000).fill('g59999'), long).additionalGids).toEqual([0, 59_999]);
+    expect(() => resolveUser('', ids, long)).toThrow('60000 groups; use at most 1024');
+  });
+
   test('resolves additional groups by name or ID, and reports unknown users and groups', () => {
     expect(resolveUser('app', ['root', '500'], accounts).additionalGids).toEqual([1001, 10, 0, 500]);
     expect(() => resolveUser('ghost', [], accounts)).toThrow(

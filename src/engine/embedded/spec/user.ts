@@ -18,6 +18,9 @@ export interface AccountFiles {
 /** Docker rejects IDs of 2^31 and above, because not all Linux interfaces support them. */
 const MAX_ID = 2 ** 31 - 1;
 
+/** runc compares each additional group with each line of /etc/group, which takes minutes for long lists. */
+const MAX_GROUPS = 1_024;
+
 const parseRows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(':'));
 
 function parseId(text: string): number | undefined {
@@ -48,8 +51,10 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
         : `unable to find user ${userKey}: no matching entries in passwd file`,
     });
   const groupRows = parseRows(accounts.group).filter((row) => row.length >= 3);
+  // If several rows have the same name, the first one counts.
+  const gidByName = new Map(groupRows.toReversed().map(([name, , id]) => [name, id]));
   const resolveGid = (group: string): number => {
-    const gid = parseId(groupRows.find((row) => row[0] === group)?.[2] ?? group);
+    const gid = parseId(gidByName.get(group) ?? group);
     if (gid === undefined)
       throw embeddedError('container-user-unknown', {
         reason: `unable to find group ${group}: no matching entries in group file`,
@@ -65,5 +70,9 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
       : [];
   // Include the primary group. Otherwise a process could drop it to bypass negative group permissions (CVE-2022-36109).
   const additional = new Set([gid, ...supplementary, ...groups.map(resolveGid)]);
+  if (additional.size > MAX_GROUPS)
+    throw embeddedError('container-user-unknown', {
+      reason: `the user would be in ${additional.size} groups; use at most ${MAX_GROUPS}`,
+    });
   return { uid, gid, additionalGids: [...additional], home: entry?.[5] || '/' };
 }

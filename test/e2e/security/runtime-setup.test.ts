@@ -1,4 +1,4 @@
-// runc sets up /dev with paths that an image, a volume or `docker cp` can redirect.
+// runc sets up a container with paths that an image, a volume or `docker cp` can redirect.
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ let fixture: DaemonFixture;
 let directory: string;
 beforeAll(async () => {
   fixture = await createDaemonFixture('embedded');
-  directory = await mkdtemp(join(tmpdir(), 'ruche-hostile-dev-'));
+  directory = await mkdtemp(join(tmpdir(), 'ruche-runtime-setup-'));
 });
 afterAll(async () => {
   await fixture?.dispose();
@@ -79,4 +79,13 @@ test('an image cannot move the terminals out from under a volume at /dev', async
 test("a container with a volume can still mount the host's /dev and /proc", async () => {
   const mounts = ['-v', 'data:/data', '-v', '/dev:/dev', '-v', '/proc:/host/proc:ro'];
   expect(await docker('run', '--rm', ...mounts, 'busybox', 'ls', '/dev/null')).toBe('/dev/null');
+});
+
+test('rejects an image whose /etc/passwd is a FIFO, on which runc would wait forever', async () => {
+  const root = join(directory, 'fifo');
+  await mkdir(join(root, 'etc'), { recursive: true });
+  await succeed('mkfifo', [join(root, 'etc/passwd')]);
+  await succeed('tar', ['-C', root, '-cf', `${root}.tar`, '.']);
+  await docker('import', `${root}.tar`, 'fifo');
+  await expect(docker('create', 'fifo', 'true')).rejects.toThrow('/etc/passwd is not a regular file');
 });
