@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-import { ConnectionLimiter } from './connection-limiter.ts';
+import { AddressLimiter, ConnectionLimiter } from './connection-limiter.ts';
 
 class FakeConnection extends EventEmitter {
   isDestroyed = false;
@@ -59,4 +59,17 @@ test('a closed connection frees its slot and is not re-added when its response f
   limiter.admit(new FakeConnection());
   expect(limiter.size).toBe(2);
   expect(openIndexes(connections)).toEqual([1]);
+});
+
+test('limits each address separately, and admits it again after a connection has closed', () => {
+  const limiter = new AddressLimiter(2);
+  const connect = (address: string) => {
+    const connection = new FakeConnection();
+    limiter.admit(connection, address);
+    return connection;
+  };
+  const connections = ['192.0.2.1', '192.0.2.1', '192.0.2.1', '192.0.2.2'].map(connect);
+  expect(openIndexes(connections)).toEqual([0, 1, 3]);
+  connections[0]?.destroy();
+  expect(openIndexes([connect('192.0.2.1'), connect('192.0.2.1')])).toEqual([0]);
 });

@@ -52,3 +52,31 @@ export class ConnectionLimiter {
     this.#idle.delete(connection);
   }
 }
+
+/**
+ * Limits the sockets of each client address, so that one client cannot occupy a whole listener. Unlike
+ * `ConnectionLimiter`, it also counts sockets that have not completed a TLS handshake.
+ */
+export class AddressLimiter {
+  readonly #limit: number;
+  readonly #counts = new Map<string, number>();
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  /** Closes the connection if its address has reached the limit. */
+  admit(connection: Connection, address: string): void {
+    const count = this.#counts.get(address) ?? 0;
+    if (count >= this.#limit) {
+      connection.destroy();
+      return;
+    }
+    this.#counts.set(address, count + 1);
+    connection.once('close', () => {
+      const remaining = (this.#counts.get(address) ?? 1) - 1;
+      if (remaining > 0) this.#counts.set(address, remaining);
+      else this.#counts.delete(address);
+    });
+  }
+}

@@ -6,7 +6,7 @@ import type { TLSSocket, TlsOptions } from 'node:tls';
 import { assert, RucheError } from '../../base/index.ts';
 import type { TunnelCaller } from '../ports.ts';
 import { readUpgradeBody } from './body.ts';
-import { ConnectionLimiter } from './connection-limiter.ts';
+import { AddressLimiter, ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming } from './exchange.ts';
 import { type Pipeline, resolveRequest, runPipeline } from './pipeline.ts';
 import { RequestQueue } from './request-queue.ts';
@@ -19,6 +19,9 @@ export const MAX_CONNECTIONS = 4096;
 
 /** The hard limit on sockets. It also counts those that are closing or still in a TLS handshake. */
 const MAX_SOCKETS = 2 * MAX_CONNECTIONS;
+
+/** The limit for one address on the HTTPS endpoint. It is generous, because many users can share a load balancer. */
+const MAX_SOCKETS_PER_ADDRESS = MAX_CONNECTIONS / 2;
 
 /** A client that opens a connection must send its headers within this time. */
 const HEADERS_TIMEOUT_MS = 10_000;
@@ -77,6 +80,10 @@ export function createHttpServer(options: HttpOptions): Server {
     'tls' in transport ? https.createServer({ ...tlsSettings, ...transport.tls }) : http.createServer(settings);
   const queue = new RequestQueue(server, listener);
   server.maxConnections = MAX_SOCKETS;
+  if (transport.kind === 'https') {
+    const addresses = new AddressLimiter(MAX_SOCKETS_PER_ADDRESS);
+    server.on('connection', (socket: Socket) => addresses.admit(socket, socket.remoteAddress ?? ''));
+  }
   server.on('tls' in transport ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
   // During a renegotiation, a socket reports a certificate before the client has proved that it has the key.
   server.on('secureConnection', (socket: TLSSocket) => {
