@@ -181,6 +181,14 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     await expect(docker(`build ${await context('FROM trigger')}`)).rejects.toThrow(/RUN --mount.* is not supported/);
   });
 
+  test('does not run a step in an image whose /dev is a symlink to the host', async () => {
+    const [root, host] = [await context(''), await mkdtemp(path('host-'))];
+    await symlink(host, join(root, 'dev'));
+    await succeed('docker', ['import', '-', 'dev-link'], { env: env(), input: await archive(root) });
+    await expect(docker(`build ${await context('FROM dev-link\nRUN true')}`)).rejects.toThrow('is not a directory');
+    expect(await readdir(host)).toEqual([]);
+  });
+
   test('gives RUN steps the capabilities of a container', async () => {
     const command = 'grep CapEff /proc/self/status';
     const expected = await docker(`run --rm --network none busybox ${command}`);

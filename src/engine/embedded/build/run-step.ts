@@ -3,6 +3,7 @@ import { basename, join, posix } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import { describeExit, readIfExists } from '../../../os/index.ts';
 import { readAccounts } from '../containers/accounts.ts';
+import { hasUnsafeDev } from '../containers/runtime-guards.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import type { Digest } from '../images/digest.ts';
@@ -51,6 +52,9 @@ export class StepRunner {
    */
   async run(layers: readonly Digest[], step: RunStep): ReturnType<typeof receiveLayer> {
     const { engine, options, store, signal } = this.#build;
+    // runc would follow a symlink at /dev to the host.
+    if (await hasUnsafeDev(store.directories(layers)))
+      throw buildError('build-failed', { reason: 'RUN cannot be used, because /dev in the image is not a directory' });
     const directory = await mkdtemp(join(this.#build.directory, 'run-'));
     const container = `${this.#hostname}-${basename(directory)}`;
     const tool: BuildahOptions = { cache: this.#build.cache.root, directory, signal };

@@ -13,14 +13,20 @@ import type { ContainerRecord } from './record.ts';
  */
 export async function ensureDevDirectory(bundle: string, layers: readonly string[]): Promise<void> {
   const upper = join(bundle, 'upper');
-  for (const layer of [upper, ...layers]) {
+  if (!(await hasUnsafeDev([upper, ...layers]))) return;
+  await rm(join(upper, 'dev'), { force: true });
+  await mkdir(join(upper, 'dev'), { mode: 0o755 });
+}
+
+/** Reports whether the layers, topmost first, have a symlink or another file in place of the directory /dev. */
+export async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> {
+  for (const layer of layers) {
     const stats = await ignoreMissing(lstat(join(layer, 'dev')));
     if (stats === undefined) continue;
-    if (stats.isDirectory()) return;
-    await rm(join(upper, 'dev'), { force: true });
-    await mkdir(join(upper, 'dev'), { mode: 0o755 });
-    return;
+    const isWhiteout = stats.isCharacterDevice() && stats.rdev === 0;
+    return !stats.isDirectory() && !isWhiteout;
   }
+  return false;
 }
 
 /**
