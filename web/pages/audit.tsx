@@ -25,7 +25,7 @@ const ACTIONS = [
   'user',
   'credential',
 ];
-const tones = { success: 'good', failure: 'warn', denied: 'bad' } as const;
+const tones = { success: 'good', failure: 'warn', denied: 'bad', started: 'busy' } as const;
 
 function useFilter(name: string) {
   const [value, onChange] = useParam(name);
@@ -70,7 +70,7 @@ export function Audit() {
         <Field type="search" placeholder="Any action" suggestions={ACTIONS} {...useFilter('action')} />
         <Field type="search" placeholder="Start of a name" {...useFilter('object')} />
         <Select
-          options={{ '': 'Any result', success: 'Success', failure: 'Failure', denied: 'Denied' }}
+          options={{ '': 'Any result', success: 'Success', failure: 'Failure', denied: 'Denied', started: 'Started' }}
           {...useFilter('result')}
         />
       </div>
