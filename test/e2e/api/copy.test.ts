@@ -134,7 +134,7 @@ function testCopy(kind: EngineKind): void {
       const client = `docker -H unix://${daemon.socket}`;
       const reader = `head -c 1 && ${client} exec shrinks sh -c ': >/large' && cat`;
       const script = `set -o pipefail; ${client} cp shrinks:/large - | (${reader}) >/dev/null`;
-      expect(await run('bash', ['-c', script])).toMatchObject({
+      expect(await run('bash', ['--norc', '-c', script])).toMatchObject({
         status: 1,
         stderr: expect.stringContaining('unexpected EOF'),
       });

@@ -23,8 +23,8 @@ describe('the ruche CLI', skipUnless(existsSync(SSHD), `requires ${SSHD}`), () =
       ...env,
     },
   });
-  const sh = (line: string, env = {}) => run('bash', ['-c', line], options(env));
-  const ok = (line: string, env = {}) => succeed('bash', ['-c', line], options(env));
+  const sh = (line: string, env = {}) => run('bash', ['--norc', '-c', line], options(env));
+  const ok = (line: string, env = {}) => succeed('bash', ['--norc', '-c', line], options(env));
   const writeScript = (name: string, line: string) =>
     writeFile(join(directory, name), `#!/bin/sh\n${line}\n`, { mode: 0o700 });
   const RUCHE = `exec ${process.execPath} ${resolve('dist/ruche.mjs')} "$@"`;

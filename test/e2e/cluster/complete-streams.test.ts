@@ -30,7 +30,7 @@ function sh(line: string, path: Path = 'socket') {
   const target =
     path === 'socket' ? `export DOCKER_HOST=unix://${swarm.socketOf('node1')}` : 'export DOCKER_CONTEXT=ruche';
   const setup = `${PRELUDE}; cd ${directory}; unset DOCKER_HOST; export DOCKER_CONFIG=$PWD/docker DOCKER_BUILDKIT=0`;
-  return run('bash', ['-c', `${setup}; ${target}; ${line}`], { timeoutMs: TIMEOUT_MS });
+  return run('bash', ['--norc', '-c', `${setup}; ${target}; ${line}`], { timeoutMs: TIMEOUT_MS });
 }
 
 async function ok(line: string, path?: Path): Promise<string> {
