@@ -6,6 +6,7 @@ import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts
 import type { NodeId } from '../../src/model/index.ts';
 import { rootAuthorizer } from '../../src/node/identity/peer-authorization.ts';
 import { joinCluster } from '../../src/node/lifecycle/join.ts';
+import { rucheVersion } from '../../src/node/lifecycle/node-description.ts';
 import { Peers, tlsNetwork } from '../../src/rpc/index.ts';
 import { joinTransport } from '../../src/rpc/transport/agent/stream-transport.ts';
 import { type Identity, tlsCredentialsOf } from './rpc/tls-cluster.ts';
@@ -47,7 +48,8 @@ export async function joinAs(Hostname: string, token: string, address: string) {
     authorize: rootAuthorizer(undefined, wallClock),
   });
   const { request, privateKey } = await newSigningRequest();
-  const joinFields = { token, request, availability: 'active', description: { Hostname } } as const;
+  const description = { Hostname, Internal: { Ruche: rucheVersion('0.0.0') } };
+  const joinFields = { token, request, availability: 'active', description } as const;
   const message = { kind: 'join', version: 1, ...joinFields } as const;
   const joined = await joinCluster({ clock, transport, address, message }, new AbortController().signal);
   const credentials = { certificate: joined.certificate, privateKey };

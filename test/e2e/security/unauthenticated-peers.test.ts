@@ -171,10 +171,10 @@ test('a host without a certificate cannot call authenticated methods', async () 
 test('a man in the middle between a joining host and its manager does not receive the token', async () => {
   const impostor = await member(await clusterWithRoot(now), 'm', 'manager', now);
   const interceptor = attacker(impostor, daemon.address);
-  const intercepted: string[] = [];
+  const intercepted: unknown[] = [];
   serveAgentStreams(interceptor, clock, (connection) =>
     connection.onMessage((message) => {
-      intercepted.push(JSON.stringify(message));
+      intercepted.push(message);
       // The root certificate is public, so an attacker can forward it.
       connection.send({ kind: 'trust', version: 1, rootCertificate: root.certificate });
     }),
@@ -193,7 +193,7 @@ test('a man in the middle between a joining host and its manager does not receiv
   } finally {
     await victim.dispose();
   }
-  expect(intercepted).toEqual(Array(2).fill('{"kind":"trustRequest","version":1}'));
+  expect(intercepted).toEqual(Array(2).fill({ kind: 'trustRequest', version: 1 }));
   interceptor.close('test finished');
   await listener.close();
 });
