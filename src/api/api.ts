@@ -6,6 +6,7 @@ import { addAbortSignal } from 'node:stream';
 import { EndpointListener } from './access/endpoint-listener.ts';
 import { AccessGate } from './access/gate.ts';
 import { auditRequests } from './audit/middleware.ts';
+import { delayExitStatus } from './http/exit-status.ts';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
@@ -69,6 +70,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
       gate.middleware,
+      delayExitStatus(),
     ],
     explainError: (error, exchange) =>
       explainNoLeader(ports.swarm, gate.concealError(error, exchange), exchange.signal),

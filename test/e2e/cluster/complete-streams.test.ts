@@ -229,6 +229,12 @@ test('attach with logs returns the earlier output and then the new output, each 
   expect(await ok(`${attach} | { ${restart}; head -n 1; ${signal}; cat; }`)).toBe('one\ntwo');
 });
 
+test('wait is not delayed by a client that was attached before it and does not read', async () => {
+  const id = await ok(`docker create --network none busybox head -c 900000 /dev/zero`);
+  const reader = `{ head -c 1 > /dev/null; timeout 30 docker wait ${id}; cat > /dev/null; }`;
+  expect(await ok(`docker start -a ${id} | ${reader}`)).toBe('0');
+});
+
 test('streams from a worker fail if it is lost, even after the container has exited with 0', async () => {
   await startPrinter('last');
   const id = await ok('docker inspect -f {{.Id}} last.1');
