@@ -13,6 +13,7 @@ import {
   type TestStore,
   testStore,
 } from '../../../../../test/support/engine/embedded/images/store.ts';
+import { RucheError } from '../../../../base/index.ts';
 import type { PullProgress } from '../../../interface/engine.ts';
 import { computeDigest } from '../digest.ts';
 import type { Images } from '../images.ts';
@@ -236,6 +237,53 @@ describe('registry connections', () => {
       code: 'registry-unreachable',
       message: `Get "http://${host}/v2/app/manifests/v1": dial tcp ${host}: connect: connection refused`,
     });
+  });
+});
+
+describe('a truncated source', () => {
+  const expectNothingStored = async () => {
+    expect(images.list()).toEqual([]);
+    expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
+    expect(JSON.stringify(progress)).not.toContain('Status:');
+  };
+
+  test.each([
+    ['ends as if it were complete', (response: ServerResponse, part: Buffer) => response.end(part)],
+    ['breaks off', (response: ServerResponse, part: Buffer) => response.write(part, () => response.destroy())],
+  ])('fails the pull if every download of a layer %s', async (_name, send) => {
+    const layer = largeLayer(100_000);
+    registry.addImage('v1', [buildLayer([member('bottom')]), layer]);
+    registry.intercept = (request, response) => {
+      if (!request.url?.endsWith(computeDigest(layer.blob))) return false;
+      send(response, layer.blob.subarray(0, 30_000));
+      return true;
+    };
+    await expect(pull('app:v1')).rejects.toBeInstanceOf(RucheError);
+    await expectNothingStored();
+    registry.intercept = () => false;
+    await pull('app:v1');
+    expect(images.list()).toHaveLength(1);
+  });
+
+  test.each(['/manifests/', '/blobs/'])('fails the pull if a document below %s breaks off', async (path) => {
+    registry.addImage('v1', [buildLayer([member('file')])]);
+    registry.intercept = (request, response) => {
+      if (!request.url?.includes(path)) return false;
+      response.write('{"schemaVersion":', () => response.destroy());
+      return true;
+    };
+    await expect(pull('app:v1')).rejects.toBeInstanceOf(RucheError);
+    await expectNothingStored();
+  });
+
+  test('fails the pull of a layer that was pushed incompletely, although its digests match', async () => {
+    const { plain, blob } = largeLayer(100_000);
+    const cutArchive = plain.subarray(0, 50_000);
+    registry.addImage('archive', [{ plain: cutArchive, blob: cutArchive }]);
+    registry.addImage('checksum', [{ plain, blob: blob.subarray(0, -4) }]);
+    for (const tag of ['archive', 'checksum'])
+      await expect(pull(`app:${tag}`)).rejects.toThrow(/unexpected (EOF|end)/i);
+    await expectNothingStored();
   });
 });
 
