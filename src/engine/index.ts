@@ -32,7 +32,7 @@ export type {
   ResolveBindSource,
 } from './interface/engine.ts';
 export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
-export type { ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
+export type { CommitRequest, ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
 export type {
   ContainerNetworking,
   EndpointRequest,

@@ -33,6 +33,8 @@ export interface Jail {
   readonly extraCapabilities?: readonly string[];
   /** An inherited descriptor of the mount namespace in which the sources are looked up. It resets the working directory. */
   readonly mountNamespaceFd?: number;
+  /** Where the relative paths of overlay mounts start. It is looked up in that mount namespace. */
+  readonly workingDirectory?: string;
 }
 
 /** Enough to read and create files of any owner and type. With CAP_DAC_READ_SEARCH or CAP_SYS_CHROOT, a process could escape. */
@@ -103,10 +105,11 @@ export function programMount(source: string, target = source): JailMount {
 export function jailCommand(jail: Jail, command: readonly string[]): [file: string, args: string[]] {
   const systemMounts = SYSTEM_DIRECTORIES.filter((path) => existsSync(path)).map((path) => programMount(path));
   const capabilities = [...FILE_CAPABILITIES, ...(jail.extraCapabilities ?? [])].map((name) => `+${name}`).join(',');
-  const { mountNamespaceFd } = jail;
+  const { mountNamespaceFd, workingDirectory } = jail;
   return withoutOomProtection('setpriv', [
     '--pdeathsig=KILL',
     ...(mountNamespaceFd === undefined ? [] : ['nsenter', `--mount=/proc/self/fd/${mountNamespaceFd}`]),
+    ...(workingDirectory === undefined ? [] : ['env', `--chdir=${workingDirectory}`]),
     ...['unshare', '--mount', '--propagation=slave', '--pid', '--kill-child', '--net', '--ipc'],
     ...['/bin/sh', '-c', ENTER_JAIL, 'sh', ...[...systemMounts, ...jail.mounts].flatMap(mountArguments), '--'],
     ...['setpriv', '--no-new-privs', '--inh-caps=-all', `--bounding-set=-all,${capabilities}`, '--', ...command],

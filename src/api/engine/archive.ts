@@ -5,12 +5,16 @@ import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
 import { type ApiResponse, empty, prefetchFirst, type ResponseHeaders } from '../http/response.ts';
 
-/** Handlers for `docker cp` and `docker export` on the embedded engine. */
+/** Handlers for `docker cp`, `docker diff` and `docker export` on the embedded engine. */
 export function archiveHandlers(engine: LocalEngine): EngineHandlers {
   return {
     'HEAD /containers/{id}/archive': (exchange) => stat(engine, exchange),
     'GET /containers/{id}/archive': (exchange) => read(engine, exchange),
     'PUT /containers/{id}/archive': (exchange) => write(engine, exchange),
+    'GET /containers/{id}/changes': async (exchange) => {
+      const changes = engine.containerChanges(engine.findContainer(exchange.param('id')), exchange.signal);
+      return { kind: 'stream', status: 200, contentType: 'application/json', chunks: await prefetchFirst(changes) };
+    },
     'GET /containers/{id}/export': async (exchange) => {
       const files = engine.exportContainer(engine.findContainer(exchange.param('id')), exchange.signal);
       return {

@@ -9,7 +9,7 @@ import { refuseBuildKitCalls } from './buildkit.ts';
 import { containerHandlers } from './containers.ts';
 import { diskUsageHandlers } from './disk-usage.ts';
 import { execHandlers, startExecUpgraded } from './exec.ts';
-import { imageHandlers } from './images.ts';
+import { commit, imageHandlers } from './images.ts';
 import type { LocalImages } from './local-images.ts';
 import type { NetworkStores } from './networks.ts';
 import { handleLocalNetworkRequest } from './networks.ts';
@@ -20,14 +20,12 @@ const needsBuildKit = failWith(() => apiError('buildkit-unsupported'));
 
 /** Endpoints that the embedded engine does not implement. Each one responds with 501 and names the missing feature. */
 const unsupportedHandlers: EngineHandlers = {
-  'GET /containers/{id}/changes': unsupported('listing container file system changes (docker diff)'),
   'GET /containers/{id}/attach/ws': unsupported('attaching to containers over WebSocket'),
   'GET /images/search': unsupported('searching registries (docker search)'),
   'PUT /volumes/{name:.*}': unsupported('updating cluster volumes'),
   'POST /build/cancel': needsBuildKit,
   'POST /session': needsBuildKit,
   'POST /grpc': needsBuildKit,
-  'POST /commit': unsupported('creating images from containers (docker commit)'),
 };
 
 /** Serves the container, image and volume endpoints with the embedded engine. */
@@ -43,6 +41,7 @@ export function createEmbeddedBackend(
     'POST /containers/{id}/attach': (exchange) => attachStreaming(engine, exchange),
     ...execHandlers(engine),
     ...imageHandlers(images),
+    'POST /commit': (exchange) => commit(engine, images, exchange),
     ...volumeHandlers(engine.volumes),
     ...unsupportedHandlers,
   };

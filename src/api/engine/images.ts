@@ -1,8 +1,9 @@
 import { baseError, messageOf, RucheError } from '../../base/index.ts';
-import { encodeJson } from '../../model/index.ts';
+import { engineError, type LocalEngine } from '../../engine/index.ts';
+import { containerCreateSchema, encodeJson } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { readObject } from '../http/body.ts';
+import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
@@ -83,6 +84,24 @@ function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
     signal,
   };
   return progress(images.import(exchange.bodyStream(), options));
+}
+
+/** Handles `docker commit`. The container is paused unless the request says otherwise. */
+export async function commit(engine: LocalEngine, images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
+  const { query, signal } = exchange;
+  const text = (name: string): string => query.get(name) ?? '';
+  const settings = exchange.hasBody ? await readDocument(exchange, containerCreateSchema, MAX_SPEC_BYTES) : {};
+  if (text('container') === '') throw engineError('api-no-such-container', { id: '' });
+  const Id = await images.commit(engine.findContainer(text('container')), {
+    ...(text('repo') !== '' && { reference: withTag(text('repo'), text('tag')) }),
+    author: text('author'),
+    comment: text('comment'),
+    settings,
+    changes: query.getAll('changes'),
+    pause: text('pause') === '' || flag(query, 'pause'),
+    signal,
+  });
+  return json({ Id }, 201);
 }
 
 function withTag(name: string, tag: string): string {

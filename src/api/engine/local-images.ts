@@ -1,4 +1,6 @@
 import type { Readable } from 'node:stream';
+import type { CommitRequest } from '../../engine/index.ts';
+import type { ContainerId } from '../../model/index.ts';
 import type { Filters } from '../http/filters.ts';
 
 /** An Engine API document that is returned to the client unchanged. */
@@ -33,6 +35,8 @@ export interface LocalImages {
   buildCache(): Promise<ReadonlyArray<{ readonly Size: number }>>;
   /** Returns the response body of `POST /build/prune`. A cache smaller than `keepBytes` is kept. */
   pruneBuildCache(filters: Filters, keepBytes: number): Promise<Document>;
+  /** Creates an image from a container, and returns its ID. */
+  commit(container: ContainerId, request: CommitRequest): Promise<string>;
   /** Imports an archive and yields one message with the ID of the new image. */
   import(
     archive: Readable,

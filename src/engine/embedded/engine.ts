@@ -14,6 +14,7 @@ import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../i
 import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
 import type {
   AttachOptions,
+  CommitRequest,
   ContainerListOptions,
   ContainerTop,
   EngineMessage,
@@ -24,8 +25,10 @@ import type {
 } from '../interface/local.ts';
 import type { ContainerNetworking, EndpointSettings } from '../interface/networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from '../interface/volumes.ts';
+import { readChanges } from './archive/changes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import { Builder } from './build/builder.ts';
+import { commitContainer } from './containers/commit.ts';
 import type { Container } from './containers/container.ts';
 import { createContainer, renameContainer } from './containers/create.ts';
 import { handleExit, sweep } from './containers/exit.ts';
@@ -85,6 +88,8 @@ export interface EmbeddedEngine extends LocalEngine {
   checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
   openBuilder(images: Images, directory: string): Promise<Builder>;
+  /** Creates an image in `images` from a container, and returns its ID. */
+  commitContainer(images: Images, id: ContainerId, request: CommitRequest): Promise<string>;
   /** The live counters of the log drivers that have a collector. */
   readonly logCounters: LogShippingCounters;
   /** The host's cgroup and security features. */
@@ -296,6 +301,15 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return exportFiles(this.#context, this.#require(id), signal);
   }
 
+  containerChanges(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return readChanges(this.#context, this.#require(id), 'list', signal);
+  }
+
+  async commitContainer(images: Images, id: ContainerId, request: CommitRequest): Promise<string> {
+    this.#checkOpen();
+    return commitContainer(this.#context, images, this.#require(id), request);
+  }
+
   async statPath(id: ContainerId, path: string): Promise<PathStat> {
     return statPath(this.#context, this.#require(id), path);
   }
@@ -409,6 +423,8 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     for (const container of containers) container.logRotator?.stop();
     await this.#execs.close();
     await this.#context.autoRemover.close();
+    // A canceled commit must resume its container first.
+    await Promise.all(containers.map((container) => container.commitLock.run(async () => undefined)));
     // Wait for in-flight operations, so that nothing writes to the journal afterward.
     await Promise.all(containers.map((container) => container.lock.run(async () => undefined)));
     await this.#context.logShipping.close();

@@ -270,6 +270,10 @@ export const embeddedError = defineErrors({
     message: ({ limit }: { limit: number }) =>
       `this node is already running ${limit} copies or exports: try again later`,
   },
+  'container-removed-meanwhile': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `container ${name} was removed while its files were being read`,
+  },
   'container-file-failed': {
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) => `cannot copy ${path}: ${reason}`,

@@ -1,5 +1,5 @@
 import type { ContainerId } from '../../model/index.ts';
-import type { HostConfig } from './container.ts';
+import type { ContainerCreate, HostConfig } from './container.ts';
 import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
 import type { EndpointSettings } from './networking.ts';
@@ -66,6 +66,24 @@ export interface UnpackOptions {
   readonly chownToContainerUser: boolean;
 }
 
+/** The options of `docker commit`. */
+export interface CommitRequest {
+  /** `name[:tag]`. If it is absent, the image is dangling. */
+  readonly reference?: string;
+  readonly author?: string;
+  readonly comment?: string;
+  /** Settings that take precedence over the container's. Those that an image cannot have are ignored, as in Docker. */
+  readonly settings: Partial<Omit<ContainerCreate, 'StopTimeout'>> & {
+    readonly Shell?: readonly string[];
+    readonly OnBuild?: readonly string[];
+  };
+  /** Dockerfile instructions, which are applied last. */
+  readonly changes: readonly string[];
+  /** Pauses a running container while its files are read. */
+  readonly pause: boolean;
+  readonly signal: AbortSignal;
+}
+
 /** The additional operations that Ruche's own engines implement to serve the Engine API's container endpoints. */
 export interface LocalEngine extends Engine, ExecEngine {
   /** Returns the items of `GET /containers/json`, newest first. */
@@ -103,6 +121,8 @@ export interface LocalEngine extends Engine, ExecEngine {
    * `return` on the iterator.
    */
   exportContainer(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Streams the response body of `GET /containers/{id}/changes`. The caller must read it to the end or call `return`. */
+  containerChanges(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Throws if the path does not exist, as do `readPath` and `writePath`. */
   statPath(id: ContainerId, path: string): Promise<PathStat>;
   /**

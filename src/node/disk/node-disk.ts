@@ -30,7 +30,15 @@ export async function startNodeDisk(
     clock,
     log,
     onChange,
-    reclaim: async (needsSpace, signal) => await pulledImages?.reclaim(needsSpace, signal),
+    reclaim: async (needsSpace, signal) => {
+      // The cache goes first, because no task needs it. A failure must not keep the images from being removed.
+      try {
+        const freedBytes = (await storage?.pruneBuildCache?.()) ?? 0;
+        if (freedBytes > 0) log.info({ freedBytes }, 'deleted the build cache to free disk space');
+      } finally {
+        await pulledImages?.reclaim(needsSpace, signal);
+      }
+    },
   });
   await monitor.start();
   return {

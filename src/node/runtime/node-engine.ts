@@ -36,6 +36,8 @@ export interface ImageStorage {
   tagsOf(id: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Removes a tag or an image, like `docker rmi` without `--force`. Rejects if a container uses the image. */
   removeImage(reference: string, signal: AbortSignal): Promise<void>;
+  /** Deletes the build cache unless a build is running, and returns the freed bytes. A Docker Engine manages its own cache. */
+  readonly pruneBuildCache?: () => Promise<number>;
 }
 
 /** An engine that runs containers on this host, where they can mount the API socket. */

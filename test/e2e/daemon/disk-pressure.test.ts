@@ -154,7 +154,9 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       expect(errors).toEqual([]);
     }, 180_000);
 
-    test('removes only the unused images that it pulled for tasks', { timeout: 300_000 }, async () => {
+    test('removes only its build cache and the unused images that it pulled for tasks', {
+      timeout: 300_000,
+    }, async () => {
       const image = (tag: string) => images.get(tag) ?? '';
       await worker.dockerOk(['pull', image('manual')]);
       await create('app', image('manual'), ...onWorker);
@@ -178,10 +180,18 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       await worker.stop();
       await worker.launch();
       for (const tag of ['pinned', 'v1']) expect(await hasImage(image(tag)), tag).toBe(true);
+      const hasBuildCache = async () => (await worker.dockerOk(['system', 'df'])).match(/Build Cache +1/) !== null;
+      if (engine === 'embedded') {
+        const input = 'FROM busybox\nWORKDIR /new\n';
+        await worker.docker(['build', '-t', 'built', '-'], { input, env: { DOCKER_BUILDKIT: '0' } });
+        expect(await hasBuildCache()).toBe(true);
+      }
       await leaveFree(10 * MIB);
       await waitFor('the unused image is removed', async () => !(await hasImage(image('v1'))), TIMEOUT_MS);
       expect(await hasImage(image('pinned'))).toBe(false);
       await waitForPressure(true);
+      expect(await hasBuildCache()).toBe(false);
+      expect(await hasImage('built')).toBe(engine === 'embedded');
       for (const kept of [image('v2'), image('v3'), image('manual'), 'busybox:latest'])
         expect(await hasImage(kept), kept).toBe(true);
       expect(await tasks('app')).toMatch(/^worker Running/);

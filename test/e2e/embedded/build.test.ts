@@ -352,6 +352,14 @@ CMD cat /text/*`);
     expect(await docker(`run --rm ${APP}`)).toBe('hello');
   });
 
+  test('system prune deletes the cache too', async () => {
+    const options = { env: { ...env(), DOCKER_BUILDKIT: '0' } };
+    await succeed('docker', ['build', '-'], { ...options, input: `FROM ${APP}\nWORKDIR /new\n` });
+    expect(await readdir(path('state/build'))).toContain('cache');
+    await succeed('docker', ['system', 'prune', '-f'], options);
+    expect(await readdir(path('state/build'))).toEqual(['work']);
+  });
+
   test('advertises the classic builder, and explains how to install buildah', async () => {
     expect(await succeed('curl', ['-si', '--unix-socket', fixture.daemon.socket, 'http://localhost/_ping'])).toMatch(
       /Builder-Version: 1/i,

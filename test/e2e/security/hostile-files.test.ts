@@ -206,6 +206,13 @@ test('no operation on hostile images, volumes and containers reads, changes or r
       }
       for (const path of ['/', ...oddPaths]) await attempt(`read ${state}`, 'GET', archivePath(container, path));
       await attempt(`export ${state}`, 'GET', `/containers/${container}/export`);
+      await attempt(`diff ${state}`, 'GET', `/containers/${container}/changes`);
+      // Without a pause, the container keeps swapping its directories during the commit.
+      const commitPath = `/commit?container=${container}&repo=committed&pause=${choose([0, 0, 1])}`;
+      if ((await attempt(`commit ${state}`, 'POST', commitPath)).isOk) {
+        await attempt('save', 'GET', '/images/committed/get');
+        await attempt('remove image', 'DELETE', '/images/committed');
+      }
       await attempt('size', 'GET', `/containers/${container}/json?size=1`);
     };
     const create = (container: string, config: object) =>
@@ -265,7 +272,7 @@ test('no operation on hostile images, volumes and containers reads, changes or r
     endOnFailure: true,
     ...(process.env.SEED && { seed: Number(process.env.SEED) }),
   });
-  const fileOperations = ['stat', 'read', 'write', 'export'].flatMap((operation) =>
+  const fileOperations = ['stat', 'read', 'write', 'export', 'diff', 'commit'].flatMap((operation) =>
     ['created', 'running', 'stopped'].map((state) => `${operation} ${state}`),
   );
   expect([...succeeded]).toEqual(expect.arrayContaining([...fileOperations, 'size', 'remove image']));

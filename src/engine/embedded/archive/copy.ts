@@ -61,7 +61,8 @@ export async function* exportFiles(
   context.events.emit(container.record, 'export');
 }
 
-async function* dataOf(outputs: AsyncIterable<TaskOutput<FileInfo>>): AsyncGenerator<Uint8Array> {
+/** Yields the bytes in the output of the archive helper. */
+export async function* dataOf(outputs: AsyncIterable<TaskOutput<FileInfo>>): AsyncGenerator<Uint8Array> {
   for await (const output of outputs) if (output.kind === 'data') yield output.bytes;
 }
 

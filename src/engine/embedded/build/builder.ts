@@ -115,7 +115,10 @@ export class Builder {
    * Deletes the whole cache, and returns the response of `POST /build/prune`. The cache is kept if a build is running,
    * if it is no larger than `keepBytes`, or if it does not match the filters.
    */
-  prune(filters: ReadonlyMap<string, readonly string[]>, keepBytes: number): Promise<object> {
+  prune(
+    filters: ReadonlyMap<string, readonly string[]>,
+    keepBytes: number,
+  ): Promise<{ readonly CachesDeleted: readonly string[] | null; readonly SpaceReclaimed: number }> {
     return this.#lock.run(async () => {
       const cutoff = pruneCutoff(filters, wallTime(this.#context.clock));
       const [cache] = await this.usage();

@@ -13,6 +13,8 @@ import type { ContainerPhase, ContainerRecord, ExitedPhase } from './record.ts';
  */
 export class Container {
   readonly lock = new Semaphore(1);
+  /** Serializes the commits that pause the container. */
+  readonly commitLock = new Semaphore(1);
   readonly bundle: string;
   /** Set while the container runs with logging enabled. */
   logRotator: LogRotator | undefined;

@@ -39,6 +39,11 @@ export const imageError = defineErrors({
     message: ({ path, reason }: { path: string; reason: string }) =>
       `layer entry ${JSON.stringify(path)} was rejected: ${reason}`,
   },
+  'image-too-many-layers': {
+    kind: 'invalid',
+    message: ({ limit }: { limit: number }) =>
+      `max depth exceeded: an image can have ${limit} layers; flatten it with docker export and docker import`,
+  },
   'image-layer-too-large': {
     kind: 'invalid',
     message: ({ what, limit }: { what: string; limit: number }) =>

@@ -8,6 +8,7 @@ import { hostPlatform, type Platform, parsePlatform, platformName, platformRank 
 import { imageError } from './errors.ts';
 import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
 import { BuildStore } from './operations/build-store.ts';
+import { commitImage } from './operations/commit.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
 import { type Filters, listImages, pruneCandidates } from './operations/filters.ts';
 import { findImage, imageNames, nameKey, requireImage, requireImages, withNamedImage } from './operations/find.ts';
@@ -28,7 +29,7 @@ import { Pusher, type PushRequest } from './operations/push.ts';
 import { ImageReferences } from './operations/references.ts';
 import { type Removal, type RemoveResult, removeImage } from './operations/remove.ts';
 import { saveImages } from './operations/save.ts';
-import type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
+import type { CommitOptions, ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 import { familiarName, parseReference, withDefaultTag } from './reference.ts';
 import { parseCredentials } from './registry/credentials.ts';
 import { handleLogin, type LoginResponse } from './registry/login.ts';
@@ -273,6 +274,16 @@ export class Images implements ImageSource {
       signal: options.signal,
     });
     this.#emit('import', id, name === undefined ? id : familiarName(name));
+    return id;
+  }
+
+  /** Creates an image from another image and a layer, and returns its ID. */
+  async commit(options: CommitOptions): Promise<string> {
+    const names = options.reference === undefined ? [] : [withDefaultTag(parseReference(options.reference))];
+    if (names.some(({ digest }) => digest !== undefined))
+      throw imageError('image-tag-invalid', { text: 'refusing to create a tag with a digest reference' });
+    const id = await commitImage(this.#content, options, names, new Date(wallTime(this.#options.clock)).toISOString());
+    for (const name of names) this.#emit('tag', id, familiarName(name));
     return id;
   }
 

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import type { RunConfig } from './documents/image-config.ts';
 import type { LayerLimits } from './layers/limits.ts';
 import type { LoadProgress } from './operations/load.ts';
 import type { RegistrySettings } from './registry/settings.ts';
@@ -42,5 +43,23 @@ export interface ImportOptions {
   readonly changes?: readonly string[];
   readonly message?: string;
   readonly platform?: string;
+  readonly signal: AbortSignal;
+}
+
+export interface CommitOptions {
+  /** The ID of an image that a container retains. */
+  readonly baseId: string;
+  /** An uncompressed layer archive. It is not read if the other options are invalid. */
+  readonly layer: AsyncIterable<Uint8Array>;
+  /** The configuration to which `changes` apply. */
+  readonly run: RunConfig;
+  /** Dockerfile instructions, as in `docker commit -c`. */
+  readonly changes: readonly string[];
+  /** `name[:tag]`. If it is absent, the image is dangling. */
+  readonly reference?: string;
+  readonly author?: string;
+  readonly comment?: string;
+  /** The command that the history shows for the layer. */
+  readonly createdBy: string;
   readonly signal: AbortSignal;
 }

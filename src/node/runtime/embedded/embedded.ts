@@ -81,8 +81,12 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
       tagsOf: async (id) => images.inspect(id).RepoTags,
       removeImage: async (reference) => void (await images.remove(reference)),
+      pruneBuildCache: async () => (await builder.prune(new Map(), 0)).SpaceReclaimed,
     },
-    apiBackend: createEmbeddedBackend(engine, localImages(images, builder), { configNetworks, bridges: containers }),
+    apiBackend: createEmbeddedBackend(engine, localImages(images, builder, engine), {
+      configNetworks,
+      bridges: containers,
+    }),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: wallTime(clock) }),
       watchEvents: (listener) => {

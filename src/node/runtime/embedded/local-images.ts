@@ -1,9 +1,9 @@
 import type { LocalImages } from '../../../api/engine/index.ts';
 import type { Images } from '../../../engine/embedded/images/index.ts';
-import type { Builder } from '../../../engine/embedded/index.ts';
+import type { Builder, EmbeddedEngine } from '../../../engine/embedded/index.ts';
 
 /** Adapts the embedded engine's image store and builder to the API's `LocalImages` interface. */
-export function localImages(images: Images, builder: Builder): LocalImages {
+export function localImages(images: Images, builder: Builder, engine: EmbeddedEngine): LocalImages {
   return {
     list: (filters) => images.list(filters),
     inspect: (reference) => images.inspect(reference),
@@ -23,6 +23,7 @@ export function localImages(images: Images, builder: Builder): LocalImages {
       streamProgress((emit, drained) => builder.build({ ...options, archive, emit, drained })),
     buildCache: () => builder.usage(),
     pruneBuildCache: (filters, keepBytes) => builder.prune(filters, keepBytes),
+    commit: (container, request) => engine.commitContainer(images, container, request),
     import: (archive, { reference, message, changes, platform, signal }) =>
       streamProgress(async (emit) => {
         const id = await images.import(archive, {

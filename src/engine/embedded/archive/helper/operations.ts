@@ -3,6 +3,7 @@ import { RucheError, unreachable } from '../../../../base/index.ts';
 import type { TaskChannel } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { displayName, toRawName } from '../../rootfs/descriptors.ts';
+import { writeChangeLayer, writeChangeList } from './changes.ts';
 import { writeCopyLayer } from './copy-layer.ts';
 import { type Entry, FileTree, type Location } from './file-tree.ts';
 import { checkWrite, resolveMounts } from './mounts.ts';
@@ -17,7 +18,7 @@ export async function perform(request: ArchiveRequest, channel: TaskChannel<File
   try {
     await performOperation(request, channel);
   } catch (cause) {
-    if (operation.kind === 'export') throw fileError(cause, '/');
+    if (operation.kind === 'export' || operation.kind === 'changes') throw fileError(cause, '/');
     if (operation.kind === 'copy') throw fileError(cause, operation.destination);
     throw fileError(cause, operation.kind === 'write' ? operation.path : operation.requested.path);
   }
@@ -52,6 +53,10 @@ async function performOperation(
     }
     case 'copy':
       return await writeCopyLayer(tree, operation, channel.sendData);
+    case 'changes': {
+      const write = operation.format === 'list' ? writeChangeList : writeChangeLayer;
+      return await write(tree, operation.roots, channel.sendData);
+    }
     case 'export': {
       using root = tree.ensureDirectory('/', () => undefined);
       await writer.addContents(root, '');

@@ -40,8 +40,8 @@ export class ArchiveWriter {
     this.#encode = encode;
   }
 
-  /** Adds the file `name` in `directory` as `archiveName`, with everything below it. Returns false for a socket or a missing file. */
-  async add(directory: Entry, name: string, archiveName: string): Promise<boolean> {
+  /** Adds the file `name` in `directory` as `archiveName`, by default with everything below it. Returns false for a socket or a missing file. */
+  async add(directory: Entry, name: string, archiveName: string, { withContents = true } = {}): Promise<boolean> {
     reportProgress();
     try {
       const entry = this.#tree.open(directory, name);
@@ -57,11 +57,16 @@ export class ArchiveWriter {
       await this.#enqueue({ ...header, linkName });
       // As in Docker, an archive of the root has the directories /dev, /proc and /sys but not their contents.
       const isVirtual = other.isKernelFile || (other.path === '/dev' && archiveName === '/dev');
-      if (header.kind === 'directory' && !isVirtual) await this.addContents(other, header.name);
+      if (header.kind === 'directory' && withContents && !isVirtual) await this.addContents(other, header.name);
       return true;
     } catch (cause) {
       throw fileError(cause, directory.childPath(name));
     }
+  }
+
+  /** Adds an entry that has no content and no counterpart in the tree. */
+  addHeader(header: TarHeader): Promise<void> {
+    return this.#enqueue(header);
   }
 
   /** Adds everything in a directory. `prefix` is empty or ends in a slash. */

@@ -48,7 +48,15 @@ export interface CopyOperation {
   readonly mode?: number | undefined;
 }
 
+/** The paths in the jail of a container's image and of its writable layer. */
+export interface LayerRoots {
+  readonly image: string;
+  readonly writable: string;
+}
+
 export type Operation =
+  /** Sends the differences between the tree and its image, as a JSON list or as a layer archive. */
+  | { readonly kind: 'changes'; readonly format: 'list' | 'layer'; readonly roots: LayerRoots }
   /** Sends the layer that the step adds, as a tar archive. The tree is only read. */
   | CopyOperation
   /** Sends a `FileInfo`. */

@@ -26,9 +26,14 @@ export class BuildStore implements Disposable {
   /** Returns the ID and the configuration of a stored image, and keeps its layers. */
   useImage(name: string): { readonly id: Digest; readonly config: ImageConfig } {
     const { id } = requireImage(this.#content.state, name);
+    return { id, config: this.useImageById(id) };
+  }
+
+  /** Like `useImage`, but it also finds an image that was removed and that a container still uses. */
+  useImageById(id: Digest): ImageConfig {
     const config = this.#content.config(id);
     for (const digest of [id, ...config.diffIds]) this.#lease.pin(digest);
-    return { id, config };
+    return config;
   }
 
   /** Returns whether the store has a layer, and keeps it if so. */
@@ -38,9 +43,14 @@ export class BuildStore implements Disposable {
   }
 
   /** Copies and unpacks a layer archive, and returns its diff ID. Throws if that is not `expected`. */
-  async addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
+  addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
+    return this.addLayerStream(createReadStream(path), signal, expected);
+  }
+
+  /** Like `addLayer`. The source is read to its end before the layer is unpacked. */
+  async addLayerStream(source: AsyncIterable<Buffer>, signal: AbortSignal, expected?: Digest): Promise<Digest> {
     const { blobs } = this.#content;
-    const file = await blobs.spool(createReadStream(path), { signal });
+    const file = await blobs.spool(source, { signal });
     this.#lease.pin(file.digest);
     await blobs.commit(file.path, file.digest, file.sizeBytes);
     const options = { lease: this.#lease, signal, onBytes: () => undefined };

@@ -1,0 +1,72 @@
+import { join } from 'node:path';
+import { RucheError } from '../../../base/index.ts';
+import type { JailMount } from '../../../os/index.ts';
+import type { Container } from '../containers/container.ts';
+import { pauseContainer, unpauseContainer } from '../containers/stop.ts';
+import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
+import { imageMount } from '../rootfs/overlay.ts';
+import { dataOf } from './copy.ts';
+import type { LayerRoots } from './helper/protocol.ts';
+import { openRoot } from './root.ts';
+import { acquire, runArchiveHelper } from './run-helper.ts';
+
+const LAYER_ROOTS: LayerRoots = { image: '/image', writable: '/writable' };
+
+/**
+ * Streams what a container has changed in its own files, without its mounts. `list` is the response body of
+ * `GET /containers/{id}/changes`, and `layer` is a layer archive.
+ *
+ * @throws {RucheError} `container-removed-meanwhile` after the last chunk, because the removal may have hidden changes.
+ */
+export async function* readChanges(
+  context: EngineContext,
+  container: Container,
+  format: 'list' | 'layer',
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  await using root = await openRoot(context, container, 'bare');
+  const { bundle, record } = container;
+  const mounts: JailMount[] = [
+    ...root.jail.mounts,
+    imageMount(record.image.layers, LAYER_ROOTS.image),
+    { kind: 'bind', source: join(bundle, 'upper'), target: LAYER_ROOTS.writable, readOnly: true },
+  ];
+  const confined = { ...root, jail: { ...root.jail, mounts, workingDirectory: bundle } };
+  yield* dataOf(runArchiveHelper(confined, { kind: 'changes', format, roots: LAYER_ROOTS }, { signal }));
+  if (container.isRemoved || container.record.state.kind === 'removing')
+    throw embeddedError('container-removed-meanwhile', { name: record.name });
+}
+
+/** Streams a container's changes as a layer archive. A running container is paused from the first read to the last. */
+export async function* readLayerPaused(
+  context: EngineContext,
+  container: Container,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  // Otherwise, the first of two commits would resume the container while the second one is still reading.
+  const unlock = await acquire(container.commitLock, signal);
+  let hasPaused = false;
+  try {
+    hasPaused = await succeeds(pauseContainer(context, container), [
+      'container-not-running',
+      'container-already-paused',
+    ]);
+    yield* readChanges(context, container, 'layer', signal);
+  } finally {
+    // A user may have resumed or killed the container meanwhile.
+    const resumed = hasPaused ? succeeds(unpauseContainer(context, container), ['container-not-paused']) : undefined;
+    await Promise.resolve(resumed).finally(unlock);
+  }
+}
+
+/** Resolves with false if the operation fails with one of the expected error codes. */
+async function succeeds(operation: Promise<void>, expectedCodes: readonly RucheError['code'][]): Promise<boolean> {
+  try {
+    await operation;
+    return true;
+  } catch (cause) {
+    if (cause instanceof RucheError && expectedCodes.includes(cause.code)) return false;
+    throw cause;
+  }
+}
