@@ -3,7 +3,7 @@ import { delimiter, dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { uploadTo } from '../client/index.ts';
-import { packImages, writeArchive } from '../engine/embedded/images/index.ts';
+import { packImages, writeArchive } from '../images/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { collect } from './options.ts';
 

@@ -100,7 +100,6 @@ export const engineError = defineErrors({
     retryable: true,
     message: ({ text }: { text: string }) => text,
   },
-  'image-unknown': { kind: 'notFound', message: ({ name }: { name: string }) => `No such image: ${name}` },
   'api-no-such-container': { kind: 'notFound', message: ({ id }: { id: string }) => `No such container: ${id}` },
 });
 

@@ -8,8 +8,6 @@
 
 export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
-export { parseFlagValues } from './embedded/filters.ts';
-export { imageError } from './embedded/images/errors.ts';
 export { engineError } from './errors.ts';
 export { type ImageArchives, type PeerFetchResult, parseImageId } from './interface/archives.ts';
 export type {

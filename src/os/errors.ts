@@ -32,6 +32,23 @@ export const osError = defineErrors({
     message: ({ path, reason }: { path: string; reason: string }) =>
       `cannot start a process to access ${path}: ${reason}`,
   },
+  'engine-tool-failed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ tool, reason }: { tool: string; reason: string }) => `${tool} failed: ${reason}`,
+  },
+  'engine-files-failed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ path, reason, systemCode }: { path: string; reason: string; systemCode?: string | undefined }) =>
+      systemCode === 'ENOSPC'
+        ? `no space left on device: free up space on the disk that contains ${path}`
+        : `${reason}`,
+  },
+  'container-signal-invalid': {
+    kind: 'invalid',
+    message: ({ signal }: { signal: string }) => `invalid signal: ${signal}`,
+  },
 });
 
 declare module '../base/index.ts' {

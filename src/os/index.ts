@@ -71,3 +71,6 @@ export {
   readIfExists,
   sendSignal,
 } from './processes.ts';
+export { removeTree } from './remove-tree.ts';
+export { parseSignal } from './signals.ts';
+export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';

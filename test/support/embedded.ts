@@ -4,14 +4,10 @@ import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkS
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock, Random } from '../../src/base/index.ts';
-import {
-  createEmbeddedEngine,
-  type EmbeddedEngine,
-  type ImageRunConfig,
-  type ImageSource,
-  type ResolvedImage,
-} from '../../src/engine/embedded/index.ts';
-import { type ContainerCreate, type CreateOptions, engineError } from '../../src/engine/index.ts';
+import { createEmbeddedEngine, type EmbeddedEngine, type ImageSource } from '../../src/engine/embedded/index.ts';
+import type { ContainerCreate, CreateOptions } from '../../src/engine/index.ts';
+import { imageError } from '../../src/images/errors.ts';
+import type { ImageRunConfig, ResolvedImage } from '../../src/images/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
 import { eachRecord } from './engine/log-records.ts';
 import { waitForNoLeftovers } from './leftovers.ts';
@@ -106,7 +102,7 @@ export class DirectoryImages implements ImageSource {
 
   async pull(reference: string): Promise<ResolvedImage> {
     const image = await this.resolve(reference);
-    if (image === undefined) throw engineError('image-unknown', { name: reference });
+    if (image === undefined) throw imageError('image-unknown', { name: reference });
     return image;
   }
 

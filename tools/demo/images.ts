@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { packImages, writeArchive } from '../../src/engine/embedded/images/index.ts';
+import { packImages, writeArchive } from '../../src/images/index.ts';
 import { EXAMPLE, imageNames, SOURCES_LABEL, sourcesLabelValue, VERSIONS } from './image-list.ts';
 
 /**

@@ -3,15 +3,10 @@ import { type createServer, request as httpRequest } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import {
-  type ContainerInspect,
-  type ExecStream,
-  embeddedError,
-  engineError,
-  imageError,
-  type LocalEngine,
-} from '../../engine/index.ts';
+import { type ContainerInspect, type ExecStream, engineError, type LocalEngine } from '../../engine/index.ts';
+import { imageError } from '../../images/index.ts';
 import type { ContainerId } from '../../model/index.ts';
+import { osError } from '../../os/errors.ts';
 import { engineRoutes } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { Router } from '../http/router.ts';
@@ -148,8 +143,7 @@ describe('an attached exec process', () => {
   });
 
   test('delivers the output even if the terminal closes before it is resized', async () => {
-    const resize = () =>
-      Promise.reject(embeddedError('engine-tool-failed', { tool: 'stty', reason: 'no such device' }));
+    const resize = () => Promise.reject(osError('engine-tool-failed', { tool: 'stty', reason: 'no such device' }));
     const port = await serve({ containers: { startExec: async () => ({ ...uppercaseEcho(true), resize }) } });
     const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
     expect(head).toContain('101 UPGRADED');
@@ -249,7 +243,7 @@ describe('containers', () => {
       },
       images: {
         inspect: (reference) => {
-          if (reference !== 'i1') throw engineError('image-unknown', { name: reference });
+          if (reference !== 'i1') throw imageError('image-unknown', { name: reference });
           return { Size: 100 };
         },
       },

@@ -1,5 +1,5 @@
 import { getField, parseExact } from '../../engine/docker/index.ts';
-import { parseFlagValues } from '../../engine/index.ts';
+import { parseFlagValues } from '../../model/filters/index.ts';
 import { encodeJson, TASK_ID_LABEL } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { parseFilters } from '../http/filters.ts';

@@ -1,5 +1,7 @@
 import { type Cancel, wallTime } from '../../base/index.ts';
+import type { Images, ResolvedImage } from '../../images/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { osError } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
 import type {
@@ -57,8 +59,6 @@ import { attachContainer, logSource, resizeContainer } from './exec/attach.ts';
 import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
 import { describeNode, type HostFeatures, toHostFeatures } from './host/api-info.ts';
-import type { ResolvedImage } from './image-source.ts';
-import type { Images } from './images/images.ts';
 import { readLog } from './logs/reader.ts';
 import type { LogShippingCounters } from './logs/shipping/log-shipping.ts';
 
@@ -392,7 +392,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     const { host, launcher } = this.#context;
     for (const tool of [host.runcPath, host.conmonPath]) {
       const { code, stderr } = await launcher.run(tool, ['--version'], timeoutMs);
-      if (code !== 0) throw embeddedError('engine-tool-failed', { tool, reason: stderr.trim() || `exit code ${code}` });
+      if (code !== 0) throw osError('engine-tool-failed', { tool, reason: stderr.trim() || `exit code ${code}` });
     }
   }
 

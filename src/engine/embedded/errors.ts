@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, type RucheError } from '../../base/index.ts';
+import { type CodeOf, defineErrors } from '../../base/index.ts';
 
 /** Container errors of the embedded engine. Messages that Docker also has keep its wording. */
 export const embeddedError = defineErrors({
@@ -100,10 +100,6 @@ export const embeddedError = defineErrors({
     kind: 'invalid',
     message: ({ name }: { name: string }) => `sysctl "${name}" is not in a separate kernel namespace of the container`,
   },
-  'container-signal-invalid': {
-    kind: 'invalid',
-    message: ({ signal }: { signal: string }) => `invalid signal: ${signal}`,
-  },
   'container-log-option-invalid': {
     kind: 'invalid',
     message: ({ name, value }: { name: string; value: string }) => `invalid value for "${name}": "${value}"`,
@@ -176,10 +172,6 @@ export const embeddedError = defineErrors({
       `cannot start container ${name}: its network namespace ${path} was removed along with its task`,
   },
   'container-top-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
-  'pattern-too-expensive': {
-    kind: 'invalid',
-    message: ({ reason }: { reason: string }) => `the patterns are too expensive to match: ${reason}`,
-  },
   'container-filter-invalid': {
     kind: 'invalid',
     message: ({ filter }: { filter: string }) => `Invalid filter '${filter}'`,
@@ -198,19 +190,6 @@ export const embeddedError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: () => 'the standard input of the process is closed',
-  },
-  'engine-tool-failed': {
-    kind: 'unavailable',
-    retryable: true,
-    message: ({ tool, reason }: { tool: string; reason: string }) => `${tool} failed: ${reason}`,
-  },
-  'engine-files-failed': {
-    kind: 'unavailable',
-    retryable: true,
-    message: ({ path, reason, systemCode }: { path: string; reason: string; systemCode?: string | undefined }) =>
-      systemCode === 'ENOSPC'
-        ? `no space left on device: free up space on the disk that contains ${path}`
-        : `${reason}`,
   },
   'engine-tool-missing': {
     kind: 'unavailable',
@@ -239,10 +218,6 @@ export const embeddedError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: () => 'events were dropped because the subscriber was too slow: list the containers again',
-  },
-  'image-archive-invalid': {
-    kind: 'invalid',
-    message: ({ reason }: { reason: string }) => `invalid archive: ${reason}`,
   },
   'container-path-empty': { kind: 'invalid', message: () => 'bad parameter: path cannot be empty' },
   'container-copy-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
@@ -310,8 +285,4 @@ declare module '../../base/index.ts' {
   interface ErrorCodes {
     embedded: CodeOf<typeof embeddedError>;
   }
-}
-
-export function invalidArchive(reason: string, cause?: unknown): RucheError {
-  return embeddedError('image-archive-invalid', { reason, ...(cause !== undefined && { cause }) });
 }

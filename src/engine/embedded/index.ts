@@ -12,7 +12,6 @@
 export type { Builder } from './build/builder.ts';
 export { stopForHostShutdown } from './containers/host-shutdown.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
-export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';
-export type { ImageRunConfig, ImageSource, ResolvedImage } from './image-source.ts';
+export type { ImageSource } from './image-source.ts';
 export type { LogShippingCounters } from './logs/shipping/log-shipping.ts';

@@ -1,4 +1,5 @@
-import type { ContainerId, NodeDescription, PullCredentials } from '../../model/index.ts';
+import type { PullOptions, PullProgress } from '../../images/index.ts';
+import type { ContainerId, NodeDescription } from '../../model/index.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
@@ -7,18 +8,7 @@ import type {
   ContainerLogOptions,
 } from './container.ts';
 
-/** One line of the Engine API's image pull progress stream. */
-export interface PullProgress {
-  readonly id?: string;
-  readonly status: string;
-  readonly progressDetail?: { readonly current?: number; readonly total?: number };
-}
-
-export interface PullOptions {
-  readonly credentials?: PullCredentials;
-  readonly onProgress?: (progress: PullProgress) => void;
-  readonly signal: AbortSignal;
-}
+export type { PullOptions, PullProgress };
 
 /**
  * The interface through which the agent drives a container engine.

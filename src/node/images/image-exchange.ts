@@ -1,5 +1,6 @@
 import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
-import { engineError, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
+import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
+import { imageError } from '../../images/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
@@ -32,7 +33,7 @@ export function serveImages(
   const sending = new Semaphore(MAX_CONCURRENT_SENDS);
   const send = async (stream: Stream<Uint8Array, undefined>, image: string, signal: AbortSignal): Promise<void> => {
     const found = await engine.findImage(image, signal);
-    if (found === undefined) throw engineError('image-unknown', { name: image });
+    if (found === undefined) throw imageError('image-unknown', { name: image });
     if (found.repoDigests.length > 0) throw nodeError('image-from-registry', { image });
     await sending.run(async () => {
       for await (const chunk of archives.saveImage(image, signal)) await stream.send(chunk);

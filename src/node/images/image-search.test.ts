@@ -1,11 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import {
-  buildArchive,
-  dockerSaveArchive,
-  member,
-  readMembers,
-} from '../../../test/support/engine/embedded/images/archive.ts';
+import { buildArchive, dockerSaveArchive, member, readMembers } from '../../../test/support/images/archive.ts';
 import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
 import type { EngineImage } from '../../engine/index.ts';
 import { imageExists, imageFetch, nodeRole, rpcError } from '../../rpc/index.ts';

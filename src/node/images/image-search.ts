@@ -1,6 +1,6 @@
 import { baseError, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
-import { extractVerifiedImage } from '../../engine/embedded/images/index.ts';
-import { type Engine, engineError, type ImageArchives, type PeerFetchResult } from '../../engine/index.ts';
+import type { Engine, ImageArchives, PeerFetchResult } from '../../engine/index.ts';
+import { extractVerifiedImage, imageError } from '../../images/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageExists, imageFetch, type Peers, rpcError } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
@@ -106,7 +106,7 @@ export class ImageSearch {
       const archive = await extractVerifiedImage(image, () => this.#readArchive(worker, image, signal));
       await archives.loadImages(archive, signal);
       // The engine may compute image IDs differently, so check that it finds the image by this ID.
-      if ((await engine.findImage(image, signal)) === undefined) throw engineError('image-unknown', { name: image });
+      if ((await engine.findImage(image, signal)) === undefined) throw imageError('image-unknown', { name: image });
       this.#failures.delete(worker);
       log.info({ image, worker }, 'fetched image from a worker');
       return { isAvailable: true };

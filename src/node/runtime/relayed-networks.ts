@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { noNetwork } from '../../agent/index.ts';
-import { TOOL_ENVIRONMENT } from '../../engine/embedded/index.ts';
 import type { Engine } from '../../engine/index.ts';
 import type { EndpointRecord } from '../../model/index.ts';
 import { NetdSupervisor, RelayedPorts } from '../../network/index.ts';
+import { TOOL_ENVIRONMENT } from '../../os/index.ts';
 import type { DockerNetworks } from './docker/docker-networks.ts';
 import type { OpenNetworksOptions } from './node-networks.ts';
 import { requireNoOverlay } from './task-containers.ts';

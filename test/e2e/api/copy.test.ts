@@ -5,8 +5,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
-import { buildArchive, inChunks, member, readMembers } from '../../support/engine/embedded/images/archive.ts';
 import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
+import { buildArchive, inChunks, member, readMembers } from '../../support/images/archive.ts';
 
 describe('docker cp on the embedded engine', () => testCopy('embedded'));
 describe('docker cp on the docker engine', requiresDockerd, () => testCopy('docker'));

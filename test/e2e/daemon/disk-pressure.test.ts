@@ -8,10 +8,10 @@ import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
-import { member } from '../../support/engine/embedded/images/archive.ts';
-import { TestRegistry } from '../../support/engine/embedded/images/registry.ts';
-import { buildLayer } from '../../support/engine/embedded/images/store.ts';
 import { engineKinds, runUntilStopped } from '../../support/engines.ts';
+import { member } from '../../support/images/archive.ts';
+import { TestRegistry } from '../../support/images/registry.ts';
+import { buildLayer } from '../../support/images/store.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { suspendProcess } from '../../support/suspend.ts';
 

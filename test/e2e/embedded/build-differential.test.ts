@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { readTar } from '../../../src/engine/embedded/images/tar/reader.ts';
+import { readTar } from '../../../src/images/tar/reader.ts';
 import { run, succeed } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';

@@ -5,14 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, succeed } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
-import {
-  buildArchive,
-  dockerSaveArchive,
-  inChunks,
-  member,
-  readMembers,
-} from '../../support/engine/embedded/images/archive.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { buildArchive, dockerSaveArchive, inChunks, member, readMembers } from '../../support/images/archive.ts';
 
 /** The mount points of a container, which the engines create in different ways. */
 const MOUNT_POINTS = /^(\.dockerenv|dev|proc|sys|etc\/(hosts|hostname|resolv\.conf|mtab)?$)/;

@@ -6,12 +6,12 @@ import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { computeDigest } from '../../../src/engine/embedded/images/digest.ts';
-import { DEFAULT_LAYER_LIMITS } from '../../../src/engine/embedded/images/layers/limits.ts';
-import { unpackLayer } from '../../../src/engine/embedded/images/layers/unpack.ts';
+import { computeDigest } from '../../../src/images/digest.ts';
+import { DEFAULT_LAYER_LIMITS } from '../../../src/images/layers/limits.ts';
+import { unpackLayer } from '../../../src/images/layers/unpack.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { buildArchive, type Member, member } from '../../support/engine/embedded/images/archive.ts';
-import { neverAborted, singleChunk, type TestStore, testStore } from '../../support/engine/embedded/images/store.ts';
+import { buildArchive, type Member, member } from '../../support/images/archive.ts';
+import { neverAborted, singleChunk, type TestStore, testStore } from '../../support/images/store.ts';
 import { bundleProgram } from '../../support/program.ts';
 
 let store: TestStore;
@@ -182,8 +182,8 @@ test('keeps every acknowledged image after a SIGKILL at a random time', async ()
 
 /** Source of a program that imports images in a loop and prints each name once the import is acknowledged. */
 const importer = `
-  import { openImages } from './src/engine/embedded/images/index.ts';
-  import { buildArchive } from './test/support/engine/embedded/images/archive.ts';
+  import { openImages } from './src/images/index.ts';
+  import { buildArchive } from './test/support/images/archive.ts';
   const [directory, round] = process.argv.slice(2);
   const clock = { now: () => Date.now(), after: () => () => undefined };
   const log = { info() {}, warn(fields) { console.error(fields); } };

@@ -13,11 +13,11 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runCommand } from '../../../src/engine/embedded/host/command.ts';
 import type { ResolvedMount } from '../../../src/engine/embedded/volumes/volume-record.ts';
 import { Volumes } from '../../../src/engine/embedded/volumes/volumes.ts';
-import { embeddedError } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
+import { osError } from '../../../src/os/errors.ts';
+import { runCommand } from '../../../src/os/index.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
@@ -264,7 +264,7 @@ describe('volumes with a device', () => {
     const mount = { kind: 'volume', volumeName: 'far', target: '/far' } as ResolvedMount;
     await before.mount({ id: '1'.repeat(64) as ContainerId, mounts: [mount] });
     try {
-      const timeoutError = embeddedError('engine-tool-failed', { tool: 'mount', reason: 'timed out' });
+      const timeoutError = osError('engine-tool-failed', { tool: 'mount', reason: 'timed out' });
       const after = open(() => Promise.reject(timeoutError));
       await after.load();
       await after.recover([]);

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DockerEngine, EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
-import { extractVerifiedImage } from '../../../src/engine/embedded/images/index.ts';
+import { extractVerifiedImage } from '../../../src/images/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import {
   buildArchive,
   dockerSaveArchive,
@@ -11,8 +12,7 @@ import {
   type Member,
   member,
   readMembers,
-} from '../../support/engine/embedded/images/archive.ts';
-import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+} from '../../support/images/archive.ts';
 
 const RUNS = process.env.SOAK ? 80 : 8;
 /** Every file in the host's directory contains this word, which is also a user in its passwd file. */

@@ -4,10 +4,17 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { ArchiveRequest, Operation } from '../../../src/engine/embedded/archive/helper/protocol.ts';
-import { TOOL_ENVIRONMENT as env } from '../../../src/engine/embedded/host/command.ts';
-import { exec, findByArguments, type Jail, jailCommand, runTask, type TaskOptions } from '../../../src/os/index.ts';
+import {
+  TOOL_ENVIRONMENT as env,
+  exec,
+  findByArguments,
+  type Jail,
+  jailCommand,
+  runTask,
+  type TaskOptions,
+} from '../../../src/os/index.ts';
 import { waitFor } from '../../support/command.ts';
-import { buildArchive, member } from '../../support/engine/embedded/images/archive.ts';
+import { buildArchive, member } from '../../support/images/archive.ts';
 
 let directory: string;
 let shared: string;

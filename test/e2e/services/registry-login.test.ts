@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
-import { member } from '../../support/engine/embedded/images/archive.ts';
-import { sendRegistryError, TestRegistry } from '../../support/engine/embedded/images/registry.ts';
-import { buildLayer } from '../../support/engine/embedded/images/store.ts';
 import { createDaemonFixture, type DaemonFixture, runUntilStopped } from '../../support/engines.ts';
+import { member } from '../../support/images/archive.ts';
+import { sendRegistryError, TestRegistry } from '../../support/images/registry.ts';
+import { buildLayer } from '../../support/images/store.ts';
 import { waitForReplicas } from '../../support/services.ts';
 
 let fixture: DaemonFixture;

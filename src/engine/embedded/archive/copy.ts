@@ -1,13 +1,13 @@
 import { constants } from 'node:fs';
 import { basename, normalize } from 'node:path/posix';
 import { assert } from '../../../base/index.ts';
+import { decompress } from '../../../images/layers/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import type { TaskOutput } from '../../../os/index.ts';
 import type { PathStat, UnpackOptions } from '../../interface/local.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { decompress } from '../images/layers/decompress.ts';
 import { toRawName } from '../rootfs/descriptors.ts';
 import type { FileInfo, RequestedPath } from './helper/protocol.ts';
 import { accessFiles } from './root.ts';

@@ -1,12 +1,18 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { FIRST_TASK_FD, isAlive, type JailMount, type TaskOptions, type TaskOutput } from '../../../os/index.ts';
+import {
+  FIRST_TASK_FD,
+  isAlive,
+  type JailMount,
+  runCommand,
+  type TaskOptions,
+  type TaskOutput,
+} from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { Container } from '../containers/container.ts';
 import { requireResponsiveMounts } from '../containers/mounts.ts';
 import type { EngineContext } from '../context.ts';
-import { runCommand } from '../host/command.ts';
 import { descriptorPath, O_PATH, toRawName } from '../rootfs/descriptors.ts';
 import { rootMount } from '../rootfs/overlay.ts';
 import { volumeError } from '../volumes/errors.ts';

@@ -1,7 +1,6 @@
 import { Semaphore } from '../../../base/index.ts';
-import { runTask, type TaskOptions, type TaskOutput } from '../../../os/index.ts';
+import { runTask, type TaskOptions, type TaskOutput, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
-import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { FileInfo, Operation, TreeDescription } from './helper/protocol.ts';
 
 /** A file system that does not respond for this long is considered to hang. */

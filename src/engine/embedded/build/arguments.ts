@@ -1,5 +1,4 @@
-import { hostPlatform, platformName } from '../images/documents/platform.ts';
-import { expand, splitRawWords, type Variables } from '../images/operations/shell-words.ts';
+import { expand, hostPlatform, platformName, splitRawWords, type Variables } from '../../../images/index.ts';
 import type { Instruction } from './dockerfile.ts';
 
 /** Arguments that need no `ARG`. Unless they are declared, they affect neither the cache nor the history. */

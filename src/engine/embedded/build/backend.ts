@@ -1,11 +1,10 @@
 import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { wallTime } from '../../../base/index.ts';
-import type { Digest } from '../images/digest.ts';
-import { decompress } from '../images/layers/decompress.ts';
-import { parseReference } from '../images/reference.ts';
-import { selectRegistryAuth } from '../images/registry/credentials.ts';
-import { readTar } from '../images/tar/reader.ts';
+import type { Digest } from '../../../images/index.ts';
+import { parseReference, selectRegistryAuth } from '../../../images/index.ts';
+import { decompress } from '../../../images/layers/index.ts';
+import { readTar } from '../../../images/tar/index.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
 import { checksumOf, writeCopyLayer } from './copy-step.ts';

@@ -1,8 +1,7 @@
 import type { Semaphore } from '../../../base/index.ts';
+import type { BuildStore, Images } from '../../../images/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
-import type { Images } from '../images/images.ts';
-import type { BuildStore } from '../images/operations/build-store.ts';
 import type { BuildCache } from './cache.ts';
 import type { BuildOptions } from './options.ts';
 

@@ -1,8 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeExit, spawn, waitForExit, withoutOomProtection } from '../../../os/index.ts';
+import { describeExit, spawn, TOOL_ENVIRONMENT, waitForExit, withoutOomProtection } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
-import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { buildError } from './errors.ts';
 
 /** How much of the end of the output is kept. */

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { chmod, chown, mkdir, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { computeDigest, type Digest, digestHex } from '../../../images/index.ts';
 import { readIfExists } from '../../../os/index.ts';
 import { pathExists } from '../host/path-exists.ts';
-import { computeDigest, type Digest, digestHex } from '../images/digest.ts';
 import type { CacheMount } from './steps.ts';
 
 /** Increase this when the same inputs start to give another result, so that older records are no longer found. */

@@ -1,6 +1,6 @@
 // Parses Dockerfiles with dockerfile-ast, and rejects what the builder does not support before any step runs.
 import { DockerfileParser, ModifiableInstruction } from 'dockerfile-ast';
-import { parseJsonList, splitRawWords } from '../images/operations/shell-words.ts';
+import { parseJsonList, splitRawWords } from '../../../images/index.ts';
 import { buildError } from './errors.ts';
 
 /** The instructions and their flags. `parseHealthcheck` reads the flags of `HEALTHCHECK`. */

@@ -1,15 +1,21 @@
 // Exchanges layers with buildah through directories. See containers-transports(5) for the formats `dir` and `oci`.
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { computeDigest, type Digest, digestHex } from '../images/digest.ts';
-import { encodeImageConfig, type RunConfig } from '../images/documents/image-config.ts';
-import { invalidDocument } from '../images/documents/json.ts';
-import { encodeDockerManifest, MEDIA_TYPES, parseManifest } from '../images/documents/manifest.ts';
-import { hostPlatform } from '../images/documents/platform.ts';
-import { blobPath } from '../images/operations/archive-writer.ts';
-import type { BuildStore } from '../images/operations/build-store.ts';
-import { END_OF_ARCHIVE, encodeHeader } from '../images/tar/encode.ts';
-import { BARE_HEADER } from '../images/tar/header.ts';
+import type { BuildStore } from '../../../images/index.ts';
+import {
+  blobPath,
+  computeDigest,
+  type Digest,
+  digestHex,
+  encodeDockerManifest,
+  encodeImageConfig,
+  hostPlatform,
+  invalidDocument,
+  MEDIA_TYPES,
+  parseManifest,
+  type RunConfig,
+} from '../../../images/index.ts';
+import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader } from '../../../images/tar/index.ts';
 
 /** The mount points of a step. They are below the image's own layers, so that creating them does not become part of the step's layer. */
 const MOUNT_POINTS = Buffer.concat([

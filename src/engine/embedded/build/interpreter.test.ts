@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { computeDigest } from '../images/digest.ts';
-import type { RunConfig } from '../images/documents/image-config.ts';
+import { computeDigest } from '../../../images/digest.ts';
+import type { RunConfig } from '../../../images/documents/image-config.ts';
 import { type BuildBackend, interpret } from './interpreter.ts';
 import { parseBuildOptions } from './options.ts';
 import type { CopyStep, RunStep } from './steps.ts';

@@ -1,10 +1,19 @@
 // Interprets a Dockerfile as Docker's classic builder does. All side effects go through `BuildBackend`.
 import { messageOf, RucheError, unreachable } from '../../../base/index.ts';
-import { computeDigest, type Digest } from '../images/digest.ts';
-import { encodeImageConfig, type ImageConfig, MAX_LAYERS, type RunConfig } from '../images/documents/image-config.ts';
-import { hostPlatform } from '../images/documents/platform.ts';
-import { type Change, CONFIG_INSTRUCTIONS, variablesOf } from '../images/operations/changes.ts';
-import { expand, parseJsonList } from '../images/operations/shell-words.ts';
+import {
+  type Change,
+  CONFIG_INSTRUCTIONS,
+  computeDigest,
+  type Digest,
+  encodeImageConfig,
+  expand,
+  hostPlatform,
+  type ImageConfig,
+  MAX_LAYERS,
+  parseJsonList,
+  type RunConfig,
+  variablesOf,
+} from '../../../images/index.ts';
 import { inspectEnvironment } from '../spec/environment.ts';
 import { BuildArguments } from './arguments.ts';
 import { argsWithHeredocs, type Instruction, parseDockerfile, parseTrigger } from './dockerfile.ts';

@@ -1,8 +1,19 @@
 import { Unsafe } from 'typebox';
-import { integer, list, parseDocument, struct, text, textMap } from '../images/documents/json.ts';
-import { hostPlatform, parsePlatform, platformRank } from '../images/documents/platform.ts';
-import { imageError } from '../images/errors.ts';
-import { familiarName, parseReference, withDefaultTag } from '../images/reference.ts';
+import {
+  familiarName,
+  hostPlatform,
+  imageError,
+  integer,
+  list,
+  parseDocument,
+  parsePlatform,
+  parseReference,
+  platformRank,
+  struct,
+  text,
+  textMap,
+  withDefaultTag,
+} from '../../../images/index.ts';
 import { buildError } from './errors.ts';
 
 /** The validated parameters of `POST /build`. */

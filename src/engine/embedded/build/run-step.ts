@@ -1,12 +1,10 @@
 import { chmod, mkdtemp, writeFile } from 'node:fs/promises';
 import { basename, join, posix } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
-import { describeExit, readIfExists } from '../../../os/index.ts';
+import type { Digest } from '../../../images/index.ts';
+import { describeExit, osError, readIfExists, runCommand } from '../../../os/index.ts';
 import { readAccounts } from '../containers/accounts.ts';
 import { hasUnsafeDev } from '../containers/runtime-guards.ts';
-import { embeddedError } from '../errors.ts';
-import { runCommand } from '../host/command.ts';
-import type { Digest } from '../images/digest.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';
 import { toEndpointRequest } from '../spec/endpoints.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
@@ -170,5 +168,5 @@ export class StepRunner {
 async function allowUnprivilegedSockets(namespace: string): Promise<void> {
   const script = 'cd /proc/sys/net/ipv4 && echo 0 > ip_unprivileged_port_start && echo 0 2147483647 > ping_group_range';
   const result = await runCommand('nsenter', [`--net=${namespace}`, 'sh', '-c', script]);
-  if (result.code !== 0) throw embeddedError('engine-tool-failed', { tool: 'nsenter', reason: describeExit(result) });
+  if (result.code !== 0) throw osError('engine-tool-failed', { tool: 'nsenter', reason: describeExit(result) });
 }

@@ -1,9 +1,14 @@
 // Turns the instructions that change files into typed steps. The functions throw a plain `Error` for invalid arguments.
 import { posix } from 'node:path';
-import type { Digest } from '../images/digest.ts';
-import type { RunConfig } from '../images/documents/image-config.ts';
-import { type Change, parseCommand } from '../images/operations/changes.ts';
-import { expand, expandDocument, parseJsonList, splitRawWords } from '../images/operations/shell-words.ts';
+import type { Digest, RunConfig } from '../../../images/index.ts';
+import {
+  type Change,
+  expand,
+  expandDocument,
+  parseCommand,
+  parseJsonList,
+  splitRawWords,
+} from '../../../images/index.ts';
 import { argsWithHeredocs, type Instruction } from './dockerfile.ts';
 import { buildError } from './errors.ts';
 

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
+import type { ImageRunConfig } from '../../../images/index.ts';
 import { readIfExists } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
-import type { ImageRunConfig } from '../image-source.ts';
 import { sharedSourcePath } from '../runtime/monitor.ts';
 import { securityPlan } from '../security/plan.ts';
 import { buildConfig, type ContainerPlan } from '../spec/build.ts';

@@ -1,9 +1,8 @@
+import type { ImageRunConfig, Images } from '../../../images/index.ts';
 import type { CommitRequest } from '../../interface/local.ts';
 import { readChanges, readLayerPaused } from '../archive/changes.ts';
 import type { EngineContext } from '../context.ts';
 import { effectiveHealthcheck } from '../health/health.ts';
-import type { ImageRunConfig } from '../image-source.ts';
-import type { Images } from '../images/images.ts';
 import { inspectEnvironment } from '../spec/environment.ts';
 import type { Container } from './container.ts';
 

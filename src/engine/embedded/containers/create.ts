@@ -1,18 +1,18 @@
 import { join } from 'node:path';
 import { wallTime } from '../../../base/index.ts';
+import type { ImageRunConfig, ResolvedImage } from '../../../images/index.ts';
+import { imageError } from '../../../images/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
-import { engineError } from '../../errors.ts';
+import { parseSignal } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { CreateOptions } from '../../interface/engine.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
-import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
 import { logSettings } from '../logs/settings.ts';
 import { networkOwnerOf } from '../spec/endpoints.ts';
 import { inspectEnvironment, mergeEnvironment } from '../spec/environment.ts';
 import { mountRequests, validateRecursiveReadOnly } from '../spec/mounts.ts';
-import { parseSignal } from '../spec/signals.ts';
 import { rejectUnsupported } from '../spec/unsupported.ts';
 import { resolveUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -159,7 +159,7 @@ export async function createContainer(
   validateName(name);
   const image = await context.images.resolve(create.Image);
   if (image === undefined || !context.images.retain(image.id, id))
-    throw engineError('image-unknown', { name: create.Image });
+    throw imageError('image-unknown', { name: create.Image });
   let container: Container | undefined;
   const mounts: ResolvedMount[] = [];
   try {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { recordForTest } from '../../../../test/support/engine/embedded/containers.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { osError } from '../../../os/errors.ts';
 import type { EngineContext } from '../context.ts';
-import { embeddedError } from '../errors.ts';
 import { FileWorker } from '../host/file-worker.ts';
 import { ExitDirectory } from '../runtime/exit-directory.ts';
 import { Container } from './container.ts';
@@ -50,7 +50,7 @@ describe('cleanup failures', () => {
     files = new FileWorker();
     journal = new Journal(join(directory, 'containers'), files);
     const cleanUp = async (id: string) => {
-      if (stuck.delete(id)) throw embeddedError('engine-tool-failed', { tool: 'runc delete', reason: 'busy' });
+      if (stuck.delete(id)) throw osError('engine-tool-failed', { tool: 'runc delete', reason: 'busy' });
     };
     const runc = {
       root: join(directory, 'run/runc'),
@@ -114,7 +114,7 @@ describe('cleanup failures', () => {
     const perform = files.perform.bind(files);
     files.perform = async (steps) => {
       if (steps.some(({ path }) => path === undeletable))
-        throw embeddedError('engine-files-failed', { path: '/', reason: 'EBUSY' });
+        throw osError('engine-files-failed', { path: '/', reason: 'EBUSY' });
       await perform(steps);
     };
     await writeContainer('b', running);
@@ -239,7 +239,7 @@ describe('cleanup failures', () => {
   test('reports the original error and releases the volumes and name when a create and its rollback both fail', async () => {
     const released: string[] = [];
     const fullDisk = {
-      perform: () => Promise.reject(embeddedError('engine-files-failed', { path: '/', reason: 'ENOSPC' })),
+      perform: () => Promise.reject(osError('engine-files-failed', { path: '/', reason: 'ENOSPC' })),
     };
     const image = { id: 'sha256:i', repoDigests: [], config: { Cmd: ['true'] }, layers: [] };
     const full = {

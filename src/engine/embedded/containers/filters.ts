@@ -1,8 +1,7 @@
+import { hasLabel, PatternMatcher, parseFlagValues } from '../../../model/filters/index.ts';
 import { compareTimestamps } from '../../../model/index.ts';
 import type { ContainerFilters } from '../../interface/local.ts';
 import { embeddedError } from '../errors.ts';
-import { hasLabel, parseFlagValues } from '../filters.ts';
-import { PatternMatcher } from '../patterns.ts';
 import type { Container } from './container.ts';
 import { toContainerState } from './inspect.ts';
 import { isInNetwork, type ListedPort, listedPorts } from './networks.ts';

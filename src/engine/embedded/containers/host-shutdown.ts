@@ -2,8 +2,7 @@ import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { isAlive, type ProcessIdentity, sendSignal } from '../../../os/index.ts';
-import { parseSignal } from '../spec/signals.ts';
+import { isAlive, type ProcessIdentity, parseSignal, sendSignal } from '../../../os/index.ts';
 import { readJournal } from './journal.ts';
 import type { ContainerRecord } from './record.ts';
 

@@ -1,9 +1,9 @@
 import { wallTime } from '../../../base/index.ts';
+import { hasLabel, parseUntilSeconds } from '../../../model/filters/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters } from '../../interface/volumes.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { hasLabel, parseUntilSeconds } from '../filters.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import type { Container } from './container.ts';
 import { toUnixSeconds } from './inspect.ts';

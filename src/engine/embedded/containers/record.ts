@@ -1,10 +1,10 @@
+import type { ImageRunConfig } from '../../../images/index.ts';
 import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { JoinedNetwork } from '../../interface/engine.ts';
 import type { EndpointRequest, Sandbox } from '../../interface/networking.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
-import type { ImageRunConfig } from '../image-source.ts';
 import type { LogSettings } from '../logs/settings.ts';
 import type { ResolvedUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';

@@ -1,8 +1,7 @@
-import { sendSignal } from '../../../os/index.ts';
+import { parseSignal, sendSignal } from '../../../os/index.ts';
 import type { WaitCondition } from '../../interface/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { parseSignal } from '../spec/signals.ts';
 import type { Container } from './container.ts';
 import { isRestarting, restartPolicyName } from './restart-policy.ts';
 import { cleanUpRun, startContainer } from './start.ts';

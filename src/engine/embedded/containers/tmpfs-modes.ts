@@ -1,8 +1,7 @@
 import { chmod, statfs } from 'node:fs/promises';
-import { runTask } from '../../../os/index.ts';
+import { runTask, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { resolveInLayers } from '../rootfs/union.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { foreignSources } from './mounts.ts';

@@ -1,8 +1,7 @@
 import type { Writable } from 'node:stream';
-import { type ChildProcess, spawn } from '../../../os/index.ts';
+import { type ChildProcess, spawn, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
-import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 
 /** The largest block that a monitor reads in one call. */

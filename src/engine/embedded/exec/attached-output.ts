@@ -1,10 +1,9 @@
 import type { Readable } from 'node:stream';
 import { messageOf } from '../../../base/index.ts';
-import { type ChildProcessByStdio, isAlive, spawn } from '../../../os/index.ts';
+import { type ChildProcessByStdio, isAlive, osError, spawn, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
-import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 import { PacketDecoder } from './monitor-packets.ts';
 
@@ -68,7 +67,7 @@ export class AttachedOutput {
       return;
     }
     const reason = `the monitor did not accept the connection: ${this.#end?.failure}`;
-    throw embeddedError('engine-tool-failed', { tool: 'socat', reason });
+    throw osError('engine-tool-failed', { tool: 'socat', reason });
   }
 
   /**

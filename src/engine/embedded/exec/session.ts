@@ -1,10 +1,19 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfExists, spawn } from '../../../os/index.ts';
+import {
+  type ChildProcess,
+  identify,
+  killNow,
+  osError,
+  type ProcessIdentity,
+  readIfExists,
+  runCommand,
+  spawn,
+  TOOL_ENVIRONMENT,
+} from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
-import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { runcMessage } from '../runtime/runc.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 
@@ -114,8 +123,7 @@ export class ExecSession {
     const path = await this.#terminal;
     if (path === undefined || this.#hasExited) return;
     const { code, stderr } = await runCommand('stty', ['-F', path, 'rows', String(rows), 'cols', String(columns)]);
-    if (code !== 0 && !this.#hasExited)
-      throw embeddedError('engine-tool-failed', { tool: 'stty', reason: stderr.trim() });
+    if (code !== 0 && !this.#hasExited) throw osError('engine-tool-failed', { tool: 'stty', reason: stderr.trim() });
   }
 
   /** Kills the process and discards unread output. Killing only `runc exec` would leave the process running. */

@@ -1,6 +1,6 @@
+import type { ImageRunConfig } from '../../../images/index.ts';
 import type { Healthcheck } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
-import type { ImageRunConfig } from '../image-source.ts';
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy';
 

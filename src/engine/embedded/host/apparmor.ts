@@ -1,8 +1,7 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readIfExists } from '../../../os/index.ts';
+import { osError, readIfExists, runCommand } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
-import { runCommand } from './command.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 /** dockerd's profile. Ruche uses it if it is loaded, so that containers of both engines are confined alike. */
@@ -78,7 +77,7 @@ export async function defaultAppArmorProfile(
   const tempPath = `${path}.new`;
   await writeFile(tempPath, textToLoad, { mode: 0o600 });
   const { code, stderr } = await runCommand(parserPath, ['--skip-cache', '--replace', tempPath]);
-  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'apparmor_parser', reason: stderr.trim() });
+  if (code !== 0) throw osError('engine-tool-failed', { tool: 'apparmor_parser', reason: stderr.trim() });
   // The file gets its final name only after loading, so it records which text is loaded.
   await rename(tempPath, path);
   return name;

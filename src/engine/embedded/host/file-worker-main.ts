@@ -5,9 +5,9 @@
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { serveRequests } from '../../../os/index.ts';
+import { removeTree, serveRequests } from '../../../os/index.ts';
 import type { FileFailure, FileStep } from './file-worker.ts';
-import { removeTree, tryRemoveSmallTree } from './remove-tree.ts';
+import { tryRemoveSmallTree } from './remove-tree.ts';
 
 /** Syncs that are queued but not started, by directory. A new request for the same directory shares the queued sync. */
 const queuedSyncs = new Map<string, Promise<void>>();

@@ -1,6 +1,5 @@
 import { messageOf } from '../../../base/index.ts';
-import { HelperSupervisor, startHelperThread } from '../../../os/index.ts';
-import { embeddedError } from '../errors.ts';
+import { HelperSupervisor, osError, startHelperThread } from '../../../os/index.ts';
 
 /** One file system operation. The steps of a request run in order, and the first failure ends the request. */
 export type FileStep =
@@ -46,10 +45,10 @@ export class FileWorker {
     // A daemon that has nothing to recover at startup does not need the thread yet.
     if (steps.length === 0) return;
     const failure = await this.#helper.call(steps).catch((cause: unknown) => {
-      throw embeddedError('engine-tool-failed', { tool: 'the file worker', reason: messageOf(cause) });
+      throw osError('engine-tool-failed', { tool: 'the file worker', reason: messageOf(cause) });
     });
     if (failure !== undefined)
-      throw embeddedError('engine-files-failed', {
+      throw osError('engine-files-failed', {
         path: failure.path,
         reason: failure.message,
         systemCode: failure.code,

@@ -1,12 +1,11 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
-import { readBoot, readIfExists } from '../../../os/index.ts';
+import { readBoot, readIfExists, runCommand } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
 import { defaultAppArmorProfile } from './apparmor.ts';
-import { runCommand } from './command.ts';
 
 /** The host's properties and capabilities. They are read once when the engine starts. */
 export interface HostInfo {

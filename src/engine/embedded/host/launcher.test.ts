@@ -3,8 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { findByArgument, MAX_OUTPUT_BYTES } from '../../../os/index.ts';
-import { runCommand } from './command.ts';
+import { findByArgument, MAX_OUTPUT_BYTES, runCommand } from '../../../os/index.ts';
 import { Launcher } from './launcher.ts';
 
 const owner = `launcher-test-${process.pid}`;

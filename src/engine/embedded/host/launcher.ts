@@ -6,12 +6,13 @@ import {
   HelperSupervisor,
   helperProgram,
   killNow,
+  osError,
   startHelperProcess,
+  TOOL_ENVIRONMENT,
+  TOOL_TIMEOUT_MS,
 } from '../../../os/index.ts';
-import { embeddedError } from '../errors.ts';
 import type { CheckRequest, CheckResult } from '../exec/check.ts';
 import { START_TIMEOUT_MS } from '../exec/session.ts';
-import { DEFAULT_TIMEOUT_MS, TOOL_ENVIRONMENT } from './command.ts';
 
 /** The launcher kills programs that time out. If it has not responded after this extra time, it is hung itself. */
 const RESPONSE_GRACE_MS = 10_000;
@@ -85,7 +86,7 @@ export class Launcher {
   run(
     file: string,
     args: readonly string[],
-    timeoutMs = DEFAULT_TIMEOUT_MS,
+    timeoutMs = TOOL_TIMEOUT_MS,
     options: Omit<RunOptions, 'timeoutMs'> = {},
   ): Promise<ExecResult> {
     return this.#call(file, timeoutMs, { kind: 'run', file, args, options: { timeoutMs, ...options } });
@@ -117,7 +118,7 @@ export class Launcher {
       // The kind of the request determines the type of the result.
       return (await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS)) as Result;
     } catch (cause) {
-      throw embeddedError('engine-tool-failed', { tool, reason: messageOf(cause) });
+      throw osError('engine-tool-failed', { tool, reason: messageOf(cause) });
     }
   }
 }

@@ -2,7 +2,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, symlinkSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { removeTree, tryRemoveSmallTree } from './remove-tree.ts';
+import { removeTree } from '../../../os/index.ts';
+import { tryRemoveSmallTree } from './remove-tree.ts';
 
 let directory: string;
 let tree: string;

@@ -2,7 +2,7 @@ import { linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runCommand } from './command.ts';
+import { runCommand } from '../../../os/index.ts';
 import { treeSizes, UNKNOWN_SIZE } from './tree-size.ts';
 
 let directory: string;

@@ -1,4 +1,5 @@
 import { assert, messageOf } from '../../../base/index.ts';
+import { PatternMatcher, type PatternTest } from '../../../model/filters/index.ts';
 import {
   expandFields,
   isShippingLogDriver,
@@ -12,7 +13,6 @@ import {
 } from '../../../model/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
-import { PatternMatcher, type PatternTest } from '../patterns.ts';
 import type { ShippingSettings } from './shipping/target.ts';
 
 export interface LogSettings {

@@ -1,10 +1,10 @@
 // Looks up paths in unmounted layers. This runs in the daemon, so it only inspects files and reads small ones.
+
 import type { Stats } from 'node:fs';
 import { type FileHandle, open, readlink } from 'node:fs/promises';
-import { describeExit } from '../../../os/index.ts';
+import { describeExit, osError, runCommand } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
-import { runCommand } from '../host/command.ts';
 import { descriptorPath, MAX_LINKS, O_PATH, OPEN_ENTRY, pathAt, splitPath, toRawName } from './descriptors.ts';
 
 /** Size limit for reading files such as /etc/passwd. */
@@ -45,7 +45,7 @@ async function isOpaque({ handle }: LayerEntry): Promise<boolean> {
   const result = await runCommand('tar', args, { inheritFds: [handle.fd] });
   // tar exits with 1 if a running container changes the directory.
   if (result.code !== 0 && result.code !== 1)
-    throw embeddedError('engine-tool-failed', { tool: 'tar', reason: describeExit(result) });
+    throw osError('engine-tool-failed', { tool: 'tar', reason: describeExit(result) });
   return result.stdout.includes('trusted.overlay.opaque=y');
 }
 

@@ -1,9 +1,8 @@
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { killNow, readIfExists } from '../../../os/index.ts';
+import { killNow, osError, readIfExists } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
-import { embeddedError } from '../errors.ts';
 import { pathExists } from '../host/path-exists.ts';
 
 export interface CgroupOptions {
@@ -66,7 +65,7 @@ export class Cgroups {
   async freeze(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
     if (directory === undefined)
-      throw embeddedError('engine-tool-failed', {
+      throw osError('engine-tool-failed', {
         tool: 'cgroup freezer',
         reason: 'the freezer controller is not mounted',
       });
@@ -77,7 +76,7 @@ export class Cgroups {
       if (isFrozen.test((await readIfExists(join(directory, statusFile))) ?? '')) return;
       await delay(FREEZE_POLL_MS);
     }
-    throw embeddedError('engine-tool-failed', {
+    throw osError('engine-tool-failed', {
       tool: 'cgroup freezer',
       reason: 'timed out waiting for the processes to freeze',
     });
@@ -124,7 +123,7 @@ export class Cgroups {
     // A leftover empty cgroup is harmless. The next removal cleans it up.
     const remainingPids = [...new Set(pids)].join(', ');
     if (remainingPids !== '')
-      throw embeddedError('engine-tool-failed', { tool: 'kill', reason: `processes did not exit: ${remainingPids}` });
+      throw osError('engine-tool-failed', { tool: 'kill', reason: `processes did not exit: ${remainingPids}` });
   }
 
   /**

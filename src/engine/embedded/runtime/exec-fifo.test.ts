@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runCommand } from '../host/command.ts';
+import { runCommand } from '../../../os/index.ts';
 import { releaseInitProcess } from './exec-fifo.ts';
 
 let directory: string;

@@ -1,10 +1,8 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { processName } from '../../../os/index.ts';
+import { osError, processName, TOOL_TIMEOUT_MS } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
-import { embeddedError } from '../errors.ts';
-import { DEFAULT_TIMEOUT_MS } from '../host/command.ts';
 import { ignoreMissing } from '../host/path-exists.ts';
 
 /** The init process needs only tens of microseconds, so poll at the shortest interval. */
@@ -20,7 +18,7 @@ const POLL_INTERVAL_MS = 1;
  * @returns False if no process is waiting. The caller can then run `runc start` to get runc's error message.
  * @throws {RucheError} A retryable error if the process is alive but does not reach the FIFO in time.
  */
-export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<boolean> {
+export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = TOOL_TIMEOUT_MS): Promise<boolean> {
   // Read the name first, because opening the FIFO is enough to unblock a process that is already waiting.
   const initName = await processName(pid);
   const file = await ignoreMissing(open(fifo, constants.O_RDONLY | constants.O_NONBLOCK));
@@ -33,7 +31,7 @@ export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = 
       if (await hasWritten(file)) break;
       if (!isAlive) return false;
       if (performance.now() > deadline)
-        throw embeddedError('engine-tool-failed', {
+        throw osError('engine-tool-failed', {
           tool: 'runc',
           reason: `process ${pid} did not start the container's command in time`,
         });

@@ -1,7 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type ExecResult, findByArguments, killNow, processName } from '../../../os/index.ts';
-import { embeddedError } from '../errors.ts';
+import { type ExecResult, findByArguments, killNow, osError, processName } from '../../../os/index.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { releaseInitProcess } from './exec-fifo.ts';
 
@@ -62,21 +61,21 @@ export class Runc {
     if (code === 0) return true;
     const reason = runcMessage(stderr);
     if (/not running|already finished|does not exist|no such process/i.test(reason)) return false;
-    throw embeddedError('engine-tool-failed', { tool: 'runc kill', reason });
+    throw osError('engine-tool-failed', { tool: 'runc kill', reason });
   }
 
   /** Changes the limits of a running container. `resources` has the OCI format, and omitted limits are unchanged. */
   async update(id: string, resources: object): Promise<void> {
     const args = ['--root', this.root, 'update', '--resources', '-', id];
     const { code, stderr } = await this.#launcher.run(this.path, args, undefined, { input: JSON.stringify(resources) });
-    if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'runc update', reason: runcMessage(stderr) });
+    if (code !== 0) throw osError('engine-tool-failed', { tool: 'runc update', reason: runcMessage(stderr) });
   }
 
   /** Deletes a container's process, cgroup and state. Succeeds if runc does not know the container. */
   async delete(id: string): Promise<void> {
     const { code, stderr } = await this.#run(['delete', '--force', id]);
     if (code !== 0 && !/does not exist/.test(stderr))
-      throw embeddedError('engine-tool-failed', { tool: 'runc delete', reason: runcMessage(stderr) });
+      throw osError('engine-tool-failed', { tool: 'runc delete', reason: runcMessage(stderr) });
     // If runc was killed during a create, it leaves a directory that it does not recognize as a container.
     await this.removeState(id);
   }
@@ -91,7 +90,7 @@ export class Runc {
     const { code, stdout, stderr } = await this.#run(['state', id]);
     if (code !== 0) {
       if (/does not exist/.test(stderr)) return undefined;
-      throw embeddedError('engine-tool-failed', { tool: 'runc state', reason: runcMessage(stderr) });
+      throw osError('engine-tool-failed', { tool: 'runc state', reason: runcMessage(stderr) });
     }
     const { status, pid } = JSON.parse(stdout) as { status: string; pid: number }; // Trusted output from runc.
     // runc reports "created" whenever the exec FIFO exists, but a daemon that was killed while starting the container

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { parseSignal } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import { commandLine } from '../containers/create.ts';
 import { parseTimeNs } from '../logs/reader.ts';
@@ -9,7 +10,6 @@ import { hasRecursiveReadOnly, mountRequests, validateRecursiveReadOnly } from '
 import { networkFiles } from './network-files.ts';
 import { encodeOci } from './oci.ts';
 import { resolveResources, resolveSysctls } from './resources.ts';
-import { parseSignal } from './signals.ts';
 import { rejectUnsupported } from './unsupported.ts';
 import { resolveUser } from './user.ts';
 

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { runCommand } from '../host/command.ts';
+import { runCommand } from '../../../os/index.ts';
 import { Volumes, type VolumeUser } from './volumes.ts';
 
 const POLL = { timeout: 10_000, interval: 5 };

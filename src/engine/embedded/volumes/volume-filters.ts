@@ -1,6 +1,5 @@
+import { hasLabel, PatternMatcher, type PatternTest, parseFlagValues } from '../../../model/filters/index.ts';
 import type { EngineFilters } from '../../interface/volumes.ts';
-import { hasLabel, parseFlagValues } from '../filters.ts';
-import { PatternMatcher, type PatternTest } from '../patterns.ts';
 import { volumeError } from './errors.ts';
 import { ANONYMOUS_LABEL, isPlainDirectory, type VolumeRecord } from './volume-record.ts';
 

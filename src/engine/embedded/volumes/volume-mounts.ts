@@ -2,8 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { mkdir, readFile } from 'node:fs/promises';
 import { messageOf } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { requireResponsivePath } from '../../../os/index.ts';
-import { embeddedError } from '../errors.ts';
+import { osError, requireResponsivePath } from '../../../os/index.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { hostnameToResolve, mountArguments } from './driver-options.ts';
 import { volumeError } from './errors.ts';
@@ -130,7 +129,7 @@ export class VolumeMounts {
 
   async #runTool(tool: string, args: readonly string[]): Promise<void> {
     const { code, stderr } = await this.#launcher.run(tool, args, MOUNT_TIMEOUT_MS);
-    if (code !== 0) throw embeddedError('engine-tool-failed', { tool, reason: stderr.trim() });
+    if (code !== 0) throw osError('engine-tool-failed', { tool, reason: stderr.trim() });
   }
 }
 

@@ -6,15 +6,15 @@ import { type ContainerId, timestamp } from '../../../model/index.ts';
 import {
   isEmptyHostDirectory,
   jailCommand,
+  osError,
   readIfExists,
+  removeTree,
   replaceFile,
   requireResponsivePath,
+  runCommand,
   syncDirectory,
 } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
-import { embeddedError } from '../errors.ts';
-import { runCommand } from '../host/command.ts';
-import { removeTree } from '../host/remove-tree.ts';
 import { rootMount } from '../rootfs/overlay.ts';
 import { volumeError } from './errors.ts';
 import { decodeVolumeRecord, hasPlugin, needsMount, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
@@ -150,7 +150,7 @@ export class VolumeStore {
       await syncDirectory(this.#directory);
     } catch (cause) {
       const systemCode = systemErrorCode(cause);
-      throw embeddedError('engine-files-failed', { path, reason: messageOf(cause), systemCode, cause });
+      throw osError('engine-files-failed', { path, reason: messageOf(cause), systemCode, cause });
     }
   }
 

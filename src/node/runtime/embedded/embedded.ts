@@ -4,14 +4,9 @@ import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import { engineVersion } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
-import {
-  type ImageEvent,
-  type Images,
-  openImages,
-  proxyFromEnvironment,
-} from '../../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
+import { type ImageEvent, type Images, openImages, proxyFromEnvironment } from '../../../images/index.ts';
 import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';

@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import type { EngineInfo } from '../../../api/index.ts';
-import type { Images } from '../../../engine/embedded/images/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import type { Images } from '../../../images/index.ts';
 import { LOG_DRIVERS } from '../../../model/index.ts';
 import type { NodeConfig } from '../../context.ts';
 

@@ -1,6 +1,6 @@
 import type { LocalImages } from '../../../api/engine/index.ts';
-import type { Images } from '../../../engine/embedded/images/index.ts';
 import type { Builder, EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import type { Images } from '../../../images/index.ts';
 
 /** Adapts the embedded engine's image store and builder to the API's `LocalImages` interface. */
 export function localImages(images: Images, builder: Builder, engine: EmbeddedEngine): LocalImages {

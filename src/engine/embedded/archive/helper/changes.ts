@@ -1,8 +1,8 @@
 import type { BigIntStats } from 'node:fs';
+import { WHITEOUT_PREFIX } from '../../../../images/layers/index.ts';
+import { BARE_HEADER } from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { WHITEOUT_PREFIX } from '../../images/layers/layer-tree.ts';
-import { BARE_HEADER } from '../../images/tar/header.ts';
 import { displayName } from '../../rootfs/descriptors.ts';
 import { type Entry, FileTree } from './file-tree.ts';
 import { ArchiveWriter } from './pack.ts';

@@ -2,12 +2,11 @@
 import { createReadStream } from 'node:fs';
 import { basename, dirname, join } from 'node:path/posix';
 import { RucheError } from '../../../../base/index.ts';
+import { decompress } from '../../../../images/layers/index.ts';
+import type { TarHeader } from '../../../../images/tar/index.ts';
+import { END_OF_ARCHIVE, encodeHeader, padding, readTar, type TarEntry } from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { decompress } from '../../images/layers/decompress.ts';
-import { END_OF_ARCHIVE, encodeHeader, padding } from '../../images/tar/encode.ts';
-import type { TarHeader } from '../../images/tar/header.ts';
-import { readTar, type TarEntry } from '../../images/tar/reader.ts';
 import { descriptorPath, displayName, splitPath } from '../../rootfs/descriptors.ts';
 import { hasWildcards, nameMatcher } from '../wildcards.ts';
 import { type Entry, FileTree } from './file-tree.ts';

@@ -10,9 +10,9 @@ import {
   statfsSync,
 } from 'node:fs';
 import { basename, dirname } from 'node:path/posix';
+import { MAX_PATH_BYTES } from '../../../../images/layers/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { embeddedError } from '../../errors.ts';
-import { MAX_PATH_BYTES } from '../../images/layers/limits.ts';
 import {
   descriptorPath,
   displayName,

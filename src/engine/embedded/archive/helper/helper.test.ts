@@ -9,7 +9,7 @@ import {
   type Member,
   member,
   readMembers,
-} from '../../../../../test/support/engine/embedded/images/archive.ts';
+} from '../../../../../test/support/images/archive.ts';
 import { goMode, parsePath } from '../copy.ts';
 import { FileTree } from './file-tree.ts';
 import { perform } from './operations.ts';

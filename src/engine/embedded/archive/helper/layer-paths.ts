@@ -1,6 +1,6 @@
 import { basename, dirname, join } from 'node:path/posix';
+import { BARE_HEADER, type TarHeader } from '../../../../images/tar/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { BARE_HEADER, type TarHeader } from '../../images/tar/header.ts';
 import { displayName, MAX_LINKS, splitPath } from '../../rootfs/descriptors.ts';
 import type { FileTree } from './file-tree.ts';
 import { headerOf } from './pack.ts';

@@ -1,10 +1,16 @@
 import { type BigIntStats, closeSync, openSync, readSync } from 'node:fs';
+import {
+  BARE_HEADER,
+  END_OF_ARCHIVE,
+  encodeHeader,
+  padding,
+  readTar,
+  type TarHeader,
+  type TarKind,
+} from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { embeddedError } from '../../errors.ts';
-import { END_OF_ARCHIVE, encodeHeader, padding } from '../../images/tar/encode.ts';
-import { BARE_HEADER, type TarHeader, type TarKind } from '../../images/tar/header.ts';
-import { readTar } from '../../images/tar/reader.ts';
 import { descriptorPath, displayName } from '../../rootfs/descriptors.ts';
 import type { Entry, FileTree } from './file-tree.ts';
 import { fileError, runTool, toolPath } from './tools.ts';

@@ -1,9 +1,8 @@
 import { getSystemErrorMessage } from 'node:util';
 import { RucheError } from '../../../../base/index.ts';
-import { describeExit, reportProgress, spawn, waitForExit } from '../../../../os/index.ts';
+import { describeExit, osError, reportProgress, spawn, TOOL_ENVIRONMENT, waitForExit } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { embeddedError } from '../../errors.ts';
-import { TOOL_ENVIRONMENT } from '../../host/command.ts';
 import { descriptorPath, displayName } from '../../rootfs/descriptors.ts';
 import type { Entry } from './file-tree.ts';
 
@@ -41,7 +40,7 @@ export async function* runTool(
   if (successCodes.includes(status.code)) return;
   const pathOf = (fd: string): string => displayName(files[Number(fd) - 3]?.path ?? '');
   const reason = describeExit(status).replaceAll(/\/proc\/self\/fd\/(\d+)/g, (_match, fd: string) => pathOf(fd));
-  throw embeddedError('engine-tool-failed', { tool, reason });
+  throw osError('engine-tool-failed', { tool, reason });
 }
 
 /** Converts a system error to one that names the file as the container knows it. Returns other errors unchanged. */

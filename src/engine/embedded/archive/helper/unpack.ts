@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import * as fs from 'node:fs';
+import { invalidArchive } from '../../../../images/index.ts';
+import type { TarHeader } from '../../../../images/tar/index.ts';
+import { readTar, type TarEntry } from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
-import { embeddedError, invalidArchive } from '../../errors.ts';
-import type { TarHeader } from '../../images/tar/header.ts';
-import { readTar, type TarEntry } from '../../images/tar/reader.ts';
+import { embeddedError } from '../../errors.ts';
 import { descriptorPath, displayName, pathAt, splitPath } from '../../rootfs/descriptors.ts';
 import { type Entry, type FileTree, makeDirectory } from './file-tree.ts';
 import { fileError, runTool, toolPath } from './tools.ts';

@@ -7,10 +7,10 @@ import {
   killNow,
   spawn,
   statHostPath,
+  TOOL_ENVIRONMENT,
   waitForExit,
 } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { TOOL_ENVIRONMENT } from '../../host/command.ts';
 
 /** A relay that has sent nothing for this long is idle or stuck, and it is stopped. */
 const IDLE_MS = 60_000;

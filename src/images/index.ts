@@ -1,0 +1,33 @@
+/**
+ * The image store and the registry client: pull, push, load, import, commit, tag, list and remove.
+ *
+ * - Every image in the metadata is complete on disk, even after a crash. All other files are removed at startup.
+ * - Content is addressed by digest, and every digest is verified before use. Each layer is unpacked once into its own
+ *   immutable directory, which all images with that layer share.
+ * - No layer entry can escape its directory (`layers/rewrite.ts`). As in Docker, layers keep devices, setuid bits and
+ *   owners, so only root can access the store's directory.
+ * - Container references to images exist only in memory. The engine restores them at startup and then calls
+ *   `collectGarbage`.
+ * - The store depends on no engine and on none of the Engine API's routes. It knows containers only by their IDs.
+ */
+
+export { computeDigest, type Digest, digestHex, shortId } from './digest.ts';
+export { encodeImageConfig, type ImageConfig, MAX_LAYERS, type RunConfig } from './documents/image-config.ts';
+export { integer, invalidDocument, list, parseDocument, struct, text, textMap } from './documents/json.ts';
+export { encodeDockerManifest, MEDIA_TYPES, parseManifest } from './documents/manifest.ts';
+export { hostPlatform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
+export { imageError, invalidArchive } from './errors.ts';
+export { type Images, openImages } from './images.ts';
+export { blobPath, writeArchive } from './operations/archive-writer.ts';
+export type { BuildStore } from './operations/build-store.ts';
+export { type Change, CONFIG_INSTRUCTIONS, parseCommand, variablesOf } from './operations/changes.ts';
+export { pruneCutoff } from './operations/filters.ts';
+export { expand, expandDocument, parseJsonList, splitRawWords, type Variables } from './operations/shell-words.ts';
+export { extractVerifiedImage } from './operations/verify-archive.ts';
+export type { ImageEvent } from './options.ts';
+export { packImages } from './pack/pack.ts';
+export type { PullOptions, PullProgress } from './pull-options.ts';
+export { familiarName, parseReference, withDefaultTag } from './reference.ts';
+export { selectRegistryAuth } from './registry/credentials.ts';
+export { proxyFromEnvironment } from './registry/settings.ts';
+export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';

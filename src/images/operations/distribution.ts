@@ -1,0 +1,39 @@
+import { RucheError } from '../../base/index.ts';
+import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import type { Platform } from '../documents/platform.ts';
+import { imageError } from '../errors.ts';
+import { parseReference, withDefaultTag } from '../reference.ts';
+import { RepositoryClient } from '../registry/client.ts';
+import type { Credentials } from '../registry/credentials.ts';
+import type { RegistryDeps } from './pull.ts';
+
+/** The response body of `GET /distribution/{name}/json`. */
+export interface DistributionInspect {
+  readonly Descriptor: { readonly mediaType: string; readonly digest: string; readonly size: number };
+  readonly Platforms: readonly Platform[];
+}
+
+/** Looks up an image in its registry without pulling it. Clients use the returned digest to pin a service's image. */
+export async function inspectDistribution(
+  text: string,
+  options: RegistryDeps & { readonly credentials: Credentials; readonly signal: AbortSignal },
+): Promise<DistributionInspect> {
+  const reference = withDefaultTag(parseReference(text));
+  const { client, fetched } = await RepositoryClient.connect(reference, options).catch(mapRegistryError);
+  const { manifest, digest, sizeBytes } = fetched;
+  const Descriptor = { mediaType: manifest.mediaType, digest, size: sizeBytes };
+  if (manifest.kind === 'index') {
+    const platforms = manifest.manifests.map(({ platform }) => platform);
+    return { Descriptor, Platforms: platforms.filter((platform) => platform !== undefined) };
+  }
+  const config = parseImageConfig(await client.fetchDocument(manifest.config, MAX_CONFIG_BYTES, options.signal));
+  const { architecture, os, variant } = config;
+  return { Descriptor, Platforms: [{ architecture, os, ...(variant === undefined ? {} : { variant }) }] };
+}
+
+/** Docker reports a registry 403 as "not found" for a pull, but as a denial for this endpoint. */
+function mapRegistryError(error: unknown): never {
+  if (error instanceof RucheError && error.code === 'registry-denied' && error.params.status === 403)
+    throw imageError('distribution-denied', { reason: String(error.params.reason), cause: error });
+  throw error;
+}

@@ -1,0 +1,200 @@
+import type { RucheError } from '../../base/index.ts';
+import { formatBytes } from '../../base/index.ts';
+import { invalidArchive } from '../errors.ts';
+import { ByteReader } from './byte-reader.ts';
+import {
+  BLOCK_BYTES,
+  decodeHeader,
+  decodePax,
+  type RawHeader,
+  type TarHeader,
+  type TarKind,
+  XATTR_PREFIX,
+} from './header.ts';
+
+/** Size limit for the names and attributes of one entry. It fits many attributes of Linux's maximum size, 64 KiB. */
+const MAX_EXTENDED_HEADER_BYTES = 1024 * 1024;
+/** Limit on extended headers per entry. Normally there are at most a pax header, a global one and two long names. */
+const MAX_EXTENDED_HEADERS = 16;
+/** Maximum size of each body chunk. */
+const BODY_CHUNK_BYTES = 256 * 1024;
+/** The largest user or group ID on Linux. The next value is reserved to mean "none". */
+const MAX_ID = 2 ** 32 - 2;
+/** Linux uses 12 bits for a device's major number and 20 bits for its minor number. */
+const MAX_DEVICE_MAJOR = 2 ** 12 - 1;
+const MAX_DEVICE_MINOR = 2 ** 20 - 1;
+/** The largest time in an octal field (the year 2242). As in Docker, times out of range become the Unix epoch. */
+const MAX_MODIFIED_AT = 0o77777777777;
+
+/** An archive entry. Any unread part of its body is skipped when the next entry is requested. */
+export interface TarEntry {
+  readonly header: TarHeader;
+  body(): AsyncGenerator<Buffer>;
+}
+
+const KINDS: Readonly<Record<string, TarKind>> = {
+  '\0': 'file',
+  '0': 'file',
+  '7': 'file',
+  '1': 'hardLink',
+  '2': 'symlink',
+  '3': 'characterDevice',
+  '4': 'blockDevice',
+  '5': 'directory',
+  '6': 'fifo',
+};
+
+/**
+ * Yields the entries of a tar archive in order. Supports ustar, pax, GNU, star and v7 headers, and rejects sparse
+ * files.
+ *
+ * The source is read to its end, past the end-of-archive marker, so that a digest computed upstream covers all of it.
+ */
+export async function* readTar(source: AsyncIterable<Buffer>): AsyncGenerator<TarEntry> {
+  const bytes = new ByteReader(source);
+  try {
+    for (let next = await nextMember(bytes); next !== undefined; next = await nextMember(bytes)) {
+      const { header, bodyBytes } = next;
+      const body = new Body(bytes, bodyBytes);
+      yield { header, body: () => body.read() };
+      await body.skip();
+    }
+    await bytes.drain();
+  } finally {
+    await bytes.close();
+  }
+}
+
+class Body {
+  readonly #bytes: ByteReader;
+  #remainingBytes: number;
+  #padding: number;
+
+  constructor(bytes: ByteReader, sizeBytes: number) {
+    this.#bytes = bytes;
+    this.#remainingBytes = sizeBytes;
+    this.#padding = (BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES;
+  }
+
+  async *read(): AsyncGenerator<Buffer> {
+    while (this.#remainingBytes > 0) {
+      const chunk = await this.#bytes.readSome(Math.min(this.#remainingBytes, BODY_CHUNK_BYTES));
+      if (chunk.length === 0) throw unexpectedEof();
+      this.#remainingBytes -= chunk.length;
+      yield chunk;
+    }
+  }
+
+  async skip(): Promise<void> {
+    while (this.#remainingBytes > 0) {
+      const chunk = await this.#bytes.readSome(this.#remainingBytes);
+      if (chunk.length === 0) throw unexpectedEof();
+      this.#remainingBytes -= chunk.length;
+    }
+    await readExactly(this.#bytes, this.#padding);
+    this.#padding = 0;
+  }
+}
+
+interface ExtendedHeaders {
+  readonly records: Map<string, string>;
+  longName?: string;
+  longLinkName?: string;
+}
+
+interface NextMember {
+  readonly header: TarHeader;
+  /** Exceeds `header.sizeBytes` if an old tar stored a body for a directory that only a trailing slash identifies. */
+  readonly bodyBytes: number;
+}
+
+async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
+  const extended: ExtendedHeaders = { records: new Map() };
+  for (let count = 0; count <= MAX_EXTENDED_HEADERS; count++) {
+    const block = await bytes.read(BLOCK_BYTES);
+    if (block.length === 0 && count === 0) return undefined;
+    if (block.length < BLOCK_BYTES) throw unexpectedEof();
+    const raw = decodeHeader(block);
+    if (raw === undefined) return undefined;
+    if (await readExtendedHeader(bytes, raw, extended)) continue;
+    const hasBody = KINDS[raw.type] === 'file';
+    const bodyBytes = hasBody ? parseUnsigned(extended.records.get('size'), raw.sizeBytes) : 0;
+    return { header: combine(raw, bodyBytes, extended), bodyBytes };
+  }
+  throw invalidArchive('too many extended headers before one entry');
+}
+
+/** Reads an extended header into `extended`. Returns false if the block is a regular header. */
+async function readExtendedHeader(bytes: ByteReader, raw: RawHeader, extended: ExtendedHeaders): Promise<boolean> {
+  if (!'xgLK'.includes(raw.type)) return false;
+  if (raw.sizeBytes > MAX_EXTENDED_HEADER_BYTES) {
+    throw invalidArchive(`an extended header is larger than ${formatBytes(MAX_EXTENDED_HEADER_BYTES)}`);
+  }
+  const body = await readExactly(bytes, raw.sizeBytes);
+  await readExactly(bytes, (BLOCK_BYTES - (raw.sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
+  if (raw.type === 'x') for (const [key, value] of decodePax(body)) extended.records.set(key, value);
+  if (raw.type === 'L') extended.longName = body.toString('latin1').replace(/\0.*$/s, '');
+  if (raw.type === 'K') extended.longLinkName = body.toString('latin1').replace(/\0.*$/s, '');
+  // Global headers ('g') hold comments, such as git commit IDs. Docker ignores them too.
+  return true;
+}
+
+function combine(raw: RawHeader, bodyBytes: number, { records, longName, longLinkName }: ExtendedHeaders): TarHeader {
+  const name = records.get('path') || longName || raw.name;
+  const kind = (raw.type === '0' || raw.type === '\0') && name.endsWith('/') ? 'directory' : KINDS[raw.type];
+  const isSparse = raw.type === 'S' || [...records.keys()].some((key) => key.startsWith('GNU.sparse.'));
+  if (kind === undefined || isSparse) {
+    const what = isSparse ? 'a sparse file' : `of unknown type ${JSON.stringify(raw.type)}`;
+    throw invalidArchive(`the entry ${JSON.stringify(name)} is ${what}`);
+  }
+  if (raw.deviceMajor > MAX_DEVICE_MAJOR || raw.deviceMinor > MAX_DEVICE_MINOR) {
+    throw invalidArchive(`the entry ${JSON.stringify(name)} has a device number that is too large`);
+  }
+  return {
+    name,
+    kind,
+    mode: raw.mode,
+    uid: parseId(records.get('uid'), raw.uid),
+    gid: parseId(records.get('gid'), raw.gid),
+    sizeBytes: kind === 'file' ? bodyBytes : 0,
+    modifiedAt: parseTime(records.get('mtime'), raw.modifiedAt),
+    linkName: records.get('linkpath') || longLinkName || raw.linkName,
+    deviceMajor: raw.deviceMajor,
+    deviceMinor: raw.deviceMinor,
+    xattrs: parseXattrs(records),
+  };
+}
+
+function parseXattrs(records: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  const xattrs = new Map<string, string>();
+  for (const [key, value] of records) {
+    if (key.startsWith(XATTR_PREFIX)) xattrs.set(key.slice(XATTR_PREFIX.length), value);
+  }
+  return xattrs;
+}
+
+function parseTime(record: string | undefined, fallback: number): string {
+  const text = record !== undefined && /^\d{1,11}(\.\d{1,9})?$/.test(record) ? record : String(fallback);
+  return Number(text) >= 0 && Number(text) <= MAX_MODIFIED_AT ? text : '0';
+}
+
+function parseId(record: string | undefined, fallback: number): number {
+  const id = parseUnsigned(record, fallback);
+  if (id > MAX_ID) throw invalidArchive(`the user or group ID ${id} is too large`);
+  return id;
+}
+
+function parseUnsigned(record: string | undefined, fallback: number): number {
+  if (record === undefined || record === '') return fallback;
+  const value = /^\d{1,16}$/.test(record) ? Number(record) : Number.NaN;
+  if (!Number.isSafeInteger(value)) throw invalidArchive('a pax header has an invalid number');
+  return value;
+}
+
+async function readExactly(bytes: ByteReader, length: number): Promise<Buffer> {
+  const buffer = await bytes.read(length);
+  if (buffer.length < length) throw unexpectedEof();
+  return buffer;
+}
+
+const unexpectedEof = (): RucheError => invalidArchive('unexpected EOF');
