@@ -52,6 +52,7 @@ interface UpFlags {
   readonly daemonConfig?: string;
   readonly swarm: boolean;
   readonly keepImages?: true;
+  readonly separateImages?: true;
   readonly run?: string;
   readonly attach?: true;
 }
@@ -84,6 +85,7 @@ export function registerLab(program: Command): void {
     .option('--daemon-config <file>', 'Daemon configuration file that applies to every host')
     .option('--no-swarm', 'Start the daemons without creating a swarm')
     .option('--keep-images', `Cache the lab's images in ${RETAINED_IMAGES_DIRECTORY} for reuse by later labs`)
+    .option('--separate-images', 'Give each host its own image store, as real nodes have')
     .option(
       '--run <command>',
       'Run a shell command with DOCKER_HOST set once the lab is ready; a newly created lab is removed if it fails',
@@ -177,6 +179,7 @@ async function up(flags: UpFlags): Promise<void> {
     engine,
     isSwarm: flags.swarm,
     keepsImages: flags.keepImages === true,
+    separatesImages: flags.separateImages === true,
     ...(flags.daemonConfig !== undefined && { daemonSettings: await readSettings(flags.daemonConfig) }),
   };
   const stop = new AbortController();

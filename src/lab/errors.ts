@@ -32,6 +32,10 @@ export const labError = defineErrors({
     kind: 'invalid',
     message: () => 'Docker Engines cannot share an image cache; remove either --keep-images or --engine docker',
   },
+  'lab-images-not-shared': {
+    kind: 'invalid',
+    message: () => 'only a shared image store can be kept; remove either --keep-images or --separate-images',
+  },
   'lab-setting-reserved': {
     kind: 'invalid',
     message: ({ key, flag }: { key: string; flag: string }) =>

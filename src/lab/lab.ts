@@ -46,6 +46,7 @@ export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<L
   checkSimulatedWorkers(spec);
   checkDaemonSettings(spec);
   if (spec.engine === 'docker' && spec.keepsImages === true) throw labError('lab-images-need-embedded');
+  if (spec.separatesImages === true && spec.keepsImages === true) throw labError('lab-images-not-shared');
   const existing = (await listLabs()).find(({ name }) => name === spec.name);
   if (existing === undefined) return buildLab(spec, options);
   requireNoBuilder(existing);

@@ -26,6 +26,13 @@ test('configures per-host directories and capacity, shared images and common set
   });
 });
 
+test("gives a host its own image store on request, even if the machine's daemon shares one", () => {
+  const separate = { ...lab, separatesImages: true };
+  expect(JSON.parse(hostConfiguration(separate, host, { sharedImages: '/images' }))).not.toHaveProperty('sharedImages');
+  expect(matchesSpec(lab, separate)).toBe(false);
+  expect(matchesSpec(separate, lab)).toBe(true);
+});
+
 test('stores retained images outside the lab directory', () => {
   const { sharedImages } = JSON.parse(hostConfiguration({ ...lab, keepsImages: true }, host, {}));
   expect(sharedImages).toBe('/var/cache/ruche-lab');

@@ -1,5 +1,5 @@
 import { labError } from '../errors.ts';
-import type { Host, Lab, LabSpec } from './lab.ts';
+import { type Host, type Lab, type LabSpec, sharesImages } from './lab.ts';
 import { hostNamespace, hostPaths, imagesDirectory } from './names.ts';
 
 /** A shell script that sets the hostname of its UTS namespace and then execs the remaining arguments. */
@@ -20,7 +20,7 @@ const reservedSettings: Readonly<Record<string, string>> = {
   dockerSocket: '',
   hostname: '--names',
   engine: '--engine',
-  sharedImages: '--keep-images',
+  sharedImages: '--keep-images or --separate-images',
   offerCpus: '--cpus',
   offerMemoryBytes: '--memory',
 };
@@ -41,7 +41,8 @@ export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<
     stateDirectory: state,
     runDirectory: run,
     bootIdFile,
-    ...(lab.engine === 'docker' ? docker : { sharedImages: imagesDirectory(lab) }),
+    ...(lab.engine === 'docker' && docker),
+    sharedImages: sharesImages(lab) ? imagesDirectory(lab) : undefined,
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,
   };

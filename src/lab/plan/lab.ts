@@ -27,6 +27,8 @@ export interface LabSpec {
   readonly engine?: 'embedded' | 'docker';
   /** Whether images are retained after the lab is removed. An existing lab keeps its original setting. */
   readonly keepsImages?: boolean;
+  /** Whether each host of the embedded engine has its own image store. Docker Engines always do. */
+  readonly separatesImages?: boolean;
   /** Keys of the daemon's configuration file that apply to every host. */
   readonly daemonSettings?: Readonly<Record<string, unknown>>;
 }
@@ -75,13 +77,24 @@ export function requireName(name: string): string {
   return name;
 }
 
-/** Returns whether an existing lab has the nodes, capacity, engine, swarm setting and any daemon settings of the spec. */
+/** Returns whether the hosts of a lab have one image store. */
+export function sharesImages({ engine, separatesImages }: LabSpec): boolean {
+  return engine !== 'docker' && separatesImages !== true;
+}
+
+/**
+ * Returns whether an existing lab has the nodes, capacity, engine and swarm setting of the spec. Daemon settings and separate
+ * image stores count only if the spec has them.
+ */
 export function matchesSpec(lab: Lab, spec: LabSpec): boolean {
   const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm, simulatedWorkers = 0, engine = 'embedded' }: LabSpec) =>
     JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm, simulatedWorkers, engine]);
   const { daemonSettings = lab.daemonSettings } = spec;
+  const needsSeparateImages = spec.separatesImages === true && sharesImages(lab);
   return (
-    fingerprint(lab) === fingerprint(spec) && JSON.stringify(daemonSettings) === JSON.stringify(lab.daemonSettings)
+    !needsSeparateImages &&
+    fingerprint(lab) === fingerprint(spec) &&
+    JSON.stringify(daemonSettings) === JSON.stringify(lab.daemonSettings)
   );
 }
 

@@ -37,6 +37,7 @@ test('a lab of Docker Engines runs services, survives a power failure and leaves
 test.each([
   [['--engine', 'podman'], 'embedded or docker'],
   [['--engine', 'docker', '--keep-images'], 'remove either --keep-images or --engine docker'],
+  [['--separate-images', '--keep-images'], 'remove either --keep-images or --separate-images'],
 ])('lab up rejects %j', requiresDockerd, async (flags, message) => {
   expect((await lab(['up', '--lab', name, ...flags])).stderr).toContain(message);
 });

@@ -42,7 +42,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-remote-tasks-'));
     await writeFile(join(directory, 'data'), randomBytes(8_000_000));
-    swarm = await LabSwarm.up('remote-tasks', { managers: 2, workers: 2 });
+    swarm = await LabSwarm.up('remote-tasks', { managers: 2, workers: 2 }, '--separate-images');
     await ok('docker swarm update --dispatcher-heartbeat 20s');
     await swarm.switchToDockerEngine('node4');
     await ok(`${CREATE} --name agent --mode global --tty busybox sh -c '${SCRIPT}'`);

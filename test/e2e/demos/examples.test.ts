@@ -26,6 +26,7 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
     swarm = await LabSwarm.up(
       `examples-${process.pid}`,
       { managers: 1, workers: 1 },
+      '--separate-images',
       '--daemon-config=examples/monitoring/daemon.json',
     );
   }, 600_000);
@@ -67,6 +68,7 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
     const own = await LabSwarm.up(
       `logging-${process.pid}`,
       { managers: 1, workers: 1 },
+      '--separate-images',
       '--daemon-config=examples/logging/daemon.json',
     );
     swarm = own;
