@@ -86,7 +86,7 @@ function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
   return progress(images.import(exchange.bodyStream(), options));
 }
 
-/** Handles `docker commit`. The container is paused unless the request says otherwise. */
+/** Handles `docker commit`. The container is paused unless `pause` is false. */
 export async function commit(engine: LocalEngine, images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
   const { query, signal } = exchange;
   const text = (name: string): string => query.get(name) ?? '';

@@ -57,6 +57,7 @@ describe.each([
       ['POST', '/containers/create', withHostConfig({ Binds: [`${Name}:/v`] })],
       ['POST', '/containers/create', withHostConfig({ VolumesFrom: [Name] })],
       ['POST', `/containers/${Id}/rename?name=${query}`],
+      ['POST', `/commit?container=${Id}&repo=${query}`],
       ['POST', '/volumes/create', { Name }],
       ['POST', '/networks/create', { Name }],
       ['POST', '/networks/create', { Name, Driver: 'overlay' }],

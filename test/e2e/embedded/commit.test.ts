@@ -142,7 +142,7 @@ describe('docker commit and docker diff', { ...requiresDockerd, timeout: 180_000
     });
   });
 
-  test('pause a running container only when asked, and leave a paused one paused', async () => {
+  test('pause a running container unless --pause is false, and leave a paused one paused', async () => {
     const id = await docker('run', '-d', '--network', 'none', 'busybox', 'sleep', '999');
     await Promise.all([docker('commit', id), docker('commit', id)]);
     await docker('commit', '--pause=false', id);

@@ -12,7 +12,7 @@ import type { LayerRoots } from './protocol.ts';
 const CHANGE_KINDS = { modified: 0, added: 1, deleted: 2 } as const;
 /** The list of changes is sent in pieces of about this size. */
 const CHUNK_CHARACTERS = 64 * 1024;
-/** The runtime creates these for the mounts of every container if the image lacks them. They are not the container's changes. */
+/** The runtime creates these for the mounts of every container if the image does not have them. They are not the container's changes. */
 const RUNTIME_DIRECTORIES: ReadonlySet<string> = new Set(['/dev', '/etc', '/proc', '/sys']);
 const RUNTIME_FILES: ReadonlySet<string> = new Set(['/etc/hostname', '/etc/hosts', '/etc/resolv.conf']);
 
@@ -35,7 +35,7 @@ interface Directories {
 /**
  * Compares a container's files with those of its image. Each change is reported after its parent directories.
  *
- * The writable layer only tells which files to look at. Their content and the deletions come from the mounted trees, so the kernel
+ * The writable layer only determines which files to look at. Their content and the deletions come from the mounted trees, so the kernel
  * interprets whiteouts, opaque directories, renamed directories and files of which only the metadata was copied up.
  */
 class Comparison {
