@@ -203,6 +203,8 @@ ONBUILD RUN echo §TRIGGERED > seen`,
     '--build-arg=WORD=given',
   ),
   scenario('own-command', 'FROM busybox\nCMD own\nENTRYPOINT ["echo"]'),
+  scenario('trigger-with-image', 'FROM busybox\nONBUILD COPY --from=busybox /bin/busybox /tool'),
+  scenario('copied-by-trigger', 'FROM trigger-with-image'),
   scenario('only-from', 'FROM variables'),
   scenario(
     'escape',
