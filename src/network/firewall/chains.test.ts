@@ -5,14 +5,16 @@ const chain = (table: string, name: string, overrides: object = { hook: 'forward
   chain: { family: table.split(' ')[0], table: table.split(' ')[1], name, ...overrides },
 });
 
-test('finds every foreign chain that can drop input or forwarded packets', () => {
+test('finds every foreign chain that can drop container traffic', () => {
   const nftables = [
     { metainfo: { version: '1.0.6' } },
     chain('ip filter', 'FORWARD'),
     chain('ip filter', 'DOCKER-USER', {}),
     chain('ip filter', 'INPUT', { hook: 'input', type: 'filter' }),
     chain('inet firewalld', 'filter_FORWARD'),
+    chain('ip filter', 'OUTPUT', { hook: 'output', type: 'filter' }),
     chain('ip6 filter', 'FORWARD'),
+    chain('ip6 filter', 'OUTPUT', { hook: 'output', type: 'filter' }),
     chain('inet ruche_networks', 'forward_filter'),
     chain('inet ruche-user', 'published_ipv4'),
     chain('inet ruche_doctor', 'any'),
@@ -21,6 +23,8 @@ test('finds every foreign chain that can drop input or forwarded packets', () =>
     'ip filter FORWARD',
     'ip filter INPUT',
     'inet firewalld filter_FORWARD',
+    'ip filter OUTPUT',
+    'ip6 filter FORWARD',
   ]);
 });
 
@@ -127,4 +131,14 @@ test('treats the user chain as empty until it has a rule', () => {
   expect(
     isUserChainEmpty('table inet ruche-user {\n\tchain ruche-user { # handle 1\n\t\tdrop # handle 4\n\t}\n}'),
   ).toBe(false);
+});
+
+test("accepts the node's DNS responses and probes before all other rules of an output chain", () => {
+  const chain = 'ip filter OUTPUT';
+  const output = (...texts: readonly string[]) => listed('OUTPUT', ...texts).replace('hook forward', 'hook output');
+  const rule = 'oifname "ruche.*" ip saddr 169.254.255.53 counter accept comment "ruche"';
+  const users = 'ip daddr 10.0.0.0/8 drop';
+  expect(acceptCommands(chain, output())).toEqual([`add rule ${chain} ${rule}`]);
+  expect(acceptCommands(chain, output(users))).toEqual([`insert rule ${chain} handle 2 ${rule}`]);
+  expect(acceptCommands(chain, output(rule, users))).toEqual([]);
 });

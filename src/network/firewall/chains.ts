@@ -67,23 +67,28 @@ interface ListedChain {
   };
 }
 
-/** Returns other firewalls' input and forward filter chains. Each can drop a packet that all the others accept. */
+/**
+ * Returns the filter chains of other firewalls that container traffic passes. Each can drop a packet that all the others
+ * accept. The host itself exchanges only IPv4 packets with tasks.
+ */
 export function foreignChains(json: string): readonly string[] {
-  return foreignFilterChains(['forward', 'input'], json);
+  return [
+    ...foreignFilterChains(['ip', 'inet'], ['forward', 'input', 'output'], json),
+    ...foreignFilterChains(['ip6'], ['forward'], json),
+  ];
 }
 
 /** Whether another firewall has a chain that filters the host's own input or output. */
 export function filtersHostTraffic(json: string): boolean {
-  return foreignFilterChains(['input', 'output'], json).length > 0;
+  return foreignFilterChains(['ip', 'inet'], ['input', 'output'], json).length > 0;
 }
 
-function foreignFilterChains(hooks: readonly string[], json: string): readonly string[] {
+function foreignFilterChains(families: readonly string[], hooks: readonly string[], json: string): readonly string[] {
   // The output of nft is trusted.
   const { nftables } = JSON.parse(json) as { readonly nftables: readonly ListedChain[] };
   const managed = [tableName('inet'), USER_TABLE, DOCTOR_TABLE];
   return nftables.flatMap(({ chain }) => {
-    if (chain?.type !== 'filter' || !hooks.includes(chain.hook ?? '') || !['ip', 'inet'].includes(chain.family))
-      return [];
+    if (chain?.type !== 'filter' || !hooks.includes(chain.hook ?? '') || !families.includes(chain.family)) return [];
     const table = `${chain.family} ${chain.table}`;
     return managed.includes(table) ? [] : [`${table} ${chain.name}`];
   });
@@ -113,17 +118,20 @@ export function lastJumpTarget(chain: string, listing: string): string | undefin
 
 /**
  * Returns the nft commands that make a chain accept traffic of Ruche's networks, or none if the rules are already in
- * position. The rules go after the chain's explicit rules and before its catch-all rules.
+ * position. The rules go after the chain's explicit rules and before its catch-all rules. In an output chain they go
+ * first, because a rule such as `ufw deny out to 10.0.0.0/8` is not meant for the node's responses to its own tasks.
  */
 export function acceptCommands(chain: string, listing: string, targetListing = ''): readonly string[] {
-  const matches = /^\s+type filter hook input /m.test(listing) ? DNS_MATCHES : FORWARD_MATCHES;
+  const hook = /^\s+type filter hook (input|output) /m.exec(listing)?.[1] ?? 'forward';
+  const matches = MATCHES_BY_HOOK[hook] ?? [];
   const rules = parseRules(listing);
   const [foreign, managed] = [rules.filter((rule) => !isManaged(rule)), rules.filter(isManaged)];
   const [foreignTexts, targetTexts] = [
     foreign.map(({ text }) => text),
     parseRules(targetListing).map(({ text }) => text),
   ];
-  const next = foreign[chain.startsWith(FIREWALLD_PREFIX) ? 0 : countExplicitRules(foreignTexts, targetTexts, syntax)];
+  const goesFirst = hook === 'output' || chain.startsWith(FIREWALLD_PREFIX);
+  const next = foreign[goesFirst ? 0 : countExplicitRules(foreignTexts, targetTexts, syntax)];
   const end = next === undefined ? rules.length : rules.indexOf(next);
   const inPosition = rules.slice(0, end).slice(-matches.length).filter(isManaged);
   if (managed.length === matches.length && inPosition.length === matches.length) return [];
@@ -141,9 +149,13 @@ export function removeAcceptCommands(chain: string, listing: string): readonly s
     .map(({ handle }) => `delete rule ${chain} handle ${handle}`);
 }
 
-const FORWARD_MATCHES = ['iifname', 'oifname'].map((match) => `${match} "${LINK_PREFIX}*"`);
-/** Tasks need only the host's DNS server. Ruche's own rules allow only DNS traffic to that address. */
-const DNS_MATCHES = [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`];
+const MATCHES_BY_HOOK: Readonly<Record<string, readonly string[]>> = {
+  forward: ['iifname', 'oifname'].map((match) => `${match} "${LINK_PREFIX}*"`),
+  // Tasks need only the host's DNS server. Ruche's own rules allow only DNS traffic to that address.
+  input: [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`],
+  // This address sends the peer probes and the DNS responses. The responses are untracked, so they are not `established`.
+  output: [`oifname "${LINK_PREFIX}*" ip saddr ${NAME_SERVER}`],
+};
 
 interface ListedRule {
   readonly text: string;

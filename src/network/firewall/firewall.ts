@@ -12,13 +12,18 @@ import {
   removeAcceptCommands,
   USER_CHAIN,
 } from './chains.ts';
-import { legacyAcceptCommands, legacyFiltersHostTraffic, legacyRemoveAcceptCommands } from './iptables-legacy.ts';
+import {
+  type LegacyProgram,
+  legacyAcceptCommands,
+  legacyFiltersHostTraffic,
+  legacyRemoveAcceptCommands,
+} from './iptables-legacy.ts';
 
 /** The interval at which Ruche restores rules that a firewall reload removed. A check costs 5 ms of CPU per chain. */
 const CHECK_INTERVAL_MS = 5_000;
 
-/** Lists the iptables-legacy tables, which nft cannot see. */
-const LEGACY_TABLES_PATH = '/proc/net/ip_tables_names';
+/** These files list the iptables-legacy tables, which nft cannot see. */
+const LEGACY_TABLES_PATHS = { iptables: '/proc/net/ip_tables_names', ip6tables: '/proc/net/ip6_tables_names' };
 
 export interface FirewallOptions {
   readonly run: RunWithInput;
@@ -113,16 +118,21 @@ export class Firewall {
       const target = lastJumpTarget(chain, listing);
       await this.#nft(buildCommands(chain, listing, target && (await this.#list(`chain ${target}`))));
     };
-    const updateLegacy = async () => {
-      const listing = await run(['sh', '-s'], `! grep -qs filter ${LEGACY_TABLES_PATH} || iptables-legacy -S\n`);
-      this.#recordDetection(legacyFiltersHostTraffic(listing));
-      const lines = listing === '' ? [] : buildLegacyCommands(listing);
+    const updateLegacy = async (program: LegacyProgram) => {
+      const script = `! grep -qs filter ${LEGACY_TABLES_PATHS[program]} || ${program}-legacy -S\n`;
+      const listing = await run(['sh', '-s'], script);
+      if (program === 'iptables') this.#recordDetection(legacyFiltersHostTraffic(listing));
+      const lines = listing === '' ? [] : buildLegacyCommands(listing, program);
       if (lines.length > 0)
-        await run(['iptables-legacy-restore', '--noflush'], `*filter\n${lines.join('\n')}\nCOMMIT\n`);
+        await run([`${program}-legacy-restore`, '--noflush'], `*filter\n${lines.join('\n')}\nCOMMIT\n`);
     };
     if (filtersHostTraffic(chains)) this.#recordDetection(true);
     // Some firewalls lock their tables, which must not prevent updating the other chains.
-    const changes = await Promise.allSettled([...foreignChains(chains).map(updateChain), updateLegacy()]);
+    const changes = await Promise.allSettled([
+      ...foreignChains(chains).map(updateChain),
+      updateLegacy('iptables'),
+      updateLegacy('ip6tables'),
+    ]);
     const failed = changes.find(({ status }) => status === 'rejected');
     if (failed?.status === 'rejected') throw failed.reason;
   }

@@ -59,3 +59,10 @@ test('allows DNS queries from tasks when the INPUT policy is DROP', () => {
   expect(legacyAcceptCommands(open).join()).not.toContain('INPUT');
   expect(legacyRemoveAcceptCommands(open)).toEqual([`-D INPUT ${rule}`]);
 });
+
+test('allows DNS responses first in OUTPUT, and only forwarded traffic for IPv6', () => {
+  const rule = '-s 169.254.255.53/32 -o ruche.+ -j ACCEPT';
+  const closed = listed('OUTPUT -d 10.0.0.0/8 -j DROP', ...managed);
+  expect(legacyAcceptCommands(closed)).toEqual([`-I OUTPUT 1 ${rule}`]);
+  expect(legacyAcceptCommands('-P INPUT DROP\n-P OUTPUT DROP\n', 'ip6tables')).toEqual(inserted(1));
+});
