@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readlink, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { type Clock, messageOf, RucheError, sleep } from '../../../base/index.ts';
@@ -43,6 +44,7 @@ interface ContainerListItem {
 
 /** A running container, with the namespace and interface of each of its addresses. */
 export interface SandboxedContainer extends NamedContainer {
+  readonly pid: number;
   readonly sandboxes: ReadonlyMap<string, ContainerInterface>;
 }
 
@@ -77,6 +79,8 @@ export class ContainerSandboxes {
    * ignored, because every inspect request costs the engine time.
    */
   readonly #connected = new Set<string>();
+  /** Whether all containers have been listed once. A partial report would release the addresses of the others. */
+  #isListed = false;
   /** Serializes updates so that the most recent inspect result for a container wins. */
   #queue: Promise<void> = Promise.resolve();
 
@@ -94,6 +98,7 @@ export class ContainerSandboxes {
       } catch (error) {
         if (!signal.aborted) log.debug({ error: messageOf(error) }, 'failed to watch containers on cluster networks');
       }
+      this.#enqueue(() => this.#forgetExited());
       await sleep(this.#options.clock, RETRY_MS, signal);
     }
   }
@@ -162,8 +167,19 @@ export class ContainerSandboxes {
       const id = this.#trackedContainerId(event);
       if (id === undefined) continue;
       // Removing a stopped container may leave its networks unused, so it counts as a change.
-      this.#enqueue(async () => (await this.#syncContainer(id)) || event.Action === 'destroy');
+      const sync = () => (this.#isListed ? this.#syncContainer(id) : this.#syncAll());
+      this.#enqueue(async () => (await sync()) || event.Action === 'destroy');
     }
+  }
+
+  /** Forgets the containers whose processes have exited while the engine is down and cannot report it. */
+  async #forgetExited(): Promise<boolean> {
+    const exited = [...this.#containers.values()].filter(({ pid }) => !existsSync(`/proc/${pid}`));
+    for (const { id } of exited) {
+      this.#containers.delete(id);
+      await this.#deleteNamespaceName(this.#namespaceName(id));
+    }
+    return this.#isListed && exited.length > 0;
   }
 
   /** Returns the event's container ID if it is on a tracked network. A container is connected before it starts. */
@@ -210,6 +226,7 @@ export class ContainerSandboxes {
     // Delete the namespace names of containers that exited while the event stream was disconnected.
     for (const name of await list())
       if (name.startsWith(prefix) && !activeNames.has(name)) await this.#deleteNamespaceName(name);
+    this.#isListed = true;
     return true;
   }
 
@@ -262,7 +279,7 @@ export class ContainerSandboxes {
         hasEngineResolver: true,
         ...(otherNameServers && { otherNameServers }),
       } as const;
-      this.#containers.set(id, { ...container, sandboxes: await this.#addressesIn(location, names) });
+      this.#containers.set(id, { ...container, pid, sandboxes: await this.#addressesIn(location, names) });
       return true;
     } catch (error) {
       await this.#deleteNamespaceName(name);

@@ -145,7 +145,7 @@ test('reports the upstream DNS servers of a container', async () => {
   expect(requests).toEqual([]);
 });
 
-test('releases the addresses of a missing container after one minute', async () => {
+test('releases the addresses of a container that never ran after one minute', async () => {
   await containers.takeAddress(ipv4, undefined);
   requests = [];
   containers.reconcile();
@@ -156,5 +156,19 @@ test('releases the addresses of a missing container after one minute', async () 
   await advanceSeconds(55);
   expect(requests).toEqual([]);
   await advanceSeconds(10);
+  expect(requests).toEqual([['detach', 'task2']]);
+});
+
+test.each([
+  ['has exited', []],
+  ['has restarted with another address', [running('0123456789abcdef', '10.0.1.3', 'db')]],
+])('releases the address of a container that %s at once', async (_, current) => {
+  await containers.takeAddress(ipv4, undefined);
+  records = records.map((task) => ({ ...task, Container: '0123456789ab', Names: ['db'] }));
+  requests = [];
+  containers.setRunning([running('0123456789abcdef', '10.0.1.2', 'db')]);
+  // This report arrives during the pass for the first one.
+  containers.setRunning(current);
+  await advanceSeconds(0);
   expect(requests).toEqual([['detach', 'task2']]);
 });

@@ -9,7 +9,7 @@ import type { AttachmentPort } from '../node-engine.ts';
 
 /** The managers normally announce a new address within a second. The engine's own driver timeout is 30 s. */
 const JOIN_TIMEOUT_MS = 15_000;
-/** Twice the engine's driver timeout. A container that is not running by then has exited or never started. */
+/** Twice the engine's driver timeout. A container that has not been seen running by then will never start. */
 const MISSING_TIMEOUT_MS = 60_000;
 /** Retry interval while the managers' view differs from the engine's, in milliseconds. */
 const RECONCILE_INTERVAL_MS = 5_000;
@@ -60,6 +60,8 @@ export class StandaloneContainers {
   /** Running containers by address. Undefined until the engine's first report. */
   #running: ReadonlyMap<string, NamedContainer> | undefined;
   #isReconciling = false;
+  /** Whether something has changed since the current pass began. */
+  #hasChanged = false;
   #cancelRetry: Cancel = () => undefined;
 
   constructor(options: StandaloneContainersOptions) {
@@ -111,12 +113,14 @@ export class StandaloneContainers {
 
   /** Reports running containers to the managers and releases the addresses of exited ones. Retries until done. */
   reconcile(): void {
+    this.#hasChanged = this.#isReconciling;
     if (this.#isReconciling) return;
     this.#isReconciling = true;
     this.#cancelRetry();
     void this.#reconcileOnce().then((isDone) => {
       this.#isReconciling = false;
-      if (!isDone) this.#cancelRetry = this.#options.clock.after(RECONCILE_INTERVAL_MS, () => this.reconcile());
+      if (this.#hasChanged) this.reconcile();
+      else if (!isDone) this.#cancelRetry = this.#options.clock.after(RECONCILE_INTERVAL_MS, () => this.reconcile());
     });
   }
 
@@ -195,7 +199,9 @@ export class StandaloneContainers {
     await this.#options.attachments()?.describe({ ...named, ...(nameServers !== undefined && { nameServers }) });
   }
 
-  async #detachIfMissing({ ID }: TaskInNetwork, now: Instant): Promise<void> {
+  async #detachIfMissing({ ID, Container }: TaskInNetwork, now: Instant): Promise<void> {
+    // The managers know only containers that have run. The engine allocates a new address for each run.
+    if (Container !== undefined) return await this.#detach(ID);
     const since = this.#missingSince.get(ID) ?? now;
     this.#missingSince.set(ID, since);
     if (now - since >= MISSING_TIMEOUT_MS) await this.#detach(ID);
