@@ -57,6 +57,14 @@ export function withPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
+/**
+ * Returns the address to which a manager binds. The Docker CLI sends `0.0.0.0` by default, which means all addresses. A
+ * socket on `::` accepts both families, but it is used only if needed, because a firewall may not cover IPv6.
+ */
+export function bindHost(listenHost: string, advertiseHost: string): string {
+  return listenHost === '0.0.0.0' && advertiseHost.includes(':') ? '::' : listenHost;
+}
+
 /** Lists the addresses of this host's interfaces, except for IPv6 link-local addresses. */
 export function hostInterfaces(): ReadonlyArray<{
   readonly name: string;

@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises';
-import { isIPv4 } from 'node:net';
+import { isIP, isIPv4 } from 'node:net';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatList, formatShellArgument, messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { Node } from '../model/index.ts';
+import { isLoopbackAddress, type Node } from '../model/index.ts';
 import { type Peer, verifyDataPath } from './data-path.ts';
 import { provisionError } from './errors.ts';
 import { type CheckedMachine, checkMachine, install, runningVersion, startDaemon } from './install.ts';
@@ -133,15 +133,16 @@ async function checkCandidates(
 
 /** By default, a node advertises the local address of the SSH connection, which is its private address behind a NAT. */
 async function chooseAddress(machine: Machine, advertise: string | undefined): Promise<string> {
-  if (advertise === 'public') return (await lookup(await machine.hostName(), 4)).address;
+  if (advertise === 'public') return (await lookup(await machine.hostName(), { order: 'ipv4first' })).address;
   const script =
     advertise === undefined
-      ? `echo "$1" | cut -d ' ' -f 3; ip route get 192.0.2.1 | sed -n 's/.* src //p'`
-      : `ip -4 -o address show dev ${formatShellArgument(advertise)}`;
-  const failure = 'it has no IPv4 address to advertise; choose an interface with --advertise';
-  const address = (await machine.run(script, failure))
+      ? `echo "$1" | cut -d ' ' -f 3; for to in 192.0.2.1 2001:db8::1; do ip route get $to 2> /dev/null; done | sed -n 's/.* src //p'`
+      : `ip -o address show dev ${formatShellArgument(advertise)}`;
+  const failure = 'it has no address to advertise; choose an interface with --advertise';
+  const candidates = (await machine.run(script, failure))
     .split(/[\s/]/)
-    .find((word) => isIPv4(word) && !word.startsWith('127.'));
+    .filter((word) => isIP(word) !== 0 && !isLoopbackAddress(word) && !word.startsWith('fe80:'));
+  const address = candidates.find(isIPv4) ?? candidates[0];
   if (address === undefined) throw machine.error(failure);
   return address;
 }

@@ -4,6 +4,7 @@ import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
+import { bindHost } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
@@ -181,14 +182,14 @@ function startThread(
 ): Promise<RaftThread> {
   const { member, directory, identity, peers, managers, bootstrap, onForbidden } = options;
   const { dataKey, olderDataKeys = [] } = identity.keys;
-  const { nodeId, forceNewCluster = false, listenHost: host, listenPort: port } = member;
+  const { nodeId, forceNewCluster = false, listenHost, advertiseHost, listenPort: port } = member;
   return RaftThread.start({
     nodeId,
     clusterId: identity.certificateInfo.clusterId,
     shouldBootstrap: bootstrap !== undefined,
     forceNewCluster,
     epoch: member.epoch,
-    listen: { host, port },
+    listen: { host: bindHost(listenHost, advertiseHost), port },
     logDirectory: directory.logDirectory,
     dataKey,
     olderDataKeys,

@@ -1,4 +1,5 @@
 import { isIP, isIPv4 } from 'node:net';
+import { unicastAddress } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import type { HostPort, NodeAddresses, SwarmControl } from '../../ports.ts';
 
@@ -115,9 +116,9 @@ function splitHostPort(text: string): { readonly host: string; readonly port?: s
   return colon < 0 ? { host: text } : { host: text.slice(0, colon), port: text.slice(colon + 1) };
 }
 
-/** Returns an IP address unchanged. For an interface name, returns the interface's address, preferring IPv4. */
+/** Returns an IP address in the form in which the kernel lists it. For an interface name, returns the interface's address, preferring IPv4. */
 function resolveHost(host: string, interfaces: Interfaces): string | undefined {
-  if (isIP(host) !== 0) return host;
+  if (isIP(host) !== 0) return unicastAddress(host) ?? host;
   const matching = interfaces.filter((entry) => entry.name === host);
   return (matching.find((entry) => isIPv4(entry.address)) ?? matching[0])?.address;
 }
