@@ -30,6 +30,8 @@ export interface TaskSandbox {
   readonly addresses?: readonly string[];
   /** The address at which the task reaches its node. Omitted if the engine knows it. */
   readonly hostAddress?: string;
+  /** Whether the node has added a link through which the task reaches the DNS server. */
+  readonly hasGatewayBridge?: boolean;
   /** The networks that the task is attached to, as the engine should report them. */
   readonly networks?: readonly JoinedNetwork[];
   /**

@@ -131,6 +131,7 @@ export {
   formatPrefix,
   hasNameServerInSubnets,
   isCidr,
+  isHostLocalAddress,
   isLoopbackAddress,
   overlaps,
   type Prefix,

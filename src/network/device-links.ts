@@ -18,9 +18,12 @@ export interface DeviceLinkRequest {
   readonly network: NetworkId;
   readonly driver: string;
   readonly settings: NetworkSettings;
-  /** Whether the task's default route uses this network. */
-  readonly hasDefaultRoute: boolean;
+  /** What the task sends through the network's router: all external traffic, only replies, or nothing. */
+  readonly routing: 'default' | 'replies' | 'none';
 }
+
+/** The routing table of a link is this number plus its index. It is far from the tables that VPN clients use. */
+const FIRST_TABLE = 7_200;
 
 /**
  * Creates macvlan and ipvlan links for tasks and allocates their addresses on this node. The kernel is the only record
@@ -43,7 +46,7 @@ export class DeviceLinks {
   }
 
   async #connect(request: DeviceLinkRequest): Promise<void> {
-    const { namespace, network, driver, settings, hasDefaultRoute } = request;
+    const { namespace, network, driver, settings, routing } = request;
     const name = `eth${request.interface}`;
     const options = deviceOptions(driver, settings);
     const inUse = await this.#addressesInUse();
@@ -56,8 +59,11 @@ export class DeviceLinks {
       this.#lastAllocated.set(key, stripPrefixLength(address));
       return address;
     });
-    const gateways = hasDefaultRoute ? pools.map(gatewayOf) : [];
-    await this.#options.kernel.apply(deviceLinkStages({ namespace, name, driver, ...options, addresses, gateways }));
+    const routes = {
+      gateways: routing === 'none' ? [] : pools.map(gatewayOf),
+      ...(routing === 'replies' && { table: FIRST_TABLE + request.interface }),
+    };
+    await this.#options.kernel.apply(deviceLinkStages({ namespace, name, driver, ...options, addresses, ...routes }));
   }
 
   /** Lists the addresses of all tasks of this daemon. Runs `ip` once per task, which takes about 1 ms. */

@@ -8,12 +8,12 @@
  */
 
 export { DeviceLinks } from './device-links.ts';
-export { hostNameServers } from './dns/resolv-conf.ts';
+export { hasOnlyLocalNameServers, hostNameServers } from './dns/resolv-conf.ts';
 export { networkError } from './errors.ts';
 export { Firewall } from './firewall/firewall.ts';
 export { followProcess } from './kernel/follow.ts';
 export { HostLock } from './kernel/host-lock.ts';
-export { hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
+export { externalLinks, hostRanges, mtuAt, privateAddressFor } from './kernel/host-network.ts';
 export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
 export { NetworkNamespaces } from './kernel/namespaces.ts';
 export { MAX_RANGES } from './kernel/ranges.ts';
@@ -25,6 +25,7 @@ export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks, type NodeNetworksOptions } from './node-networks.ts';
 export { probeAddress } from './peers/probe.ts';
 export { type AddressPool, isAddressPool } from './plan/address-pools.ts';
+export { hasGatewayBridge } from './plan/bridges.ts';
 export type { ContainerInterface } from './plan/build-desired-state.ts';
 export { flushStaleConnections } from './plan/conntrack.ts';
 export { recoverDefaultBridgeAddresses } from './plan/default-bridge.ts';
@@ -45,7 +46,7 @@ export { isOwnNamespace, LINK_PREFIX, sandboxName, stripPrefixLength, subnetCont
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';
-export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace } from './plan/wireguard.ts';
+export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace, VXLAN6_OVERHEAD } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';
 export { canEncrypt, TunnelKeys } from './wireguard/keys.ts';

@@ -95,6 +95,8 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
     release: () => undefined,
     restoreForwarding: noop,
     isolatedLinks: [],
+    isolatedIpv6Links: [],
+    recordIpv6Forwarding: noop,
     ownsForwarding: false,
   };
   const watch = {
@@ -107,7 +109,17 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
   const recoveredPorts = new Map<TaskId, readonly PortConfig[]>();
   const loadAllocations = async () => ({ defaultBridgeAddresses: new Map(), hostPorts: new Map(), recoveredPorts });
   const tunnelKeys = { rotate: async () => tunnels, advertise: () => undefined };
-  const fakes = { namespaces, kernel, hostLock, watch, firewall, netd, hostRoutes: () => [], probe: async () => true };
+  const fakes = {
+    namespaces,
+    kernel,
+    hostLock,
+    watch,
+    firewall,
+    netd,
+    hostRoutes: () => [],
+    externalLinks: () => [],
+    probe: async () => true,
+  };
   const options = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, isNftMissing };
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
   const setRecords = (...records: readonly EndpointRecord[]) =>

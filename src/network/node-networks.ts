@@ -197,7 +197,7 @@ export class NodeNetworks {
    * Creates the veth pair for the task with this address, for an engine that creates container namespaces itself.
    * `device` names the task's end.
    */
-  async createEngineLink(address: string, device: string): Promise<Pick<EngineLink, 'gateway' | 'routes'>> {
+  async createEngineLink(address: string, device: string): Promise<Omit<EngineLink, 'stages'>> {
     const link = engineLink(this.#state.desired(), address, device);
     if (link === undefined) throw networkError('task-address-unknown', { address });
     await this.#options.kernel.apply(link.stages);

@@ -17,7 +17,7 @@ import { PeerMonitor, type PeerMonitorOptions } from './peers/monitor.ts';
 import { PendingJoins } from './pending-joins.ts';
 import { localTunnelKeys, taskNamespace } from './plan/build-desired-state.ts';
 import { flushStaleConnections } from './plan/conntrack.ts';
-import { type DesiredNetworks, hasLinks, hasNetworks } from './plan/desired-state.ts';
+import { type DesiredNetworks, hasExternalIpv6, hasLinks, hasNetworks } from './plan/desired-state.ts';
 import { probePaths } from './plan/peer-probes.ts';
 import { planNode, watchedPlan } from './plan/plan.ts';
 import { isEncrypted } from './plan/wireguard.ts';
@@ -49,10 +49,19 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   /** Keeps other daemons out of the host's namespace, and restores its settings when this node leaves. */
   readonly hostLock: Pick<
     HostLock,
-    'acquire' | 'tryAcquire' | 'release' | 'restoreForwarding' | 'isolatedLinks' | 'ownsForwarding'
+    | 'acquire'
+    | 'tryAcquire'
+    | 'release'
+    | 'restoreForwarding'
+    | 'isolatedLinks'
+    | 'isolatedIpv6Links'
+    | 'recordIpv6Forwarding'
+    | 'ownsForwarding'
   >;
   /** The CIDR ranges that the host currently has routes to. */
   readonly hostRoutes: () => readonly string[];
+  /** The host's links that currently have a default route or the data path address. */
+  readonly externalLinks: (dataPathAddress: string) => readonly string[];
   /** Detects changes that other processes make. */
   readonly watch: Pick<KernelWatch, 'expect' | 'resume' | 'close' | 'namespaces'>;
   readonly netd: Pick<NetdSupervisor, 'mayBeRunning' | 'configure' | 'bindPorts' | 'stop' | 'close'>;
@@ -305,10 +314,16 @@ export class NetworkReconciler {
   }
 
   async #apply(desired: DesiredNetworks): Promise<void> {
-    const { firewall, hasTproxy, kernel, isNftMissing, hostRoutes, watch } = this.#options;
+    const { externalLinks, firewall, hasTproxy, hostLock, kernel, isNftMissing, hostRoutes, watch } = this.#options;
     const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
     const isTproxyMissing = servesIngress && !(await hasTproxy());
-    const host = { isolatedLinks: this.#isolatedLinks, hasFirewall: firewall.isPresent, isTproxyMissing };
+    if (desired.networks.some(hasExternalIpv6)) await hostLock.recordIpv6Forwarding();
+    const host = {
+      ...this.#isolation,
+      externalLinks: externalLinks(desired.dataPath.address),
+      hasFirewall: firewall.isPresent,
+      isTproxyMissing,
+    };
     const onHost = { ...desired, ...host, hostRoutes: desired.networks.length === 0 ? [] : hostRoutes() };
     const plan = isNftMissing ? planWithoutNft(desired) : planNode(onHost);
     if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
@@ -321,15 +336,18 @@ export class NetworkReconciler {
 
   /** Rules are needed even without networks for as long as IP forwarding is enabled on Ruche's behalf. */
   #needsRules(desired: DesiredNetworks): boolean {
-    return hasNetworks(desired) || this.#isolatedLinks.length > 0;
+    const { isolatedLinks, isolatedIpv6Links } = this.#isolation;
+    return hasNetworks(desired) || isolatedLinks.length + isolatedIpv6Links.length > 0;
   }
 
   get #isRestoringHost(): boolean {
     return this.#isLeaving && this.#state.local.bridges.length === 0;
   }
 
-  get #isolatedLinks(): readonly string[] {
-    return this.#isRestoringHost ? [] : this.#options.hostLock.isolatedLinks;
+  get #isolation(): Pick<HostLock, 'isolatedLinks' | 'isolatedIpv6Links'> {
+    if (this.#isRestoringHost) return { isolatedLinks: [], isolatedIpv6Links: [] };
+    const { isolatedLinks, isolatedIpv6Links } = this.#options.hostLock;
+    return { isolatedLinks, isolatedIpv6Links };
   }
 
   #rejectEncryptedJoins({ networks }: DesiredNetworks, reason: unknown): void {

@@ -25,8 +25,28 @@ export async function isListeningOn(port: number): Promise<boolean> {
   return targets.some((target) => target !== undefined && sockets.has(target));
 }
 
-/** Returns the IPv4 routes of the main table, with destinations such as `10.0.0.0/24`. */
-export async function readRoutes(): Promise<Array<{ readonly device: string; readonly cidr: string }>> {
+interface HostRoute {
+  readonly device: string;
+  /** The destination, such as `10.0.0.0/24`. */
+  readonly cidr: string;
+}
+
+/** Returns the IPv4 routes of the main table, and the IPv6 routes except for default routes. */
+export async function readRoutes(): Promise<HostRoute[]> {
+  return [...(await readIpv4Routes()), ...(await readIpv6Routes())];
+}
+
+async function readIpv6Routes(): Promise<HostRoute[]> {
+  const text = (await readIfExists('/proc/self/net/ipv6_route')) ?? '';
+  return [...text.matchAll(/^([\da-f]{32}) (?!00)([\da-f]{2}) .* (\S+)$/gm)].map(
+    ([, hex = '', length = '', device = '']) => ({
+      device,
+      cidr: `${hex.replace(/.{4}(?!$)/g, '$&:')}/${Number.parseInt(length, 16)}`,
+    }),
+  );
+}
+
+async function readIpv4Routes(): Promise<HostRoute[]> {
   const [, ...lines] = (await readFile('/proc/self/net/route', 'utf8')).trim().split('\n');
   return lines.map((line) => {
     const columns = line.split('\t');

@@ -246,7 +246,8 @@ export class StepRunner {
     const addresses = [...(task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses), ...nodeAddresses];
     // A task that is only on the default bridge queries its custom name servers directly.
     const isDefaultBridgeOnly = sandbox?.linked !== undefined && HostConfig.Dns === undefined;
-    if (dns === undefined || !(addresses.length > 0 || isDefaultBridgeOnly)) return create;
+    const usesNodeDns = addresses.length > 0 || isDefaultBridgeOnly || sandbox?.hasGatewayBridge === true;
+    if (dns === undefined || !usesNodeDns) return create;
     return { ...create, HostConfig: withServiceDiscovery(HostConfig, addresses, dns.address, dns.mode) };
   }
 

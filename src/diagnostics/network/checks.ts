@@ -1,7 +1,6 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
-import { connect } from 'node:net';
+import { connect, isIPv4 } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { DEFAULT_DATA_PATH_PORT } from '../../model/index.ts';
 import { followProcess, NAME_SERVER, tableName } from '../../network/index.ts';
@@ -9,6 +8,7 @@ import type { Finding } from '../findings.ts';
 import { inspectNetworks, type ObservedNetwork, type Run, runOnHost } from './inspect.ts';
 import { respondsToDns, respondsToPing, respondsToTcp } from './probes.ts';
 import { FIREWALLD_TABLE, type KnownFirewall, openPortCommand, parseFirewalls } from './remediation.ts';
+import { checkSysctls } from './sysctls.ts';
 import { disableTracingScript, enableTracingScript, findBlockingRules } from './trace.ts';
 
 /** Limits the number of peers to probe, because a node in a large cluster has hundreds. */
@@ -34,16 +34,17 @@ export async function checkNetworks(run: Run = runOnHost): Promise<readonly Find
       { name: 'networks', state: 'note', detail: 'nothing to check; no task on this node is attached to a network' },
     ];
   const nodes = [...new Set(networks.flatMap(({ peers }) => [...peers.keys()]))].slice(0, MAX_NODES);
-  const [rules, forwarding] = [await checkRules(run), await checkForwarding()];
+  const dataPathAddress = networks.find(({ localAddress }) => localAddress !== undefined)?.localAddress ?? '';
+  const [rules, sysctls] = [await checkRules(run), await checkSysctls(run, dataPathAddress)];
   const port = networks.find((network) => network.port > 0)?.port ?? DEFAULT_DATA_PATH_PORT;
   const firewalls = await detectFirewalls(run);
   const probeFindings = await withTracing(run, port, firewalls, async () => [
     ...(await Promise.all(nodes.map((node) => checkPeer(run, node, networks, firewalls)))),
-    await checkOutbound(run, first, nodes),
+    await checkOutbound(run, first, nodes.filter(isIPv4)),
     ...(await checkDns(first)),
     ...(await checkPublishedPorts(run)),
   ]);
-  return [ok('networks', `${networks.length} on this node`), rules, forwarding, ...probeFindings];
+  return [ok('networks', `${networks.length} on this node`), rules, ...sysctls, ...probeFindings];
 }
 
 async function detectFirewalls(run: Run): Promise<readonly KnownFirewall[]> {
@@ -111,12 +112,6 @@ async function checkRules(run: Run): Promise<Finding> {
   );
 }
 
-async function checkForwarding(): Promise<Finding> {
-  const isOn = (await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8')).trim() === '1';
-  if (isOn) return ok('forwarding', 'net.ipv4.ip_forward = 1');
-  return failed('forwarding', 'IP forwarding is disabled on this host', 'sysctl -w net.ipv4.ip_forward=1');
-}
-
 /** Probes a peer node directly, through the shared overlay networks, and with packets of the maximum size. */
 async function checkPeer(
   run: Run,
@@ -125,7 +120,6 @@ async function checkPeer(
   firewalls: readonly KnownFirewall[],
 ): Promise<Finding> {
   const name = `node ${node}`;
-  if (node.includes(':')) return { name, state: 'note', detail: 'not checked: IPv6 node addresses cannot be probed' };
   const shared = networks.filter(({ peers }) => peers.has(node));
   const targets = shared.flatMap(({ sandbox: namespace, peers }) =>
     (peers.get(node) ?? []).slice(0, MAX_ADDRESSES).map((address) => ({ namespace, address })),
@@ -181,7 +175,7 @@ async function checkOutbound(run: Run, { tasks }: ObservedNetwork, nodes: readon
     return {
       name,
       state: 'note',
-      detail: 'not checked: requires a task with a default route and another reachable node',
+      detail: 'not checked: requires a task with a default route and another node that is reachable over IPv4',
     };
   // This probe exists only for the trace, because ufw accepts ICMP echo before all of its rules. The peer does not need
   // to respond.

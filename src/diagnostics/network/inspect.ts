@@ -1,4 +1,4 @@
-import { LINK_PREFIX, TUNNEL_OVERHEAD, tunnelNamespace } from '../../network/index.ts';
+import { LINK_PREFIX, TUNNEL_OVERHEAD, tunnelNamespace, VXLAN6_OVERHEAD } from '../../network/index.ts';
 import { execOutput } from '../../os/index.ts';
 
 /** Runs a program in this process's network namespace and returns its output. Rejects if the program fails. */
@@ -13,6 +13,8 @@ export interface ObservedNetwork {
   readonly maxPacketBytes: number;
   /** The UDP port of the data path. */
   readonly port: number;
+  /** This node's data path address. It is unknown for bridges and encrypted networks. */
+  readonly localAddress: string | undefined;
   /** The remote addresses in the network, grouped by the address of their node. */
   readonly peers: ReadonlyMap<string, readonly string[]>;
   readonly tasks: readonly string[];
@@ -86,9 +88,11 @@ export async function inspectNetworks(run: Run): Promise<readonly ObservedNetwor
           ? await tunnelEndpoints(run, tunnelNamespace(owner))
           : undefined;
       const nodeOf = (dst: string) => tunnels?.get(dst)?.node ?? dst;
+      const vxlanOverhead = local6 === undefined ? VXLAN_OVERHEAD_BYTES : VXLAN6_OVERHEAD;
       return {
         sandbox,
-        maxPacketBytes: (device?.mtu ?? 0) + (tunnels === undefined ? VXLAN_OVERHEAD_BYTES : TUNNEL_OVERHEAD),
+        localAddress: local ?? local6,
+        maxPacketBytes: (device?.mtu ?? 0) + (tunnels === undefined ? vxlanOverhead : TUNNEL_OVERHEAD),
         port: tunnels?.values().next().value?.port ?? port,
         peers: new Map(
           [...Map.groupBy(remoteAddresses, ({ dst }) => nodeOf(dst))].map(([node, entries]) => [

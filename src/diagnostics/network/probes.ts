@@ -3,6 +3,11 @@ import { exec, spawn } from '../../os/index.ts';
 /** A peer in the same data center replies within 1 ms, and one on another continent within 300 ms. */
 const TIMEOUT_MS = 1_000;
 const IP_HEADER_BYTES = 20;
+const IPV6_HEADER_BYTES = 40;
+const ICMPV6_ECHO_REQUEST = 128;
+const ICMPV6_ECHO_REPLY = 129;
+/** socat has no name for the option IPV6_DONTFRAG, which is number 62 at level 41. */
+const IPV6_DONT_FRAGMENT = 'setsockopt-int=41:62:1';
 
 export interface ProbeTarget {
   /** The network namespace to probe from. Defaults to the namespace of this process. */
@@ -12,6 +17,13 @@ export interface ProbeTarget {
 
 /** Reports whether a host replies to an ICMP echo request of the given IP packet size, with fragmentation disabled. */
 export async function respondsToPing({ namespace, address }: ProbeTarget, bytes = 64): Promise<boolean> {
+  if (address.includes(':')) {
+    // The kernel computes the checksum. The socket also receives the peer's neighbor discovery messages.
+    const request = Buffer.alloc(bytes - IPV6_HEADER_BYTES).fill(ICMPV6_ECHO_REQUEST, 0, 1);
+    const isReply = (received: Buffer) => received.includes(Buffer.of(ICMPV6_ECHO_REPLY, 0));
+    const socket = `IP6-SENDTO:[${address}]:58,${IPV6_DONT_FRAGMENT}`;
+    return (await sendAndReceive(namespace, socket, request, isReply)) !== undefined;
+  }
   const reply = await sendAndReceive(
     namespace,
     `IP4-SENDTO:${address}:1,mtudiscover=2`,
@@ -46,12 +58,18 @@ function nsenterPrefix(namespace: string | undefined): readonly string[] {
 }
 
 /** Sends a message with socat and returns the first reply, or `undefined` on timeout. */
-function sendAndReceive(namespace: string | undefined, socket: string, message: Buffer): Promise<Buffer | undefined> {
+function sendAndReceive(
+  namespace: string | undefined,
+  socket: string,
+  message: Buffer,
+  isReply: (received: Buffer) => boolean = () => true,
+): Promise<Buffer | undefined> {
   const [program = '', ...args] = [...nsenterPrefix(namespace), 'socat', '-b65536', '-', socket];
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'ignore'] });
     const timer = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
-    child.stdout.once('data', (reply: Buffer) => {
+    child.stdout.on('data', (reply: Buffer) => {
+      if (!isReply(reply)) return;
       resolve(reply);
       child.kill('SIGKILL');
     });

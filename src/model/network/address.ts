@@ -134,3 +134,8 @@ export function upstreamNameServers(
   if (hasNameServerInSubnets(nameServers, subnets) || (ownsRoutes && nameServers.length > 0)) return [];
   return nameServers.length === 0 ? undefined : nameServers.filter((address) => !isLoopbackAddress(address));
 }
+
+/** Whether an address works only in the host's network namespace: loopback, or one with a zone, as in `fe80::1%eth0`. */
+export function isHostLocalAddress(address: string): boolean {
+  return isLoopbackAddress(address) || address.includes('%');
+}

@@ -8,7 +8,7 @@ test('returns the servers that the file currently lists, including loopback addr
   const directory = await mkdtemp(join(tmpdir(), 'ruche-resolv-'));
   const file = join(directory, 'resolv.conf');
   const addresses = async () => (await hostNameServers(file)).map(({ address }) => address);
-  expect(await addresses()).toEqual([]);
+  expect(await addresses()).toEqual(['127.0.0.1']);
   await writeFile(file, '# nameserver 192.0.2.9\nsearch example.org\nnameserver 127.0.0.53\n');
   expect(await addresses()).toEqual(['127.0.0.53']);
   await writeFile(file, [1, 2, 3, 4].map((index) => ` nameserver\t2001:db8::${index} # ours\n`).join(''));

@@ -31,8 +31,7 @@ function setUp(plan: NodePlan) {
   const clock = new ManualClock();
   const files = new Map<string, { value: string }>();
   for (const [namespace, items] of plan)
-    for (const { name, value, kernelDefault } of sysctlItems(items))
-      if (kernelDefault === undefined) files.set(`${namespace} ${name}`, { value });
+    for (const { name, value } of sysctlItems(items)) files.set(`${namespace} ${name}`, { value });
   const kernel = { open: 0, processes: 0, hasBridges: true, tunnels: async () => `4790 ${peer('y')}${peer('x')}\n` };
   const reports: (readonly string[])[] = [];
   const warnings: unknown[] = [];
@@ -87,6 +86,16 @@ test.each([
   write(path, value);
   clock.advance(1_000);
   expect(reports).toEqual([[namespace]]);
+});
+
+test("reports a replaced kernel default that returns, but not an administrator's own value", async () => {
+  const { reports, advanceSeconds, write } = setUp(plain);
+  write(' ipv4/neigh/default/gc_thresh3', '4096');
+  await advanceSeconds(3);
+  expect(reports).toEqual([]);
+  write(' ipv4/neigh/default/gc_thresh3', '1024');
+  await advanceSeconds(1);
+  expect(reports).toEqual([['']]);
 });
 
 test('reports a sysctl that changed before the first read', async () => {

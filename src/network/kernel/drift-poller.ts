@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
-import type { Item } from '../plan/items.ts';
+import type { Item, Sysctl } from '../plan/items.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { commandLine, type RunWithInput } from './kernel.ts';
 import { sysctlItems, tunnelLinks, tunnelsMatchPlan, tunnelsScript } from './read-state.ts';
@@ -21,8 +21,8 @@ export interface DriftPollerOptions {
 
 /** The state that each poll reads. */
 interface Watched {
-  /** The planned sysctl values, by namespace and name. */
-  readonly sysctls: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  /** The planned sysctls, by namespace and name. */
+  readonly sysctls: ReadonlyMap<string, ReadonlyMap<string, Sysctl>>;
   /** The plans of the namespaces that have tunnels. */
   readonly tunnels: NodePlan;
 }
@@ -104,7 +104,7 @@ export class DriftPoller {
       if (sysctl === undefined) return false;
       try {
         const value = sysctl.read();
-        if (value === sysctls.get(namespace)?.get(name)) return false;
+        if (value !== undefined && satisfies(value, sysctls.get(namespace)?.get(name))) return false;
         if (value !== undefined) drifted.add(namespace);
         return true;
       } catch (error) {
@@ -178,12 +178,14 @@ export class DriftPoller {
   }
 }
 
+/** A setting that replaces a kernel default is satisfied by every other value. */
+function satisfies(value: string, planned: Sysctl | undefined): boolean {
+  return planned?.kernelDefault === undefined ? value === planned?.value : value !== planned.kernelDefault;
+}
+
 function watchedState(plan: NodePlan): Watched {
   const sysctls = [...plan].flatMap(([namespace, items]) => {
-    // A replaced kernel default needs no polling, because other values are left alone.
-    const values = sysctlItems(items)
-      .filter(({ kernelDefault }) => kernelDefault === undefined)
-      .map(({ name, value }) => [name, value] as const);
+    const values = sysctlItems(items).map((sysctl) => [sysctl.name, sysctl] as const);
     return values.length === 0 ? [] : [[namespace, new Map(values)] as const];
   });
   return {

@@ -24,8 +24,8 @@ export function expectedChanges(item: Item): readonly KernelChange[] {
     case 'address':
       return [{ subject: `address ${item.address}`, state: '' }];
     case 'route':
-      if (item.isInitial || item.table !== undefined) return [];
-      return [{ subject: `route ${item.to}`, state: item.via ?? '' }];
+      if (item.isInitial || item.isFallback || item.table !== undefined) return [];
+      return [{ subject: routeSubject(item.to, item.via), state: item.via ?? '' }];
     case 'neighbor':
       return [{ subject: `neighbor ${item.address}`, state: item.mac }];
     case 'forwarding':
@@ -42,6 +42,11 @@ export function expectedChanges(item: Item): readonly KernelChange[] {
 }
 
 const FORWARDING = 'setting ip_forward';
+
+/** `ip` prints the default routes of both families as `default`, so only the gateway tells them apart. */
+function routeSubject(to: string, via = ''): string {
+  return to === 'default' && via.includes(':') ? 'route ::/0' : `route ${to}`;
+}
 
 function linkState(mtu: number, master: string | undefined, isUp: boolean): string {
   return `mtu ${mtu} master ${master ?? 'none'} ${isUp ? 'up' : 'down'}`;
@@ -73,7 +78,7 @@ const LINES: ReadonlyArray<readonly [RegExp, (groups: MatchGroups) => KernelChan
   [/^(?<address>\S+) dev \S+ (lladdr \S+ )?[A-Z]+ *$/, ({ address }) => ({ subject: `neighbor ${address}` })],
   [
     /^(?<to>default|[\da-f][\da-f:./]*)( via (?<via>\S+))? dev \S+(?!.* table )/,
-    ({ to, via = '' }) => ({ subject: `route ${to}`, state: via }),
+    ({ to = '', via = '' }) => ({ subject: routeSubject(to, via), state: via }),
   ],
 ];
 

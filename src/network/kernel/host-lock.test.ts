@@ -19,6 +19,7 @@ async function setUp(forwarding: '0' | '1', output = '') {
       lockPath: directory,
       owner,
       forwardingPath,
+      ipv6SettingsPath: join(directory, 'ipv6'),
       markerPath: join(directory, 'note'),
       run: async () => output,
     });
@@ -76,4 +77,27 @@ test('does not acquire the lock while the marker file cannot be written', async 
   expect([await lock.tryAcquire(), lock.ownsForwarding]).toEqual([true, true]);
   await lock.restoreForwarding();
   lock.release();
+});
+
+test.each([
+  ['0', ['eth0']],
+  ['1', []],
+])('with IPv6 forwarding initially %s, isolates %j and restores the setting after a restart', async (before, links) => {
+  const { createLock } = await setUp('1');
+  for (const name of ['all', 'default', 'lo', 'eth0', 'ruche.demo'])
+    await mkdir(join(directory, 'ipv6', name), { recursive: true });
+  const sysctl = join(directory, 'ipv6/all/forwarding');
+  await writeFile(sysctl, before);
+  const lock = createLock();
+  await lock.acquire();
+  await lock.recordIpv6Forwarding();
+  await writeFile(sysctl, '1');
+  lock.release();
+  const next = createLock();
+  await next.acquire();
+  await next.recordIpv6Forwarding();
+  expect([next.isolatedLinks, next.isolatedIpv6Links]).toEqual([[], links]);
+  await next.restoreForwarding();
+  next.release();
+  expect([await readFile(sysctl, 'latin1'), next.ownsForwarding]).toEqual([before, false]);
 });

@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NodeRange } from '../../model/index.ts';
 import { ifExists } from '../../os/index.ts';
-import { findPrivateAddress, type HostNetwork, parseRanges } from './ranges.ts';
+import { findExternalLinks, findPrivateAddress, type HostNetwork, parseRanges } from './ranges.ts';
 
 /**
  * The limit for reading a routing table, enough for a few thousand routes. Larger tables belong to internet routers,
@@ -18,6 +18,11 @@ export function hostRanges(): readonly NodeRange[] {
 /** Returns the host's address that NAT maps to an advertised IPv4 address, or `undefined` if the host has that one. */
 export function privateAddressFor(advertised: string): string | undefined {
   return findPrivateAddress(advertised, readHostNetwork());
+}
+
+/** Returns the host's links that have an IPv4 default route or the given address. */
+export function externalLinks(dataPathAddress: string): readonly string[] {
+  return findExternalLinks(dataPathAddress, readHostNetwork());
 }
 
 function readHostNetwork(): HostNetwork {

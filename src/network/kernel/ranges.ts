@@ -73,6 +73,28 @@ export function findPrivateAddress(advertised: string, { addresses, routes4 }: H
   return addresses.find(({ name, address }) => name === best?.name && isIpv4(address))?.address;
 }
 
+/**
+ * Returns the links through which container traffic leaves the host: those with an IPv4 default route, and the one with
+ * the data path address. Names that are unsafe to pass to a shell are omitted.
+ */
+export function findExternalLinks(dataPathAddress: string, { addresses, routes4 }: HostNetwork): readonly string[] {
+  const withDefaultRoute = lines(routes4).flatMap((line) => {
+    const [name = '', destination = '', , , , , , mask = ''] = line.split(/\s+/);
+    const prefix = prefix4(destination, mask);
+    return prefix !== undefined && prefix.length < MIN_PREFIX_LENGTH ? name : [];
+  });
+  // An address can have a label, such as `eth0:1`.
+  const withAddress = addresses.flatMap(({ name, address }) =>
+    address === dataPathAddress ? name.replace(/:.*/, '') : [],
+  );
+  return [...new Set([...withDefaultRoute, ...withAddress])].filter(isHostLink).sort();
+}
+
+/** Whether a link belongs to the host instead of Ruche, is not loopback, and has a name that is safe in nft and a shell. */
+export function isHostLink(name: string): boolean {
+  return !isLoopbackOrManaged(name) && /^[\w.@-]+$/.test(name);
+}
+
 function lines(text: string): readonly string[] {
   return text.split('\n').filter((line) => line !== '');
 }

@@ -1,5 +1,6 @@
 import {
   deviceOf,
+  FALLBACK_METRIC,
   type Item,
   keyOf,
   type Link,
@@ -85,6 +86,7 @@ interface RouteLine {
   readonly gateway?: string;
   readonly dev?: string;
   readonly protocol?: string;
+  readonly metric?: number;
 }
 interface NeighborLine {
   readonly dst: string;
@@ -225,9 +227,10 @@ function parseAddresses({ ifname: device, addr_info }: LinkLine): readonly Item[
     .map(({ local, prefixlen }) => ({ kind: 'address', device, address: `${local}/${prefixlen}` }));
 }
 
-function parseRoute({ dst, gateway: via, dev: device, protocol }: RouteLine, family: 4 | 6): readonly Route[] {
+function parseRoute({ dst, gateway: via, dev: device, protocol, metric }: RouteLine, family: 4 | 6): readonly Route[] {
   if (protocol === 'kernel' || device === undefined) return [];
-  return [{ kind: 'route', family, to: dst, ...(via !== undefined && { via }), device }];
+  const route: Route = { kind: 'route', family, to: dst, ...(via !== undefined && { via }), device };
+  return [metric === FALLBACK_METRIC ? { ...route, isFallback: true } : route];
 }
 
 function parseNeighbor({ dst: address, dev: device, lladdr: mac }: NeighborLine): readonly Item[] {

@@ -70,7 +70,7 @@ async function withProcess(follow: Follow, command: readonly string[], use: (pid
   }
 }
 
-/** Planned values are single digits, so the first bytes are enough to detect a difference. */
+/** Planned values are small numbers, so the first bytes are enough to detect a difference. */
 const readBuffer = Buffer.alloc(16);
 
 function sysctlFromDescriptor(descriptor: number): OpenSysctl {

@@ -13,6 +13,7 @@ import {
 import { nodeError } from '../../node/index.ts';
 import { type BridgeLeases, displacedTasks, withBridges } from './bridges.ts';
 import { buildDesiredState } from './build-desired-state.ts';
+import { textOf } from './items.ts';
 import { planNode } from './plan.ts';
 
 const nodeId = 'here' as NodeId;
@@ -30,13 +31,19 @@ function task(id: string, networkId: string, NodeID = nodeId): EndpointRecord {
   return { Kind: 'task', Network: networkId as NetworkId, ID: id as TaskId, NodeID, ...defaults };
 }
 
-function bridged(managerRecords: readonly EndpointRecord[], before: BridgeLeases = {}, hostRoutes = ['172.18.0.0/16']) {
+function bridged(
+  managerRecords: readonly EndpointRecord[],
+  before: BridgeLeases = {},
+  hostRoutes = ['172.18.0.0/16'],
+  isResolverLocal = false,
+) {
   const { records, leases, errors } = withBridges(
     new Map(managerRecords.map((record) => [endpointRecordKey(record), record])),
     before,
     {
       nodeId,
       hostRoutes: () => hostRoutes,
+      hasOnlyLocalNameServers: () => isResolverLocal,
       settingsOf: (name) => {
         throw nodeError('network-config-missing', { name });
       },
@@ -155,4 +162,27 @@ test.each([
     isInternal: Internal,
     tasks: [{ id: 'a', addresses: ['172.19.0.2/20'], hasDefaultRoute: !Internal, hasDnsRoute: Internal }],
   });
+});
+
+test.each([
+  'macvlan',
+  'ipvlan',
+])('a task only on a %s network reaches a stub resolver through a gateway bridge', (Name) => {
+  const records = [network('lan', { Driver: { Name, ConfigFrom: 'config' } }), task('a', 'lan')];
+  expect(bridged(records).allocated).toEqual([]);
+  const { allocated, leases } = bridged(records, {}, [], true);
+  expect(allocated).toEqual(['a 172.18.0.2/20']);
+  expect(bridged(records, leases, []).allocated).toEqual(allocated);
+  expect(bridged([...records, bridge('own'), task('a', 'own')], {}, [], true).leases).not.toHaveProperty('4la');
+});
+
+test.each([
+  ['macvlan', false, 'route 4 default metric 2048 via 172.19.0.1 dev eth0'],
+  ['ipvlan', false, 'route 4 default metric 2048 via 172.19.0.1 dev eth0'],
+  ['macvlan', true, 'route 4 default via 172.19.0.1 dev eth0'],
+  ['plugin', false, 'route 4 default via 172.19.0.1 dev eth0'],
+])('beside a %s network (internal: %s), a task has: %s', (Name, Internal, route) => {
+  const lan = network('lan', { Driver: { Name }, Internal });
+  const { desired } = bridged([lan, task('a', 'lan'), bridge('own'), task('a', 'own')]);
+  expect(planNode(desired).get('r-a')?.map(textOf)).toContain(route);
 });

@@ -17,7 +17,7 @@ import {
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
 import { type AddressPool, freeSubnetIn } from './address-pools.ts';
-import { localTaskEndpoints } from './build-desired-state.ts';
+import { isExternalLan, localTaskEndpoints } from './build-desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
 import { isIpv4, rangesOverlap, stripPrefixLength } from './names.ts';
@@ -44,6 +44,8 @@ export interface BridgeContext {
   readonly settingsOf: (name: string) => NetworkSettings;
   /** The CIDR ranges that the host has routes to. */
   readonly hostRoutes: () => readonly string[];
+  /** Whether only the host itself can reach its name servers. */
+  readonly hasOnlyLocalNameServers: () => boolean;
   /** The source of automatic subnets. If it is absent or empty, Docker's range is used. */
   readonly addressPools?: readonly AddressPool[];
 }
@@ -65,7 +67,7 @@ interface Bridge {
  * allocated addresses, so that planning, repair and DNS treat it like any other network.
  *
  * There is one bridge for each network with the `bridge` driver. Each IPv6-only network also gets a gateway bridge,
- * because outbound traffic and DNS use IPv4. Tasks keep the addresses that they had in `before`. The cost is linear in
+ * because IPv4 traffic and DNS need one. So does a macvlan or ipvlan network whose tasks can reach no name server. Tasks keep the addresses that they had in `before`. The cost is linear in
  * the number of records.
  */
 export function withBridges(
@@ -76,10 +78,17 @@ export function withBridges(
   const leases: Record<NetworkId, BridgeLease> = {};
   const errors = new Map<TaskId, RucheError>();
   const networks = [...managerRecords.values()].filter((record) => record.Kind === 'network');
-  if (!networks.some((network) => isBridge(network) || isIpv6Only(network)))
+  if (!networks.some((network) => isBridge(network) || isIpv6Only(network) || isExternalLan(network)))
     return { records: managerRecords, leases, errors };
   const localTasks = localTaskEndpoints(managerRecords, context.nodeId);
-  const bridges = [...namedBridges(networks, localTasks), ...gatewayBridges(networks, localTasks)];
+  let isResolverLocal: boolean | undefined;
+  // A task that has a bridge keeps it, because its resolv.conf does not follow that of the host.
+  const needsNameServer = ({ ID, Network, NameServers }: TaskInNetwork) => {
+    isResolverLocal ??= context.hasOnlyLocalNameServers();
+    return ID in (before[gatewayBridgeId(Network)]?.tasks ?? {}) || (isResolverLocal && NameServers === undefined);
+  };
+  const bridges = [...namedBridges(networks, localTasks), ...gatewayBridges(networks, localTasks, needsNameServer)];
+  if (bridges.length === 0) return { records: managerRecords, leases, errors };
   const inUse = networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []));
   const bridgeRecords: EndpointRecord[] = [];
   const hostRoutes = context.hostRoutes();
@@ -115,6 +124,20 @@ export function displacedTasks(
   );
 }
 
+/** Whether the result of `withBridges` attaches a task to a gateway bridge. */
+export function hasGatewayBridge(
+  records: BridgeAllocation['records'],
+  ID: TaskId,
+  networks: readonly NetworkId[],
+): boolean {
+  return networks.some((id) => records.has(endpointRecordKey({ Kind: 'task', Network: gatewayBridgeId(id), ID })));
+}
+
+/** Link names use the start of the ID, so the derived ID must differ there. */
+function gatewayBridgeId(network: NetworkId): NetworkId {
+  return `4${network.slice(0, -1)}` as NetworkId;
+}
+
 function isBridge({ Driver }: NetworkRecord): boolean {
   return Driver?.Name === 'bridge';
 }
@@ -133,7 +156,11 @@ function namedBridges(networks: readonly NetworkRecord[], localTasks: readonly T
  * Returns the gateway bridges. A gateway bridge connects only tasks that already share a network, is internal if that
  * network is, and has no DNS names.
  */
-function gatewayBridges(networks: readonly NetworkRecord[], localTasks: readonly TaskInNetwork[]): readonly Bridge[] {
+function gatewayBridges(
+  networks: readonly NetworkRecord[],
+  localTasks: readonly TaskInNetwork[],
+  needsNameServer: (task: TaskInNetwork) => boolean,
+): readonly Bridge[] {
   const planned = networks.filter((network) => network.Driver === undefined || isBridge(network));
   const withIpv4 = planned.filter((network) => !isIpv6Only(network));
   const tasksIn = (subset: readonly NetworkRecord[]) => {
@@ -145,12 +172,13 @@ function gatewayBridges(networks: readonly NetworkRecord[], localTasks: readonly
   const externalFirst = networks
     .filter(isIpv6Only)
     .sort((a, b) => Number(a.Internal) - Number(b.Internal) || (a.Network < b.Network ? -1 : 1));
-  return externalFirst.flatMap((network) => {
-    // Link names use the start of the ID, so the derived ID must differ there.
-    const Network = `4${network.Network.slice(0, -1)}` as NetworkId;
+  const lans = networks.filter(isExternalLan).sort((a, b) => (a.Network < b.Network ? -1 : 1));
+  return [...externalFirst, ...lans].flatMap(({ Driver, ...network }) => {
+    const Network = gatewayBridgeId(network.Network);
     const tasks = localTasks
       .filter((task) => task.Network === network.Network && !served.has(task.ID))
       .filter(({ ID }) => !network.Internal || !withDns.has(ID))
+      .filter((task) => Driver === undefined || (!withDns.has(task.ID) && needsNameServer(task)))
       .map((task) => ({ ...task, Network, Interface: GATEWAY_INTERFACE, IsServing: false }));
     for (const { ID } of tasks) served.add(ID);
     return tasks.length === 0 ? [] : { network: { ...network, Network }, tasks };

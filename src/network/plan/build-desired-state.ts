@@ -61,6 +61,11 @@ export function taskNamespace(owner: string, taskId: string): string {
   return `${owner}-${taskId}`;
 }
 
+/** Whether a network attaches its tasks directly to the node's LAN, and gives them a route through its router. */
+export function isExternalLan({ Driver, Internal }: NetworkRecord): boolean {
+  return !Internal && (Driver?.Name === 'macvlan' || Driver?.Name === 'ipvlan');
+}
+
 /** Returns the WireGuard public keys that the records list for this node. */
 export function localTunnelKeys(records: Iterable<EndpointRecord>, nodeId: NodeId): ReadonlySet<string> {
   const keys = new Set<string>();
@@ -229,37 +234,45 @@ function buildHostPorts(
 }
 
 interface TaskRoutes {
+  /** The network that provides each route, by the task's namespace. */
   readonly defaultRoute: ReadonlyMap<string, NetworkId>;
+  readonly ipv6DefaultRoute: ReadonlyMap<string, NetworkId>;
   readonly dnsRoute: ReadonlyMap<string, NetworkId>;
+  /** The tasks that are on an external macvlan or ipvlan network. */
+  readonly withLanRouter: ReadonlySet<TaskId>;
 }
 
 /**
- * Chooses the network for each local task's default route. The ingress network is preferred, because replies must
+ * Chooses the networks for each local task's default routes. The ingress network is preferred, because replies must
  * return through it. Otherwise the first non-internal network is used. A task with only internal networks gets a route
  * to the DNS server on the first of them.
  */
 function chooseTaskRoutes(all: readonly GroupedRecords[], self: LocalNode): TaskRoutes {
-  const found = new Map<string, { readonly network: NetworkId; readonly isExternal: boolean; readonly rank: number }>();
-  for (const { network, tasks } of all) {
-    // Both routes are IPv4.
-    if (network === undefined || network.Driver !== undefined || !network.Subnets.some(isIpv4)) continue;
-    const isExternal = !network.Internal;
-    for (const task of tasks) {
-      if (task.NodeID !== self.nodeId) continue;
-      const { namespace, interface: number } = containerInterface(task, self);
-      // External networks rank before internal ones.
-      const rank = (isExternal ? 0 : 1_000) + (network.Ingress ? -1 : (task.RouteRank ?? number));
-      if (rank < (found.get(namespace)?.rank ?? Number.POSITIVE_INFINITY))
-        found.set(namespace, { network: network.Network, isExternal, rank });
-    }
-  }
-  const pick = (isExternal: boolean) =>
-    new Map(
-      [...found].flatMap(([name, choice]) =>
-        choice.isExternal === isExternal ? [[name, choice.network] as const] : [],
-      ),
+  const tasksOn = (isMatch: (network: NetworkRecord) => boolean) =>
+    all.flatMap(({ network, tasks }) =>
+      network === undefined || !isMatch(network)
+        ? []
+        : tasks.filter(({ NodeID }) => NodeID === self.nodeId).map((task) => ({ network, task })),
     );
-  return { defaultRoute: pick(true), dnsRoute: pick(false) };
+  const chooseAmong = (isMatch: (network: NetworkRecord) => boolean) => {
+    const best = new Map<string, { readonly network: NetworkId; readonly rank: number }>();
+    for (const { network, task } of tasksOn((candidate) => candidate.Driver === undefined && isMatch(candidate))) {
+      const { namespace, interface: number } = containerInterface(task, self);
+      const rank = network.Ingress ? -1 : (task.RouteRank ?? number);
+      if (rank < (best.get(namespace)?.rank ?? Number.POSITIVE_INFINITY))
+        best.set(namespace, { network: network.Network, rank });
+    }
+    return new Map([...best].map(([namespace, { network }]) => [namespace, network]));
+  };
+  const defaultRoute = chooseAmong(({ Internal, Subnets }) => !Internal && Subnets.some(isIpv4));
+  const internalRoute = chooseAmong(({ Internal, Subnets }) => Internal && Subnets.some(isIpv4));
+  const onLans = tasksOn(isExternalLan);
+  return {
+    defaultRoute,
+    ipv6DefaultRoute: chooseAmong(({ Internal, Subnets }) => !Internal && !Subnets.every(isIpv4)),
+    dnsRoute: new Map([...internalRoute].filter(([namespace]) => !defaultRoute.has(namespace))),
+    withLanRouter: new Set(onLans.map(({ task }) => task.ID)),
+  };
 }
 
 function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: TaskRoutes): readonly LocalTask[] {
@@ -280,6 +293,8 @@ function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: Ta
         hasEngineResolver,
         // The node does not forward DNS queries for tasks that are only on internal networks.
         isVia(routes.defaultRoute) ? otherNameServers : undefined,
+        isVia(routes.ipv6DefaultRoute) && !isEngineRouted,
+        routes.withLanRouter.has(task.ID),
       );
     });
 }
@@ -294,6 +309,8 @@ const buildLocalTask = memoize(
     ownsRoutes: boolean,
     hasEngineResolver: true | undefined,
     otherNameServers: readonly string[] | undefined,
+    hasIpv6DefaultRoute: boolean,
+    hasLanRouter: boolean,
   ): LocalTask => ({
     id,
     namespace,
@@ -303,6 +320,8 @@ const buildLocalTask = memoize(
     ...(mac !== undefined && { mac }),
     ...(hasEngineResolver && { hasEngineResolver }),
     ...(otherNameServers && { otherNameServers }),
+    ...(hasIpv6DefaultRoute && { hasIpv6DefaultRoute }),
+    ...(hasLanRouter && { hasLanRouter }),
     addresses,
     hasDefaultRoute,
     hasDnsRoute,

@@ -1,4 +1,14 @@
-import type { Forwarding, Item, Link, Peer, Route, Rules, Sysctl, Wireguard } from './items.ts';
+import {
+  type Forwarding,
+  type Item,
+  type Link,
+  type Peer,
+  type Route,
+  type Rules,
+  routeQualifiers,
+  type Sysctl,
+  type Wireguard,
+} from './items.ts';
 import { HOST_NAMESPACE } from './names.ts';
 import { tableName } from './rules.ts';
 
@@ -187,9 +197,9 @@ function ip(line: string): Command {
 }
 
 /** `ip` would treat `default` as the IPv4 default route. */
-function routeTarget({ to, family, table }: Route): string {
-  const target = to === 'default' && family === 6 ? '::/0' : to;
-  return table === undefined ? target : `${target} table ${table}`;
+function routeTarget(route: Route): string {
+  const target = route.to === 'default' && route.family === 6 ? '::/0' : route.to;
+  return `${target}${routeQualifiers(route)}`;
 }
 
 /** Returns the commands for both FDB entries. The bridge's selects the VXLAN device, and the device's the node. */

@@ -8,6 +8,7 @@ import type {
   TunnelKey,
 } from '../../model/index.ts';
 import type { RelayConfig } from '../ports/backends.ts';
+import { isIpv4 } from './names.ts';
 
 export type Protocol = 'tcp' | 'udp' | 'sctp';
 
@@ -40,6 +41,10 @@ export interface DesiredNetworks {
   readonly hostRoutes?: readonly string[];
   /** The links between which the host did not forward packets before Ruche enabled forwarding. */
   readonly isolatedLinks?: readonly string[];
+  /** The same for IPv6, whose forwarding Ruche enables only for networks that need it. */
+  readonly isolatedIpv6Links?: readonly string[];
+  /** The host's links that have a default route or the data path address. The host must forward their packets. */
+  readonly externalLinks?: readonly string[];
   /** Whether another firewall filters the host's own traffic. Its rules may depend on connection tracking. */
   readonly hasFirewall?: boolean;
   /** Whether the kernel has no tproxy support. */
@@ -53,6 +58,11 @@ export function hasNetworks(desired: DesiredNetworks): boolean {
     desired.networks.length + desired.defaultBridgeTasks.length + relayedPorts(desired).length > 0 ||
     desired.keepHostConfigured === true
   );
+}
+
+/** Whether a network needs the host to forward its IPv6 traffic to the outside. */
+export function hasExternalIpv6({ isInternal, nodeAddresses }: DesiredNetwork): boolean {
+  return !isInternal && nodeAddresses.some((address) => !isIpv4(address));
 }
 
 /** Returns the ingress ports, such as `tcp/8080`, that netd relays in user space. */
@@ -152,6 +162,10 @@ export interface LocalTask {
   readonly mac?: string;
   /** Whether the task's default route uses this network. */
   readonly hasDefaultRoute: boolean;
+  /** Set if the task's IPv6 default route uses this network. */
+  readonly hasIpv6DefaultRoute?: true;
+  /** Set if the task is also on a macvlan or ipvlan network, whose router takes precedence over these default routes. */
+  readonly hasLanRouter?: true;
   /** Whether the plan gives the task no default route, and it reaches the DNS server through this network. */
   readonly hasDnsRoute: boolean;
   /** Whether the task or its engine manages its routes once they have been created. */

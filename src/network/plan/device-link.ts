@@ -2,6 +2,7 @@ import { baseError } from '../../base/index.ts';
 import {
   deriveMac,
   formatAddress,
+  formatPrefix,
   type NetworkSettings,
   parseAddress,
   parsePrefix,
@@ -9,7 +10,7 @@ import {
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
 import { type Batch, batch } from './commands.ts';
-import { HOST_NAMESPACE, isIpv4 } from './names.ts';
+import { familyOf, HOST_NAMESPACE, isIpv4, stripPrefixLength } from './names.ts';
 
 /** A task's macvlan or ipvlan link. Its traffic bypasses the host's network stack. */
 export interface DeviceLink {
@@ -21,8 +22,10 @@ export interface DeviceLink {
   readonly parent: string;
   /** The addresses in CIDR notation. */
   readonly addresses: readonly string[];
-  /** The gateways of the default routes. Empty if another network provides them. */
+  /** The router of each address's subnet, in the same order. Empty for an internal network. */
   readonly gateways: readonly string[];
+  /** The routing table for packets from the link's addresses. Absent if the link provides the task's default routes. */
+  readonly table?: number;
 }
 
 /**
@@ -30,7 +33,7 @@ export interface DeviceLink {
  * afterward. It lasts as long as its namespace and its parent device.
  */
 export function deviceLinkStages(link: DeviceLink): readonly (readonly Batch[])[] {
-  const { addresses, driver, gateways, mode, name, namespace, parent } = link;
+  const { addresses, driver, mode, name, namespace, parent } = link;
   // An ipvlan link shares the MAC address of its parent.
   const mac = driver === 'macvlan' ? ` address ${deriveMac(addresses)}` : '';
   return [
@@ -41,9 +44,30 @@ export function deviceLinkStages(link: DeviceLink): readonly (readonly Batch[])[
     batch('ip', namespace, [
       ...addresses.map((address) => `address add ${address} dev ${name}`),
       `link set dev ${name} up`,
-      ...gateways.map((via) => `route add ${isIpv4(via) ? 'default' : '::/0'} via ${via} dev ${name}`),
+      ...routeCommands(link),
     ]),
+    batch('sh', namespace, policyCommands(link)),
+  ].filter((stage) => stage.length > 0);
+}
+
+function routeCommands({ addresses, gateways, name, table }: DeviceLink): readonly string[] {
+  if (gateways.length === 0) return [];
+  const where = table === undefined ? `dev ${name}` : `dev ${name} table ${table}`;
+  const subnets = table === undefined ? [] : addresses.flatMap((cidr) => parsePrefix(cidr) ?? []).map(formatPrefix);
+  const routers = [...Map.groupBy(gateways, familyOf).values()].flatMap((ofFamily) => ofFamily.slice(0, 1));
+  return [
+    ...subnets.map((subnet) => `route add ${subnet} ${where}`),
+    ...routers.map((via) => `route add ${isIpv4(via) ? 'default' : '::/0'} via ${via} ${where}`),
   ];
+}
+
+/** Returns the policy rules that make replies leave through the LAN on which the request arrived. */
+function policyCommands({ addresses, gateways, table }: DeviceLink): readonly string[] {
+  if (table === undefined || gateways.length === 0) return [];
+  // A batch of `ip` has only one address family for rules. The node has formatted these addresses itself.
+  return addresses.map(
+    (cidr) => `ip -${familyOf(cidr)} rule add from ${stripPrefixLength(cidr)} table ${table} || exit`,
+  );
 }
 
 const defaultModes: Readonly<Record<string, string>> = { macvlan: 'bridge', ipvlan: 'l2' };

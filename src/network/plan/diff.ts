@@ -54,6 +54,7 @@ export function diffPlan(
   const missing = missingSandboxes(plan, state, isSandbox);
   const changes = diffNamespaces(plan, state, isSandbox);
   const late = lateEnds(changes);
+  const isShared = (namespace: string) => namespace === HOST_NAMESPACE || isSandbox(namespace);
   const batchFor = (program: Batch['program']) => (change: Changes) =>
     batch(
       program,
@@ -67,13 +68,13 @@ export function diffPlan(
     ]),
     changes.flatMap(({ namespace, removedLinks }) => deleteLinksBatch(namespace, removedLinks, isSandbox(namespace))),
     createLinkBatches(changes),
-    // Some of a bridge's sysctls take effect only if they are set before it is configured.
+    // Some sysctls must be set before their link is configured. For example, `disable_ipv6` rejects addresses.
     changes
-      .filter(({ namespace }) => isSandbox(namespace))
+      .filter(({ namespace }) => isShared(namespace))
       .flatMap((change) => [...batchFor('sh')(change), ...batchFor('wg')(change)]),
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
-      ...(isSandbox(change.namespace) ? [] : batchFor('sh')(change)),
+      ...(isShared(change.namespace) ? [] : batchFor('sh')(change)),
       ...batchFor('ip')(change),
       ...(change.namespace === HOST_NAMESPACE ? batchFor('nft')(change) : []),
     ]),

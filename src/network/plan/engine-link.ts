@@ -8,6 +8,7 @@ export interface EngineLink {
   /** The stages that create the link, with the task's end in the host namespace. */
   readonly stages: readonly (readonly Batch[])[];
   readonly gateway?: string;
+  readonly ipv6Gateway?: string;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;
 }
 
@@ -26,7 +27,9 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
   const items = taskItems(network, task);
   const ends = items.flatMap((item) => (item.kind === 'link' ? `link set dev ${device} ${linkAttributes(item)}` : []));
   const routes = items.flatMap((item) => (item.kind === 'route' ? [item] : []));
-  const gateway = routes.find(({ to }) => to === 'default')?.via;
+  // The engine has no fallback routes, so it must not see a gateway that competes with a LAN's router.
+  const defaults = routes.filter(({ to, isFallback }) => to === 'default' && !isFallback);
+  const [gateway, ipv6Gateway] = [4, 6].map((wanted) => defaults.find(({ family }) => family === wanted)?.via);
   return {
     stages: [
       // Remove a leftover from a container that never started.
@@ -35,6 +38,7 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
       batch('ip', sandbox, [configureLinkCommand(port).line]),
     ],
     ...(gateway !== undefined && { gateway }),
+    ...(ipv6Gateway !== undefined && { ipv6Gateway }),
     routes: routes
       .filter(({ to }) => to !== 'default')
       .map(({ to, via }) => ({ to: to.includes('/') ? to : `${to}/32`, ...(via !== undefined && { via }) })),

@@ -15,19 +15,25 @@ export const DNS_PORT = 10_053;
 export const PUBLISHED_PORT_MARK = '0x4000000';
 
 /** Restricts forwarding to Ruche's networks on a host that did not forward before. */
-const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @isolated_links oifname @isolated_links drop';
+const DROP_BETWEEN_ISOLATED_LINKS = [
+  'meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed',
+  'meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed',
+];
+
+/** With `bridge-nf-call-iptables`, the frames that cross one of the host's bridges pass the forward hook too. */
+const dropRoutedChain = ['drop_routed', ['meta iifkind "bridge" iifname . oifname @same_link return', 'drop']] as const;
 
 /**
  * Returns the rules for the host namespace. They accept VXLAN packets only from cluster nodes, masquerade outbound
  * traffic, and allow inbound connections only through published ports.
  */
 export function hostRules(desired: DesiredNetworks): RuleSet {
-  const { dataPath, members, networks, publishAddresses = [], isolatedLinks = [] } = desired;
+  const { dataPath, members, networks, publishAddresses = [] } = desired;
   const hostPorts = desired.hostPorts.filter(({ hostAddress }) => hostAddress === undefined);
-  const members6 = members.filter((address) => !isIpv4(address));
+  const ipv6Among = (addresses: readonly string[]) => addresses.filter((address) => !isIpv4(address));
   const { prerouting, output, chains } = dataPathRules(desired);
   const external = networks.filter(({ isInternal, nodeAddresses }) => !isInternal && nodeAddresses.length > 0);
-  const subnets = [DEFAULT_BRIDGE_SUBNET, ...external.flatMap((network) => network.subnets).filter(isIpv4)];
+  const subnets = [DEFAULT_BRIDGE_SUBNET, ...external.flatMap((network) => network.subnets)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
   const mesh = external.find((network) => network.published !== undefined);
   const published = (mesh?.published ?? []).map(keyOf);
@@ -38,10 +44,12 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
     family: 'inet',
     sets: new Map([
       ['members4', preallocated(set('ipv4_addr', members.filter(isIpv4)))],
-      ['members6', preallocated(set('ipv6_addr', members6))],
-      ['subnets', set('ipv4_addr; flags interval', subnets)],
+      ['members6', preallocated(set('ipv6_addr', ipv6Among(members)))],
+      ['subnets', set('ipv4_addr; flags interval', subnets.filter(isIpv4))],
+      ['subnets6', set('ipv6_addr; flags interval', ipv6Among(subnets))],
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
-      ['isolated_links', linkSet(isolatedLinks)],
+      ['encrypted6', set('ipv6_addr; flags interval', ipv6Among(encrypted))],
+      ...isolationSets(desired),
       ['dns_clients', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
@@ -50,6 +58,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
     chains: new Map([
       ...chains,
       ...hostReplyChains(),
+      dropRoutedChain,
       [
         'forward_filter',
         [
@@ -58,7 +67,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
           `udp dport ${dataPath.port} jump ${DATA_PATH_FORWARD_CHAIN}`,
           // Most packets belong to established connections and skip the remaining rules.
           'ct state established accept',
-          DROP_BETWEEN_ISOLATED_LINKS,
+          ...DROP_BETWEEN_ISOLATED_LINKS,
           'ct status dnat accept',
           // Also drop packets that belong to no connection. They could otherwise enter a network, or leave it with the
           // task's address.
@@ -71,7 +80,12 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
         // If the route into an encrypted network is missing, its traffic must not take another route.
         encrypted.length === 0
           ? []
-          : [`${IS_PINNED} return`, `iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
+          : [
+              `${IS_PINNED} return`,
+              ...['ip daddr @encrypted', 'ip6 daddr @encrypted6'].map(
+                (match) => `iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ${match} drop`,
+              ),
+            ],
       ],
       ['source_nat', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
       // Every packet on the host traverses `raw_prerouting` and `raw_output`. Unrelated traffic costs two comparisons.
@@ -110,18 +124,30 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
 }
 
 /** Returns the rules that remain while there are no networks but IP forwarding is still enabled on Ruche's behalf. */
-export function idleHostRules(isolatedLinks: readonly string[]): RuleSet {
+export function idleHostRules(desired: DesiredNetworks): RuleSet {
   return {
     family: 'inet',
-    sets: new Map([['isolated_links', linkSet(isolatedLinks)]]),
-    chains: new Map([
-      ['forward_filter', ['type filter hook forward priority filter - 1;', DROP_BETWEEN_ISOLATED_LINKS]],
+    sets: new Map(isolationSets(desired)),
+    chains: new Map<string, readonly string[]>([
+      ['forward_filter', ['type filter hook forward priority filter - 1;', ...DROP_BETWEEN_ISOLATED_LINKS]],
+      dropRoutedChain,
     ]),
   };
 }
 
-function linkSet(names: readonly string[]): NftSet {
-  return { kind: 'set', type: 'ifname', elements: names.map((name) => `"${name}"`) };
+function isolationSets(desired: DesiredNetworks): ReadonlyArray<readonly [string, NftSet]> {
+  const { isolatedLinks = [], isolatedIpv6Links = [] } = desired;
+  const linkSet = (names: readonly string[]): NftSet => ({
+    kind: 'set',
+    type: 'ifname',
+    elements: names.map((name) => `"${name}"`),
+  });
+  const pairs = [...new Set([...isolatedLinks, ...isolatedIpv6Links])].map((name) => `"${name}" . "${name}"`);
+  return [
+    ['isolated_links', linkSet(isolatedLinks)],
+    ['isolated_links6', linkSet(isolatedIpv6Links)],
+    ['same_link', { kind: 'set', type: 'ifname . ifname', elements: pairs }],
+  ];
 }
 
 /** Tasks without networks have no sandbox, so the host applies the filters that a sandbox's bridge would. */
@@ -204,6 +230,7 @@ function sourceNatRules(mesh: DesiredNetwork | undefined): readonly string[] {
     ...(mesh === undefined ? [] : ingressSourceNatRules(mesh)),
     `ip saddr 127.0.0.0/8 oifname "${LINK_PREFIX}*" masquerade`,
     'ip saddr @subnets masquerade',
+    'ip6 saddr @subnets6 masquerade',
   ];
 }
 

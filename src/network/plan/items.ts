@@ -63,8 +63,18 @@ export interface Route {
   readonly device: string;
   /** Defaults to the main table. The kernel searches the local table before it applies any policy routing rule. */
   readonly table?: 'local';
+  /** Set if another route to the same destination, which is not part of the plan, takes precedence. */
+  readonly isFallback?: true;
   /** Set if the route is created together with its link and is not repaired, because the task may change it. */
   readonly isInitial?: true;
+}
+
+/** The metric of a fallback route. The kernel's defaults are 0 for IPv4 and 1,024 for IPv6, and lower ones win. */
+export const FALLBACK_METRIC = 2_048;
+
+/** Returns the arguments of `ip route` that distinguish a route from others with the same destination. */
+export function routeQualifiers({ table, isFallback }: Route): string {
+  return `${table === undefined ? '' : ` table ${table}`}${isFallback ? ` metric ${FALLBACK_METRIC}` : ''}`;
 }
 
 /** A static neighbor entry, which answers ARP and NDP requests without contacting other nodes. */
@@ -120,7 +130,7 @@ export function keyOf(item: Item): string {
     case 'address':
       return `address ${item.address} dev ${item.device}`;
     case 'route':
-      return `route ${item.family} ${item.to}${item.table === undefined ? '' : ` table ${item.table}`}`;
+      return `route ${item.family} ${item.to}${routeQualifiers(item)}`;
     case 'neighbor':
       return `neighbor ${item.address} dev ${item.device}`;
     case 'forwarding':

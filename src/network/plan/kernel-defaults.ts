@@ -33,3 +33,11 @@ export const hostLimits: readonly Item[] = [
     replaceDefault(`${family}/neigh/default/gc_thresh3`, 1_024, 65_536),
   ]),
 ];
+
+/**
+ * Keeps a link accepting router advertisements while the host forwards IPv6. With the default value, enabling forwarding
+ * deletes the default route that the host has learned.
+ */
+export function acceptRouterAdvertisements(link: string): Item {
+  return replaceDefault(`ipv6/conf/${link}/accept_ra`, 1, 2);
+}

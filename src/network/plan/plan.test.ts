@@ -21,13 +21,17 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
+      set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; }
       set isolated_links { type ifname; }
+      set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
       set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; }
+      set same_link { type ifname . ifname; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
+      set subnets6 { type ipv6_addr; flags interval; }
       chain container_egress {
         type nat hook postrouting priority srcnat - 1;
         meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
@@ -52,6 +56,10 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
+      chain drop_routed {
+        meta iifkind "bridge" iifname . oifname @same_link return
+        drop
+      }
       chain drop_spoofed {
         iifname "docker0" fib saddr . iif oif missing drop
         iifname "docker_gwbridge" fib saddr . iif oif missing drop
@@ -64,7 +72,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         jump drop_unencrypted
         udp dport 4789 jump data_path_forward
         ct state established accept
-        iifname @isolated_links oifname @isolated_links drop
+        meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed
+        meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
@@ -157,6 +166,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook postrouting priority srcnat;
         ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade
         ip saddr @subnets masquerade
+        ip6 saddr @subnets6 masquerade
       }
       chain udp_prerouting {
         udp dport 4789 goto from_nodes
@@ -169,6 +179,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "address 169.254.255.53/32 dev ruche.demo",
         "route 4 10.0.1.0/24 via 169.254.255.2 dev ruche.demo",
         "setting ipv4/conf/ruche.demo/route_localnet = 1",
+        "setting ipv4/conf/ruche.demo/forwarding = 1",
       ],
       "r-net-demo": [
         "setting ipv4/ip_forward = 1",
@@ -177,6 +188,10 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting ipv4/conf/all/send_redirects = 0",
         "setting ipv4/conf/default/send_redirects = 0",
         "setting ipv4/conf/br0/send_redirects = 0",
+        "setting ipv4/conf/br0/forwarding = 1",
+        "setting ipv4/conf/gw/forwarding = 1",
+        "setting ipv4/conf/all/arp_ignore = 0",
+        "setting ipv4/conf/br0/arp_ignore = 0",
         "link vx0 vxlan mtu 1450 master br0 id 4097 port 4789 local 192.0.2.1",
         "link tweb1 veth mtu 1450 master br0",
         "link br0 bridge mtu 1450 mac 02:42:0a:00:01:02",
@@ -306,13 +321,17 @@ test('forwards a host port to a task without networks', () => {
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
+      set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
       set isolated_links { type ifname; }
+      set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; }
       set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
+      set same_link { type ifname . ifname; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
+      set subnets6 { type ipv6_addr; flags interval; }
       chain data_path_forward {
       }
       chain dns_queries {
@@ -323,6 +342,10 @@ test('forwards a host port to a task without networks', () => {
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
+      chain drop_routed {
+        meta iifkind "bridge" iifname . oifname @same_link return
+        drop
+      }
       chain drop_unencrypted {
       }
       chain forward_filter {
@@ -330,7 +353,8 @@ test('forwards a host port to a task without networks', () => {
         jump drop_unencrypted
         udp dport 4789 jump data_path_forward
         ct state established accept
-        iifname @isolated_links oifname @isolated_links drop
+        meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed
+        meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
@@ -406,6 +430,7 @@ test('forwards a host port to a task without networks', () => {
         type nat hook postrouting priority srcnat;
         ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade
         ip saddr @subnets masquerade
+        ip6 saddr @subnets6 masquerade
       }
     }",
         "link ruche._web1 veth mtu 1500 mac 02:42:a9:fe:ff:01",
@@ -414,6 +439,7 @@ test('forwards a host port to a task without networks', () => {
         "address 169.254.255.53/32 dev ruche._web1",
         "route 4 169.254.0.1 dev ruche._web1",
         "setting ipv4/conf/ruche._web1/route_localnet = 1",
+        "setting ipv4/conf/ruche._web1/forwarding = 1",
       ],
       "r-web1": [
         "link eth0 veth mtu 1500 mac 02:42:a9:fe:00:01",

@@ -5,22 +5,23 @@ import {
   type DefaultBridgeTask,
   type DesiredNetwork,
   type DesiredNetworks,
+  hasExternalIpv6,
   hasNetworks,
   type LocalTask,
 } from './desired-state.ts';
 import { DOCKER_NAME_SERVER, dockerNameServerItems } from './docker-dns-address.ts';
 import { hostRules, idleHostRules } from './host-rules.ts';
 import type { Item } from './items.ts';
-import { hostLimits, natSysctls } from './kernel-defaults.ts';
+import { acceptRouterAdvertisements, hostLimits, natSysctls } from './kernel-defaults.ts';
 import { loadBalancerRules } from './load-balancer.ts';
 import { memoize } from './memoize.ts';
 import { meshRules } from './mesh.ts';
-import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
+import { defaultBridgeLinkName, HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
 import type { PublishedLink } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
 import { interfaceName, sandboxItems, taskItems } from './sandbox.ts';
 import { taskRules } from './task-rules.ts';
-import { hostUplinkItems, NAME_SERVER } from './uplink.ts';
+import { forwardingItem, hostUplinkItems, NAME_SERVER } from './uplink.ts';
 import { isEncrypted, tunnelItems, tunnelNamespace } from './wireguard.ts';
 
 /** The items that a node's kernel should have, by namespace. For the host, only Ruche's own items are listed. */
@@ -40,11 +41,12 @@ export function watchedPlan(
  * lists of whole namespaces, are reused from earlier plans for the networks, tasks and endpoints that are unchanged.
  */
 export function planNode(desired: DesiredNetworks): NodePlan {
-  const { owner, dataPath, isolatedLinks = [], hostRoutes = [] } = desired;
-  const host: Item[] = [];
+  const { owner, dataPath, isolatedLinks = [], isolatedIpv6Links = [], hostRoutes = [] } = desired;
+  // These settings come first, because they must be in place when IPv6 forwarding is enabled.
+  const host: Item[] = isolatedIpv6Links.map(acceptRouterAdvertisements);
   const plan = new Map<string, readonly Item[]>([[HOST_NAMESPACE, host]]);
-  if (hasNetworks(desired)) host.push(...hostSysctls, ...hostLimits, tableItem(hostRules(desired)));
-  else if (isolatedLinks.length > 0) host.push(tableItem(idleHostRules(isolatedLinks)));
+  if (hasNetworks(desired)) host.push(...forwardingSysctls(desired), ...hostLimits, tableItem(hostRules(desired)));
+  else if (isolatedLinks.length + isolatedIpv6Links.length > 0) host.push(tableItem(idleHostRules(desired)));
   // The node cannot be the gateway until it has an address on the network.
   const networks = desired.networks.filter(({ nodeAddresses }) => nodeAddresses.length > 0).sort(byId);
   const withPorts = new Set(desired.hostPorts.map(({ address }) => address));
@@ -74,9 +76,10 @@ const planUplink = memoize((network: DesiredNetwork, hostRoutes: readonly string
   hostUplinkItems(network, hostRoutes),
 );
 
-const planDefaultBridgeTask = memoize((task: DefaultBridgeTask, hasPorts: boolean) =>
-  defaultBridgeItems(task, hasPorts),
-);
+const planDefaultBridgeTask = memoize((task: DefaultBridgeTask, hasPorts: boolean) => {
+  const items = defaultBridgeItems(task, hasPorts);
+  return { ...items, host: [...items.host, forwardingItem(defaultBridgeLinkName(task.id))] };
+});
 
 const planSandbox = memoize(
   (network: DesiredNetwork, owner: string, address: string, port: number): readonly Item[] => {
@@ -137,7 +140,14 @@ function tableItem(rules: RuleSet): Item {
 }
 
 /** The host forwards all traffic that leaves a network. */
-const hostSysctls: readonly Item[] = [{ kind: 'setting', name: 'ipv4/ip_forward', value: '1' }];
+function forwardingSysctls({ networks, externalLinks = [] }: DesiredNetworks): readonly Item[] {
+  const enable = (name: string): Item => ({ kind: 'setting', name, value: '1' });
+  return [
+    enable('ipv4/ip_forward'),
+    ...externalLinks.map(forwardingItem),
+    ...(networks.some(hasExternalIpv6) ? [enable('ipv6/conf/all/forwarding')] : []),
+  ];
+}
 
 function byId(a: { readonly id: string }, b: { readonly id: string }): number {
   return a.id < b.id ? -1 : 1;

@@ -7,14 +7,17 @@ import {
   NO_VXLAN,
   type RemoteEndpoint,
 } from './desired-state.ts';
-import type { Item, Veth } from './items.ts';
+import type { Item, Route, Veth } from './items.ts';
 import { memoize } from './memoize.ts';
 import { meshItems } from './mesh.ts';
 import { bridgePortName, familyOf, isIpv4, singleAddressItem, stripPrefixLength, subnetContains } from './names.ts';
-import { NAME_SERVER, sandboxUplinkItems } from './uplink.ts';
+import { forwardingItem, NAME_SERVER, sandboxUplinkItems, UPLINK_SUBNET } from './uplink.ts';
 import { tunnelNamespace } from './wireguard.ts';
 
-/** A sandbox routes between its tasks and the outside. Bridge netfilter is off, because it would see every frame. */
+/**
+ * A sandbox routes between its tasks and the outside. Bridge netfilter is off, because it would see every frame. A new
+ * namespace inherits the host's `all` and `default` settings, so even the kernel's defaults must be stated.
+ */
 const sandboxSysctls: readonly Item[] = [
   { kind: 'setting', name: 'ipv4/ip_forward', value: '1' },
   { kind: 'setting', name: 'bridge/bridge-nf-call-iptables', value: '0' },
@@ -22,12 +25,18 @@ const sandboxSysctls: readonly Item[] = [
   { kind: 'setting', name: 'ipv4/conf/all/send_redirects', value: '0' },
   { kind: 'setting', name: 'ipv4/conf/default/send_redirects', value: '0' },
   { kind: 'setting', name: 'ipv4/conf/br0/send_redirects', value: '0' },
+  forwardingItem('br0'),
+  forwardingItem('gw'),
+  // The bridge responds to ARP requests for its gateway addresses and VIPs, from any subnet of the network.
+  { kind: 'setting', name: 'ipv4/conf/all/arp_ignore', value: '0' },
+  { kind: 'setting', name: 'ipv4/conf/br0/arp_ignore', value: '0' },
 ];
 
 /** The load balancer routes IPv6 too. It cannot find its neighbors until the bridge's link-local address is usable. */
 const ipv6Sysctls: readonly Item[] = [
   { kind: 'setting', name: 'ipv6/conf/all/forwarding', value: '1' },
   { kind: 'setting', name: 'ipv6/conf/br0/accept_dad', value: '0' },
+  { kind: 'setting', name: 'ipv6/conf/br0/disable_ipv6', value: '0' },
 ];
 
 /**
@@ -109,16 +118,16 @@ export function taskItems(network: TaskNetwork, task: LocalTask): readonly Item[
     { kind: 'link', type: 'veth', name: device, mtu: network.mtu, mac: task.mac ?? deriveMac(task.addresses) },
     ...addresses,
     ...otherSubnetRoutes(network.subnets, task.addresses, device),
-    // Sandboxes route only IPv4 outward. Without an IPv6 default route, clients do not wait for IPv6 timeouts.
-    ...network.nodeAddresses
-      .filter(isIpv4)
-      .flatMap((gateway) => gatewayRoutes(task, stripPrefixLength(gateway), device)),
+    ...network.nodeAddresses.flatMap((gateway) => gatewayRoutes(task, stripPrefixLength(gateway), device)),
   ];
 }
 
-/** Returns a task's default route, and its route to the DNS server, which does not depend on the default route. */
-function gatewayRoutes({ hasDefaultRoute, hasDnsRoute }: LocalTask, via: string, device: string): readonly Item[] {
-  if (!hasDefaultRoute && !hasDnsRoute) return [];
-  const dnsRoute: Item = { kind: 'route', family: 4, to: NAME_SERVER, via, device };
-  return hasDefaultRoute ? [{ ...dnsRoute, to: 'default' }, dnsRoute] : [dnsRoute];
+/** Returns a task's default route through a gateway, and its routes to the node, which do not depend on that route. */
+function gatewayRoutes(task: LocalTask, via: string, device: string): readonly Item[] {
+  const route = (to: string): Route => ({ kind: 'route', family: familyOf(via), to, via, device });
+  const defaultRoute: Route = { ...route('default'), ...(task.hasLanRouter && { isFallback: true }) };
+  if (!isIpv4(via)) return task.hasIpv6DefaultRoute ? [defaultRoute] : [];
+  if (!task.hasDefaultRoute) return task.hasDnsRoute ? [route(NAME_SERVER)] : [];
+  // A LAN's router cannot reach `host-gateway`.
+  return [defaultRoute, route(NAME_SERVER), ...(task.hasLanRouter ? [route(UPLINK_SUBNET)] : [])];
 }

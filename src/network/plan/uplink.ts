@@ -1,5 +1,5 @@
-import { deriveMac } from '../../model/index.ts';
-import type { DesiredNetwork } from './desired-state.ts';
+import { deriveMac, formatPrefix, parsePrefix } from '../../model/index.ts';
+import { type DesiredNetwork, hasExternalIpv6 } from './desired-state.ts';
 import type { Item } from './items.ts';
 import { HOST_NAMESPACE, isIpv4, rangesOverlap, singleAddressItem, uplinkName } from './names.ts';
 
@@ -19,6 +19,18 @@ export interface UplinkAddresses {
  */
 export const defaultUplinkAddresses: UplinkAddresses = { host: '169.254.255.1', sandbox: '169.254.255.2' };
 const ingressUplinkAddresses: UplinkAddresses = { host: '169.254.255.5', sandbox: '169.254.255.6' };
+
+/** The range that contains the addresses above. */
+export const UPLINK_SUBNET = '169.254.255.0/29';
+
+/** The IPv6 next hops. Only static neighbor entries refer to them, so no link has these addresses. */
+const ipv6NextHops: UplinkAddresses = { host: 'fe80::1', sandbox: 'fe80::2' };
+
+/**
+ * The source of the host's ICMPv6 errors if it has no other routable address. Without it, a task on a host without IPv6
+ * connectivity would wait for a timeout. It is a unique local address (RFC 4193).
+ */
+const HOST_IPV6_ADDRESS = 'fd72:7563:6865::1';
 
 export function uplinkAddresses({ published }: Pick<DesiredNetwork, 'published'>): UplinkAddresses {
   return published === undefined ? defaultUplinkAddresses : ingressUplinkAddresses;
@@ -40,6 +52,16 @@ export function sandboxUplinkItems(network: DesiredNetwork): readonly Item[] {
     { kind: 'link', type: 'veth', name: 'gw', mtu: UPLINK_MTU, mac: deriveMac([sandbox]), peer },
     ...pointToPointItems('gw', sandbox, host),
     { kind: 'route', family: 4, to: network.isInternal ? NAME_SERVER : 'default', via: host, device: 'gw' },
+    ...(hasExternalIpv6(network) ? ipv6RouteItems('gw', ['default'], ipv6NextHops.host, deriveMac([host])) : []),
+  ];
+}
+
+/** Returns the items that route IPv6 ranges over a point-to-point link, whose other end has the address `mac`. */
+function ipv6RouteItems(device: string, ranges: readonly string[], via: string, mac: string): readonly Item[] {
+  return [
+    { kind: 'setting', name: `ipv6/conf/${device}/disable_ipv6`, value: '0' },
+    { kind: 'neighbor', device, address: via, mac },
+    ...ranges.map((to): Item => ({ kind: 'route', family: 6, to, via, device })),
   ];
 }
 
@@ -50,22 +72,33 @@ export function sandboxUplinkItems(network: DesiredNetwork): readonly Item[] {
 export function hostUplinkItems(network: DesiredNetwork, hostRoutes: readonly string[] = []): readonly Item[] {
   const device = uplinkName(network.id);
   const { host, sandbox } = uplinkAddresses(network);
-  const free = network.subnets.filter(
-    (subnet) => isIpv4(subnet) && !hostRoutes.some((range) => rangesOverlap(range, subnet)),
-  );
-  const behind = [...free, ...(network.published === undefined ? [] : [sandbox])];
+  const free = network.subnets.filter((subnet) => !hostRoutes.some((range) => rangesOverlap(range, subnet)));
+  // A route matches the plan only in the form in which the kernel prints it.
+  const ipv6Subnets = free.flatMap((subnet) => parsePrefix(subnet) ?? []).filter(({ family }) => family === 6);
+  const ipv6Items = [
+    ...ipv6RouteItems(device, ipv6Subnets.map(formatPrefix), ipv6NextHops.sandbox, deriveMac([sandbox])),
+    singleAddressItem(device, HOST_IPV6_ADDRESS),
+  ];
+  const behind = [...free.filter(isIpv4), ...(network.published === undefined ? [] : [sandbox])];
   return [
     { kind: 'link', type: 'veth', name: device, mtu: UPLINK_MTU, mac: deriveMac([host]) },
     ...pointToPointItems(device, host, sandbox),
     singleAddressItem(device, NAME_SERVER),
     ...behind.map((to): Item => ({ kind: 'route', family: 4, to, ...(to !== sandbox && { via: sandbox }), device })),
     routeLocalnetItem(device),
+    forwardingItem(device),
+    ...(hasExternalIpv6(network) ? ipv6Items : []),
   ];
 }
 
 /** Returns the address and the static neighbor entry for one end of a point-to-point link. */
 export function pointToPointItems(device: string, local: string, remote: string): readonly Item[] {
   return [singleAddressItem(device, local), { kind: 'neighbor', device, address: remote, mac: deriveMac([remote]) }];
+}
+
+/** Enables the forwarding of IPv4 packets that arrive on a link. `ip_forward` does that only at the moment it changes. */
+export function forwardingItem(device: string): Item {
+  return { kind: 'setting', name: `ipv4/conf/${device}/forwarding`, value: '1' };
 }
 
 /** Enables `route_localnet`, so that connections to a published port on 127.0.0.1 can be forwarded over this link. */

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/index.ts';
 import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
   canEncrypt,
+  externalLinks,
   Firewall,
   followProcess,
   HostLock,
@@ -110,7 +111,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     isNftMissing,
     probe: probeAddress,
   };
-  const settings = { owner, publishAddresses, hostRoutes, loadAllocations, tunnelKeys };
+  const settings = { owner, publishAddresses, hostRoutes, externalLinks, loadAllocations, tunnelKeys };
   const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
   const status: NetworkStatus = {
     supportsOverlay: !isNftMissing,

@@ -11,6 +11,7 @@ export interface EngineLink {
   readonly device: string;
   /** The container's default gateway. Absent if this network provides no default route. */
   readonly gateway?: string;
+  readonly ipv6Gateway?: string;
   /** Whether the engine attaches its own gateway bridge if none of the container's networks has a gateway. */
   readonly usesEngineGateway?: boolean;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;

@@ -90,10 +90,14 @@ export class DriverProtocol {
   async #join({ EndpointID = '', SandboxKey = '' }: DriverRequest): Promise<DriverResponse> {
     const endpoint = this.#endpoints.get(EndpointID);
     if (endpoint === undefined) throw engineError('endpoint-unknown', { id: EndpointID });
-    const { device, gateway, routes, usesEngineGateway } = await this.#driver.connect(endpoint, SandboxKey);
+    const { device, gateway, ipv6Gateway, routes, usesEngineGateway } = await this.#driver.connect(
+      endpoint,
+      SandboxKey,
+    );
     return {
       InterfaceName: { SrcName: device, DstPrefix: 'eth' },
       ...(gateway !== undefined && { Gateway: gateway }),
+      ...(ipv6Gateway !== undefined && { GatewayIPv6: ipv6Gateway }),
       StaticRoutes: routes.map(({ to, via }) =>
         via === undefined
           ? { Destination: to, RouteType: ROUTE_ON_LINK }

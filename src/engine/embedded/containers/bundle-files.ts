@@ -80,8 +80,9 @@ export async function hostsFileSteps(context: EngineContext, record: ContainerRe
 
 async function networkFileSteps(
   { journal, networking }: EngineContext,
-  { id, create, hostname, addresses = [], endpoints, sandbox, sharedNetwork }: ContainerRecord,
+  record: ContainerRecord,
 ): Promise<{ readonly paths: ContainerPlan['files']; readonly steps: readonly FileStep[] }> {
+  const { id, create, hostname, addresses = [], endpoints, sandbox, sharedNetwork } = record;
   const config = { ...create.HostConfig, ...sandbox?.dns };
   const contents = networkFiles({
     hostname,
@@ -96,6 +97,7 @@ async function networkFileSteps(
     dnsSearch: config.DnsSearch ?? [],
     dnsOptions: config.DnsOptions ?? [],
     hostResolvConf: (await readIfExists('/etc/resolv.conf')) ?? '',
+    isOnHostNetwork: networkPlan(record).kind === 'host',
   });
   const pathsIn = (bundle: string) => ({
     hosts: join(bundle, 'files/hosts'),

@@ -1,4 +1,4 @@
-import { HOST_GATEWAY, isLoopbackAddress } from '../../../model/index.ts';
+import { HOST_GATEWAY, isHostLocalAddress } from '../../../model/index.ts';
 import { embeddedError } from '../errors.ts';
 
 /** The contents of the files that the engine generates for each container and mounts over the image's versions. */
@@ -20,8 +20,9 @@ export interface NetworkFilesInput {
   readonly dns: readonly string[];
   readonly dnsSearch: readonly string[];
   readonly dnsOptions: readonly string[];
-  /** The host's resolv.conf. Its loopback name servers are omitted, because a container cannot reach them. */
   readonly hostResolvConf: string;
+  /** Whether the container shares the host's network. Otherwise, it cannot reach the host's loopback name servers. */
+  readonly isOnHostNetwork?: boolean;
 }
 
 const localLines = [
@@ -57,14 +58,17 @@ const directiveValues = (text: string, keyword: string): string[] =>
     .filter((line) => line.split(/\s+/)[0] === keyword)
     .map((line) => line.slice(keyword.length).trim());
 
+/** Returns the name servers for a container that has none of its own. */
+function inheritedServers({ hostResolvConf, isOnHostNetwork }: NetworkFilesInput): readonly string[] {
+  const listed = directiveValues(hostResolvConf, 'nameserver');
+  return isOnHostNetwork ? listed : listed.filter((server) => !isHostLocalAddress(server));
+}
+
 /** Generates the contents of a container's /etc/hosts, /etc/hostname and /etc/resolv.conf. */
 export function networkFiles(input: NetworkFilesInput): NetworkFiles {
   const names = hostNames(input);
   const addresses = input.addresses.length > 0 ? input.addresses : ['127.0.0.1'];
-  const hostServers = directiveValues(input.hostResolvConf, 'nameserver').filter(
-    (server) => !isLoopbackAddress(server),
-  );
-  const servers = input.dns.length > 0 ? input.dns : hostServers;
+  const servers = input.dns.length > 0 ? input.dns : inheritedServers(input);
   const search =
     input.dnsSearch.length > 0
       ? input.dnsSearch.filter((name) => name !== '.')

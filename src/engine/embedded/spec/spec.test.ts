@@ -367,3 +367,14 @@ test('parses RFC 3339 times and Unix seconds with nanosecond precision', () => {
   expect(parseTimeNs('1700000000.5')).toBe(1_700_000_000_500_000_000n);
   expect(parseTimeNs('soon')).toBeUndefined();
 });
+
+test.each([
+  ['nameserver 127.0.0.53', true, 'nameserver 127.0.0.53\n'],
+  ['nameserver ::1\nnameserver fe80::1%eth0', true, 'nameserver ::1\nnameserver fe80::1%eth0\n'],
+  ['nameserver ::1\nnameserver fe80::1%eth0\nnameserver 192.0.2.53', false, 'nameserver 192.0.2.53\n'],
+])('from %j, a container (on the host network: %s) inherits %j', (hostResolvConf, isOnHostNetwork, expected) => {
+  const none = { hostname: 'bee', domainname: '', addresses: [], extraHosts: [], dnsSearch: [], dnsOptions: [] };
+  const input = { ...none, hostResolvConf, isOnHostNetwork };
+  expect(networkFiles({ ...input, dns: [] }).resolvConf).toBe(expected);
+  expect(networkFiles({ ...input, dns: ['192.0.2.9'] }).resolvConf).toBe('nameserver 192.0.2.9\n');
+});

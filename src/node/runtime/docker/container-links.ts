@@ -52,9 +52,14 @@ export class ContainerLinks implements NetworkDriver {
     const { networks } = this.#options;
     const [address = ''] = addresses;
     const device = deviceName(id);
-    const { gateway, routes } = await networks.createEngineLink(address, device);
+    const { gateway, ipv6Gateway, routes } = await networks.createEngineLink(address, device);
     if (networks.taskByAddress(address.split('/')[0] ?? '')?.ServiceID !== NO_SERVICE)
-      return { device, ...(gateway !== undefined && { gateway }), routes };
+      return {
+        device,
+        ...(gateway !== undefined && { gateway }),
+        ...(ipv6Gateway !== undefined && { ipv6Gateway }),
+        routes,
+      };
     const link = { device, usesEngineGateway: gateway !== undefined, routes };
     // The engine fails to connect a network whose route already exists.
     if (await this.#hasDnsRoute(namespacePath))

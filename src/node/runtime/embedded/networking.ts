@@ -3,7 +3,7 @@ import type { AgentNetwork } from '../../../agent/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
-import { NodeBridges } from '../../../network/index.ts';
+import { hasOnlyLocalNameServers, NodeBridges } from '../../../network/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
 import { overlayUnsupportedReason } from '../relayed-networks.ts';
@@ -40,6 +40,7 @@ export async function openNetworking(
   const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
     settingsOf: (name) => configNetworks.settingsOf(name),
     hostRoutes: () => [...hostRoutes(), ...store.subnets],
+    hasOnlyLocalNameServers,
     addressPools: localAddressPools,
     log,
   });

@@ -3,6 +3,7 @@ import { messageOf } from '../../../base/index.ts';
 import { type EndpointRecord, isId, type TaskId } from '../../../model/index.ts';
 import {
   DeviceLinks,
+  hasGatewayBridge,
   hostAddressFor,
   type NodeBridges,
   type NodeNetworks,
@@ -67,25 +68,25 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
       // Confirm again, because the task's network records may have arrived only during `prepare`.
       await bridges.confirm(taskId);
       const records = ids.map((id) => requireNetwork(currentRecords, id));
-      // Prefer a cluster network for the default route, so that replies to clients from the cluster return the same
-      // way.
-      let hasDefaultRoute = records.some(({ Driver, Internal }) => Driver === undefined && !Internal);
+      // As in Docker, the router of a LAN takes precedence over cluster networks. Replies to the clients of published
+      // ports still return the way they came.
+      const firstLan = records.findIndex(({ Driver, Internal }) => Driver !== undefined && !Internal);
       for (const [index, { Driver, Internal, Network: network }] of records.entries()) {
         if (Driver === undefined) continue;
         const { ConfigFrom, Name: driver } = Driver;
         const settings = ConfigFrom === undefined ? Driver : configNetworks.settingsOf(ConfigFrom);
-        const providesDefaultRoute = !hasDefaultRoute && !Internal;
+        const externalRouting = index === firstLan ? 'default' : 'replies';
         await deviceLinks.connect({
           namespace: prefix + taskId,
           interface: index,
           network,
           driver,
           settings,
-          hasDefaultRoute: providesDefaultRoute,
+          routing: Internal ? 'none' : externalRouting,
         });
-        hasDefaultRoute ||= providesDefaultRoute;
       }
-      return { ...sandbox, hostAddress: hostAddressFor(records.some(({ Ingress }) => Ingress)) };
+      const hostAddress = hostAddressFor(records.some(({ Ingress }) => Ingress));
+      return { ...sandbox, hostAddress, hasGatewayBridge: hasGatewayBridge(currentRecords, taskId, ids) };
     },
     release: (taskId) => networks.release(taskId),
     endpoints: () => [],
