@@ -139,9 +139,11 @@ test('blocks forwarding between host interfaces if only Ruche enabled forwarding
   await daemon.launch();
   const rules = () => runOnHost(['nft', 'list', 'ruleset']);
   await waitFor('the network rules are removed', async () => !(await rules()).includes('source_nat'));
-  expect(await rules()).toMatch(/elements = { "eth0" }.*iifname @isolated_links oifname @isolated_links drop/s);
+  expect(await rules()).toMatch(
+    /elements = { "eth0" }.*iifname @isolated_links oifname @isolated_links jump drop_routed/s,
+  );
   await runOnHost(['nft', 'flush', 'ruleset']);
-  await waitFor('the rule is restored', async () => (await rules()).includes('@isolated_links drop'));
+  await waitFor('the rule is restored', async () => (await rules()).includes('@isolated_links jump'));
 });
 
 test('a host-mode port reaches its task without a network and preserves the client address', async () => {
