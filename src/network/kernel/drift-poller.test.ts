@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
+import { hostLimits } from '../plan/kernel-defaults.ts';
 import { type NodePlan, planNode } from '../plan/plan.ts';
 import { tunnelAddress } from '../plan/wireguard.ts';
 import { DriftPoller } from './drift-poller.ts';
@@ -185,7 +186,8 @@ test('closes files that are no longer planned, and all files on close', async ()
   expect(kernel.open).toBe(files.size);
   applyPlan(planNode(demoDesiredState(demoNetwork({ nodeAddresses: [] }))));
   await advanceSeconds(1);
-  expect(kernel.open).toBe(1);
+  // Only the host's own settings remain: `ip_forward` and its limits.
+  expect(kernel.open).toBe(1 + hostLimits.length);
   poller.close();
   await advanceSeconds(5);
   expect(kernel.open).toBe(0);
