@@ -35,6 +35,8 @@ afterAll(async () => {
 test('the join command that init prints works with the default listen address', async () => {
   const [join = ''] = /swarm join --token.*/.exec(await first.docker('swarm init --advertise-addr FD18:0::1')) ?? [];
   expect(join).toMatch(/ \[fd18::1\]:2377$/);
+  // A busy machine must not lose a node.
+  await first.docker('swarm update --dispatcher-heartbeat 60s');
   expect(await second.docker(join)).toContain('joined');
 });
 
