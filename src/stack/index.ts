@@ -1,0 +1,28 @@
+/**
+ * Reads Compose projects, and translates them to the objects of a cluster.
+ * - `loadProject` follows the Compose specification. Its model equals the output of `docker compose config`.
+ * - `translateProject` turns that into a `Stack`. Every key takes effect, produces a note, or is a problem.
+ * - The package is pure and treats its input as untrusted. Files and variables are arguments, and its work is bounded.
+ */
+
+export {
+  formatDiagnostic,
+  type Location,
+  type Note,
+  type Problem,
+  type ProblemCause,
+  problemsOf,
+} from './diagnostics.ts';
+export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
+export { loadProject, type Project, type ProjectRequest } from './load/project.ts';
+export type { ComposeModel } from './load/schema.ts';
+export type {
+  Stack,
+  StackBuild,
+  StackDependency,
+  StackNetwork,
+  StackPayload,
+  StackService,
+  StackVolume,
+} from './translate/stack.ts';
+export { translateProject } from './translate/translate.ts';

@@ -1,0 +1,96 @@
+import { fail, type Location } from '../diagnostics.ts';
+import { cut } from '../records.ts';
+import { interpolate, type Lookup } from './interpolate.ts';
+import type { Scope } from './tree.ts';
+
+export interface TextFile {
+  /** The name of the file in locations. */
+  readonly name: string;
+  readonly text: string;
+}
+
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '\\': '\\',
+  // The value is interpolated afterward.
+  $: '$$',
+};
+
+/**
+ * Adds the variables of a file in the `.env` format of Compose to `variables`. Errors do not repeat the file's text.
+ *
+ * @param lookup Provides the variables that references see first, and the value of a name that stands alone.
+ */
+export function parseDotenv(file: TextFile, variables: Map<string, string>, lookup: Lookup, scope: Scope): void {
+  const { text } = file;
+  const visible: Lookup = (name) => lookup(name) ?? variables.get(name);
+  let position = 0;
+  let line = 1;
+  const advanceTo = (end: number): string => {
+    const skipped = text.slice(position, end);
+    for (let index = skipped.indexOf('\n'); index !== -1; index = skipped.indexOf('\n', index + 1)) line++;
+    position = end;
+    return skipped;
+  };
+  const take = (pattern: RegExp): string => {
+    pattern.lastIndex = position;
+    return pattern.test(text) ? advanceTo(pattern.lastIndex) : '';
+  };
+
+  for (take(/\s*/y); position < text.length; take(/\s*/y)) {
+    const start: Location = { file: file.name, line, key: '' };
+    scope.budget.spend('values', 1, start);
+    if (take(/#[^\n]*/y) !== '') continue;
+    take(/export[ \t]+/y);
+    const name = take(/[^=:\n]*/y).trimEnd();
+    if (!/^[\p{L}\p{N}_.[\]-]+$/u.test(name))
+      fail(start, 'expected NAME=value, with only letters, digits, "_", "." and "-" in the name');
+    if (take(/[=:][^\S\n]*/y) === '') {
+      const inherited = lookup(name);
+      if (inherited !== undefined) variables.set(name, inherited);
+      continue;
+    }
+    const at = { ...start, key: name };
+    const mark = take(/["']/y);
+    if (mark === '') {
+      const [value] = cut(take(/[^\n]*/y), ' #');
+      variables.set(name, interpolate(value.trimEnd(), visible, at, scope));
+      continue;
+    }
+    const body = advanceTo(closingQuote(text, position, mark) ?? fail(at, `the closing ${mark} is missing`));
+    position++;
+    const value = body.replace(/\\(0[0-3][0-7]{2}|[\s\S])/g, (sequence, code: string) => {
+      if (code === mark) return mark;
+      if (mark === "'") return sequence;
+      return code.length > 1 ? String.fromCharCode(Number.parseInt(code, 8)) : (escapes[code] ?? sequence);
+    });
+    variables.set(name, mark === '"' ? interpolate(value, visible, at, scope) : value);
+  }
+}
+
+/** Adds the variables of a file with `format: raw`, in which quotes and dollar signs have no meaning. */
+export function parseRawEnv(file: TextFile, variables: Map<string, string>, lookup: Lookup, scope: Scope): void {
+  for (const [index, line] of file.text.split(/\r?\n/).entries()) {
+    const at = { file: file.name, line: index + 1, key: '' };
+    scope.budget.spend('values', 1, at);
+    const statement = line.trimStart();
+    if (statement === '' || statement.startsWith('#')) continue;
+    const [name, value = lookup(name)] = cut(statement, '=');
+    if (!/^\S+$/.test(name)) fail(at, 'expected NAME=value, without spaces in the name');
+    if (value !== undefined) variables.set(name, value);
+  }
+}
+
+function closingQuote(text: string, start: number, mark: string): number | undefined {
+  for (let index = start; index < text.length; index++) {
+    if (text[index] === '\\') index++;
+    else if (text[index] === mark) return index;
+  }
+  return undefined;
+}

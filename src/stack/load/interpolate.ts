@@ -1,0 +1,87 @@
+import { MAX_DEPTH } from '../budget.ts';
+import { fail, type Location } from '../diagnostics.ts';
+import { charge, type Scope, type Tree } from './tree.ts';
+
+export type Lookup = (name: string) => string | undefined;
+
+/** Substitutes the variables in all strings of a tree. Keys are left as they are. */
+export function interpolateTree(tree: Tree, scope: Scope): Tree {
+  charge(tree, scope.budget);
+  if (tree.kind === 'list') return { ...tree, items: tree.items.map((item) => interpolateTree(item, scope)) };
+  if (tree.kind === 'mapping') {
+    const entries = [...tree.entries].map(([key, value]) => [key, interpolateTree(value, scope)] as const);
+    return { ...tree, entries: new Map(entries) };
+  }
+  if (typeof tree.value !== 'string' || !tree.value.includes('$')) return tree;
+  return { ...tree, value: interpolate(tree.value, (name) => scope.variables.get(name), tree.at, scope) };
+}
+
+/**
+ * Substitutes `$NAME`, `${NAME}` and `$$`, and the forms with `:-`, `-`, `:+`, `+`, `:?` and `?`. A variable that is not
+ * set is empty and produces a warning. Substituted values are not examined again.
+ */
+export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope, depth = 0): string {
+  if (depth > MAX_DEPTH) fail(at, `the variables are nested more than ${MAX_DEPTH} deep`, 'too-large');
+  scope.budget.spend('bytes', text.length, at);
+  const reference = /\$(?:\$|([A-Za-z_]\w*)|\{(?:([A-Za-z_]\w*)(\}|:?[-+?]))?)/g;
+  let result = '';
+  let position = 0;
+  for (let match = reference.exec(text); match !== null; match = reference.exec(text)) {
+    const [matched, bareName, bracedName, operator = '}'] = match;
+    const name = bareName ?? bracedName;
+    let value: string;
+    if (matched === '$$') value = '$';
+    else if (name === undefined) failSyntax(at);
+    else if (operator === '}') value = lookup(name) ?? unsetVariable(name, at, scope);
+    else {
+      const end = closingBrace(text, reference.lastIndex) ?? failSyntax(at);
+      const operand = text.slice(reference.lastIndex, end);
+      value = applyOperator(name, lookup(name), operator, () => interpolate(operand, lookup, at, scope, depth + 1), at);
+      reference.lastIndex = end + 1;
+    }
+    scope.budget.spend('values', 1, at);
+    scope.budget.spend('bytes', value.length, at);
+    result += text.slice(position, match.index) + value;
+    position = reference.lastIndex;
+  }
+  return result + text.slice(position);
+}
+
+function applyOperator(
+  name: string,
+  value: string | undefined,
+  operator: string,
+  operand: () => string,
+  at: Location,
+): string {
+  // With a colon, an empty variable counts as one that is not set.
+  const present = operator.startsWith(':') && value === '' ? undefined : value;
+  if (operator.endsWith('-')) return present ?? operand();
+  if (operator.endsWith('+')) return present === undefined ? '' : operand();
+  if (present !== undefined) return present;
+  const advice = operand() || 'set it in the environment or in .env';
+  return fail(at, `the required variable ${name} has no value: ${advice}`, 'missing-variable');
+}
+
+/** Finds the brace that closes a reference. If the braces do not balance, Compose takes the last one. */
+function closingBrace(text: string, start: number): number | undefined {
+  let depth = 1;
+  let last: number | undefined;
+  for (let index = start; index < text.length && depth > 0; index++) {
+    if (text[index] === '{') depth++;
+    if (text[index] !== '}') continue;
+    depth--;
+    last = index;
+  }
+  return last;
+}
+
+function unsetVariable(name: string, at: Location, scope: Scope): string {
+  scope.note('warning', at, `The variable ${name} is not set, so it is empty.`);
+  return '';
+}
+
+/** The message does not repeat the text, which may be a password. */
+function failSyntax(at: Location): never {
+  return fail(at, `invalid variable reference; write \${NAME} or \${NAME:-default}, or $$ for a literal dollar sign`);
+}

@@ -1,0 +1,130 @@
+import { STACK_NAME } from '../../model/index.ts';
+import { fail, type Note, quote } from '../diagnostics.ts';
+import { stackError } from '../errors.ts';
+import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
+import { combineFiles, withDefaultContexts } from './combine.ts';
+import { checkConsistency } from './consistency.ts';
+import { readField } from './fields.ts';
+import { interpolateTree } from './interpolate.ts';
+import { Reader } from './reader.ts';
+import { resolveModel } from './resolve.ts';
+import { type ComposeModel, fileField } from './schema.ts';
+import { childOf, type Scope, type Tree, textOf } from './tree.ts';
+
+const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+const overrideFileNames = [
+  'compose.override.yml',
+  'compose.override.yaml',
+  'docker-compose.override.yml',
+  'docker-compose.override.yaml',
+];
+
+/** Everything that a project depends on. The options have the meaning of those of `docker compose`. */
+export interface ProjectRequest {
+  readonly files: ProjectFiles;
+  /** The environment of the caller. It takes precedence over `.env` files. */
+  readonly variables: ReadonlyMap<string, string>;
+  /** The absolute base of the other paths in the request. */
+  readonly workingDirectory: string;
+  /** The default is `COMPOSE_FILE`, or else the nearest `compose.yaml` with its override file. */
+  readonly composeFiles?: readonly string[] | undefined;
+  /** The default is `COMPOSE_ENV_FILES`, or else `.env`. */
+  readonly envFiles?: readonly string[] | undefined;
+  /** The default is `COMPOSE_PROFILES`. The profile `*` enables all services. */
+  readonly profiles?: readonly string[] | undefined;
+  /** The default is `COMPOSE_PROJECT_NAME`, the key `name`, or else the name of the project's directory. */
+  readonly name?: string | undefined;
+}
+
+export interface Project {
+  readonly model: ComposeModel;
+  /** The directory of the first Compose file. */
+  readonly directory: string;
+  /** The merged files without defaults. It tells what was written, and where. Its lists line up with the model's. */
+  readonly source: Tree;
+  readonly notes: readonly Note[];
+}
+
+/**
+ * Loads a project according to the Compose specification (https://compose-spec.io), with the behavior of Docker
+ * Compose 5. It reads nothing but the request, and its time and memory are bounded.
+ *
+ * @throws `compose-rejected` for the first problem, or `compose-file-not-found`. Errors of `files` pass through.
+ */
+export function loadProject(request: ProjectRequest): Project {
+  const reader = new Reader(request.files, request.workingDirectory);
+  const { paths, directory, variables } = findInputs(reader, request);
+  const name = projectName(reader, request, paths, reader.scope(directory, variables));
+  const scope = reader.scope(directory, new Map([...variables, ['COMPOSE_PROJECT_NAME', name]]));
+  const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
+  const profiles = request.profiles?.length ? request.profiles : splitList(variables.get('COMPOSE_PROFILES'), ',');
+  const file = readField(fileField, source);
+  const model = resolveModel({ reader, scope, source, file, name, profiles });
+  checkConsistency(model, file, source);
+  return { model, directory, source, notes: reader.notes };
+}
+
+/** An environment file can name the Compose files, and the directory of those can have another environment file. */
+function findInputs(reader: Reader, request: ProjectRequest) {
+  const { workingDirectory, composeFiles = [], envFiles = [] } = request;
+  const resolve = (path: string) => resolvePath(workingDirectory, path);
+  const namedEnvFiles = envFiles.length > 0 ? envFiles : splitList(request.variables.get('COMPOSE_ENV_FILES'), ',');
+  const isDisabled = /^(1|t|true)$/i.test(request.variables.get('COMPOSE_DISABLE_ENV_FILE') ?? '');
+  const defaultEnvFiles = (directory: string) =>
+    namedEnvFiles.length > 0 || isDisabled ? [] : reader.defaultEnvFiles(directory);
+
+  const [firstFile] = composeFiles;
+  const start = firstFile === undefined ? resolve('.') : parentOf(resolve(firstFile));
+  const early = reader.withEnvFiles(request.variables, [...namedEnvFiles.map(resolve), ...defaultEnvFiles(start)]);
+  const fromVariable = splitList(early.get('COMPOSE_FILE'), early.get('COMPOSE_PATH_SEPARATOR') || ':');
+  const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable;
+  const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);
+  const directory = parentOf(paths[0] ?? start);
+  const variables = directory === start ? early : reader.withEnvFiles(early, defaultEnvFiles(directory));
+  return { paths, directory, variables };
+}
+
+function findDefaultFiles(reader: Reader, start: string): readonly string[] {
+  for (let directory = start; ; directory = parentOf(directory)) {
+    const pick = (names: readonly string[]) => {
+      const [found, other] = names.map((name) => resolvePath(directory, name)).filter((path) => reader.isFile(path));
+      if (found !== undefined && other !== undefined)
+        reader.note('warning', reader.locationOf(other), `This file is not read, because ${baseName(found)} exists.`);
+      return found === undefined ? [] : [found];
+    };
+    const main = pick(defaultFileNames);
+    if (main.length > 0) return [...main, ...pick(overrideFileNames)];
+    if (directory === '/') throw stackError('compose-file-not-found', { directory: start });
+  }
+}
+
+function projectName(reader: Reader, request: ProjectRequest, paths: readonly string[], scope: Scope): string {
+  const written = paths
+    .flatMap((path) => {
+      const documents = reader.documents(path);
+      scope.budget.spend('values', documents.length + 1, reader.locationOf(path));
+      return documents.flatMap((document) => childOf(document, 'name') ?? []);
+    })
+    .findLast((tree) => textOf(tree));
+  // A name that the user gives is not changed, because `docker stack deploy` also allows capitals and dots.
+  const given = request.name ?? (scope.variables.get('COMPOSE_PROJECT_NAME') || undefined);
+  const fromFile = () => normalizeName((written && textOf(interpolateTree(written, scope))) ?? '');
+  const name = given ?? (fromFile() || normalizeName(baseName(scope.directory)));
+  if (STACK_NAME.test(name)) return name;
+  const at = given === undefined && written !== undefined ? written.at : reader.locationOf(paths[0] ?? '/');
+  return fail(at, `invalid stack name ${quote(name)}; choose up to 63 letters, digits, "_" and "-" with --name`);
+}
+
+function normalizeName(text: string): string {
+  return text
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
+}
+
+function splitList(text: string | undefined, separator: string): readonly string[] {
+  return (text ?? '')
+    .split(separator)
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}

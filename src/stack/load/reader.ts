@@ -1,0 +1,100 @@
+import { Budget, MAX_TEXT_FILE_BYTES } from '../budget.ts';
+import { fail, type Location, located, type Note } from '../diagnostics.ts';
+import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
+import { parseDotenv, type TextFile } from './dotenv.ts';
+import { isNull, type Scope, type Tree } from './tree.ts';
+import { parseYaml } from './yaml.ts';
+
+const MAX_NOTES = 1_000;
+
+/** Reads the text files of one project within one budget, and collects the notes about them. */
+export class Reader {
+  readonly budget = new Budget();
+  private readonly files: ProjectFiles;
+  private readonly workingDirectory: string;
+  private readonly parsed = new Map<string, readonly Tree[]>();
+  private readonly notesByText = new Map<string, Note>();
+
+  constructor(files: ProjectFiles, workingDirectory: string) {
+    this.files = files;
+    this.workingDirectory = workingDirectory;
+  }
+
+  get notes(): readonly Note[] {
+    return [...this.notesByText.values()];
+  }
+
+  /** Adds a note. A line that aliases or `extends` repeat gets it only once. */
+  readonly note = (level: Note['level'], at: Location, message: string): void => {
+    const note = { level, ...located(at, message) };
+    const text = `${note.file}:${note.line}:${note.message}`;
+    if (!this.notesByText.has(text)) this.notesByText.set(text, note);
+    if (this.notesByText.size > MAX_NOTES) fail(at, `the files have more than ${MAX_NOTES} warnings`, 'too-large');
+  };
+
+  scope(directory: string, variables: ReadonlyMap<string, string>): Scope {
+    return { directory, variables, budget: this.budget, note: this.note };
+  }
+
+  /** Returns the location of a whole file. */
+  locationOf(path: string): Location {
+    const relative = relativePath(this.workingDirectory, path);
+    return { file: relative.startsWith('../') ? path : relative, line: 0, key: '' };
+  }
+
+  isFile(path: string): boolean {
+    return this.files.stat(resolvePath('/', path))?.kind === 'file';
+  }
+
+  /** @param at The place that names the file. */
+  text(writtenPath: string, at: Location = this.locationOf(writtenPath)): TextFile {
+    const path = resolvePath('/', writtenPath);
+    const name = this.locationOf(path).file;
+    if (path === '/dev/null') return { name, text: '' };
+    const info = this.files.stat(path);
+    if (info === undefined) fail(at, `the file ${path} does not exist`, 'missing-file');
+    if (info.kind !== 'file') fail(at, `${path} is not a regular file`);
+    if (info.sizeBytes > MAX_TEXT_FILE_BYTES) fail(at, `the file ${path} is larger than 1 MiB`, 'too-large');
+    this.budget.spend('values', 10, at);
+    this.budget.spend('bytes', info.sizeBytes, at);
+    const bytes = this.files.read(path);
+    try {
+      return { name, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) };
+    } catch {
+      return fail(at, `the file ${path} is not UTF-8 text`);
+    }
+  }
+
+  /** Returns the documents of a Compose file, which are not interpolated yet. */
+  documents(path: string, at: Location = this.locationOf(path)): readonly Tree[] {
+    let documents = this.parsed.get(path);
+    if (documents === undefined) {
+      const { name, text } = this.text(path, at);
+      documents = parseYaml(text, name, this.budget).filter((document) => !isNull(document));
+      for (const { kind, at } of documents)
+        if (kind !== 'mapping') fail(at, 'a Compose file must be a mapping with keys such as "services"');
+      this.parsed.set(path, documents);
+    }
+    return documents;
+  }
+
+  /** Returns the variables with those of `.env` files added. A variable that is set already keeps its value. */
+  withEnvFiles(
+    variables: ReadonlyMap<string, string>,
+    paths: readonly string[],
+    at?: Location,
+  ): ReadonlyMap<string, string> {
+    if (paths.length === 0) return variables;
+    const added = new Map<string, string>();
+    for (const path of paths) {
+      this.budget.spend('values', variables.size, at ?? this.locationOf(path));
+      parseDotenv(this.text(path, at), added, (name) => variables.get(name), this.scope('/', variables));
+    }
+    return new Map([...added, ...variables]);
+  }
+
+  /** Returns the path of a directory's `.env` file in a list, which is empty if there is no such file. */
+  defaultEnvFiles(directory: string): readonly string[] {
+    return [resolvePath(directory, '.env')].filter((path) => this.isFile(path));
+  }
+}

@@ -1,0 +1,123 @@
+import { fail, type Location } from '../diagnostics.ts';
+import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
+import { parseDotenv, parseRawEnv } from './dotenv.ts';
+import type { Reader } from './reader.ts';
+import { expandPath } from './scalars.ts';
+import type { ComposeDependency, ComposeFile, ComposeModel, ComposeService, ComposeVolume } from './schema.ts';
+import { childOf, type KeyPath, locate, type Scope, scalarTree, type Tree, textOf } from './tree.ts';
+
+export interface Resolution {
+  readonly reader: Reader;
+  readonly scope: Scope;
+  readonly source: Tree;
+  /** The value of `source`. */
+  readonly file: ComposeFile;
+  readonly name: string;
+  readonly profiles: readonly string[];
+}
+
+/** Selects the services of the enabled profiles, applies defaults, and drops the resources that no service uses. */
+export function resolveModel(resolution: Resolution): ComposeModel {
+  const { file, source, scope, name } = resolution;
+  const { version, include, networks, volumes, secrets, configs, models, ...rest } = file;
+  const note = (path: KeyPath, message: string) => scope.note('info', locate(source, path), message);
+  if (version !== undefined) note(['version'], 'This key is obsolete and has no effect.');
+  if (file.services === undefined) fail(source.at, 'the project has no services; add the key "services"');
+
+  const profiles = new Set(resolution.profiles);
+  const enabled = Object.entries(file.services).filter(([key, service]) => {
+    const isEnabled = profiles.has('*') || (service.profiles?.some((profile) => profiles.has(profile)) ?? true);
+    if (!isEnabled) note(['services', key, 'profiles'], 'The service is left out. To enable it, add --profile.');
+    return isEnabled;
+  });
+  const services = mapValues(Object.fromEntries(enabled), (service, key) => resolveService(service, key, resolution));
+
+  function used<T>(
+    section: string,
+    resources: Readonly<Record<string, T>> | undefined,
+    referencesOf: (service: ComposeService) => readonly (string | undefined)[],
+  ): Record<string, T> {
+    const references = new Set(Object.values(services).flatMap(referencesOf));
+    const entries = Object.entries(resources ?? {}).filter(([key]) => {
+      const isWritten = childOf(childOf(source, section), key) !== undefined;
+      if (isWritten && !references.has(key)) note([section, key], 'No service uses this, so it is not created.');
+      return references.has(key);
+    });
+    return Object.fromEntries(entries);
+  }
+  function withNames<T extends { readonly external?: boolean }>(resources: Readonly<Record<string, T | null>>) {
+    const named = mapValues(resources, (resource, key) => ({
+      name: resource?.external ? key : `${name}_${key}`,
+      ...resource,
+    }));
+    return unlessEmpty(named as Record<string, T & { readonly name: string }>);
+  }
+  const sources = (references: readonly { readonly source?: string }[] = []) => references.map(({ source }) => source);
+  const usedVolumes = withNames(
+    used('volumes', volumes, (service) => sources(service.volumes?.filter(({ type }) => type === 'volume'))),
+  );
+  return compact<ComposeModel>({
+    ...rest,
+    name,
+    services,
+    networks: withNames(used('networks', { default: null, ...networks }, (each) => Object.keys(each.networks ?? {}))),
+    volumes:
+      usedVolumes &&
+      mapValues(usedVolumes, (volume, key) => withAbsoluteDevice(volume, locate(source, ['volumes', key]), scope)),
+    secrets: withNames(used('secrets', secrets, (each) => [...sources(each.secrets), ...sources(each.build?.secrets)])),
+    configs: withNames(used('configs', configs, (each) => sources(each.configs))),
+    models: unlessEmpty(used('models', models, (each) => Object.keys(each.models ?? {}))),
+  });
+}
+
+/** Resolves the directory of a volume that is a bind mount, under the same narrow condition as Compose. */
+function withAbsoluteDevice(volume: ComposeVolume, at: Location, scope: Scope): ComposeVolume {
+  const { o, device } = volume.driver_opts ?? {};
+  if (volume.driver !== 'local' || o !== 'bind' || device === undefined || device.startsWith('/')) return volume;
+  const path = textOf(expandPath(scalarTree(at, device), scope)) ?? device;
+  return { ...volume, driver_opts: { ...volume.driver_opts, device: path } };
+}
+
+function resolveService(service: ComposeService, key: string, resolution: Resolution): ComposeService {
+  const { env_file, label_file, deploy, scale, image } = service;
+  const { reader, scope, source } = resolution;
+  const at = (...path: KeyPath) => locate(source, ['services', key, ...path]);
+
+  const fileVariables = new Map<string, string>();
+  const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
+  for (const [index, { path, required = true, format }] of (env_file ?? []).entries()) {
+    if (!required && !reader.isFile(path)) continue;
+    const parse = format === 'raw' ? parseRawEnv : parseDotenv;
+    parse(reader.text(path, at('env_file', index)), fileVariables, lookup, scope);
+  }
+  const fileLabels = new Map<string, string>();
+  for (const [index, path] of (label_file ?? []).entries())
+    parseDotenv(reader.text(path, at('label_file', index)), fileLabels, (name) => fileLabels.get(name), scope);
+
+  if (scale !== undefined && deploy?.replicas !== undefined && scale !== deploy.replicas)
+    fail(at('scale'), 'this differs from deploy.replicas; remove one of them');
+  const needsNetwork = service.network_mode === undefined && service.provider === undefined;
+  return compact<ComposeService>({
+    ...service,
+    env_file: undefined,
+    environment: unlessEmpty({ ...Object.fromEntries(fileVariables), ...service.environment }),
+    labels: unlessEmpty({ ...Object.fromEntries(fileLabels), ...service.labels }),
+    networks: service.networks ?? (needsNetwork ? { default: null } : undefined),
+    depends_on: unlessEmpty({ ...impliedDependencies(service), ...service.depends_on }),
+    deploy: deploy !== undefined && scale !== undefined ? { ...deploy, replicas: scale } : deploy,
+    pre_start: service.pre_start?.map((hook) => (image === undefined ? hook : { image, ...hook })),
+  });
+}
+
+/** A service depends on those whose volumes or namespaces it uses, and on those that it links to. */
+function impliedDependencies(service: ComposeService): Record<string, ComposeDependency> {
+  const { volumes_from = [], links = [], network_mode, ipc, pid, uts } = service;
+  const started = { condition: 'service_started', required: true } as const;
+  const volumeOwners = volumes_from.filter((text) => !text.startsWith('container:')).map((text) => cut(text, ':')[0]);
+  const namespaceOwners = [network_mode, ipc, pid, uts].flatMap((mode) => /^service:(.*)/.exec(mode ?? '')?.[1] ?? []);
+  const linked = links.map((link) => cut(link, ':')[0]);
+  return Object.fromEntries([
+    ...volumeOwners.map((name) => [name, started]),
+    ...[...namespaceOwners, ...linked].map((name) => [name, { ...started, restart: true }]),
+  ]);
+}

@@ -1,0 +1,163 @@
+import { localVolumeMounts, type Mount } from '../../model/index.ts';
+import { quote } from '../diagnostics.ts';
+import { parseSize } from '../load/scalars.ts';
+import type { ComposeMount, ComposeService } from '../load/schema.ts';
+import { textOf } from '../load/tree.ts';
+import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
+import type { Place } from './context.ts';
+import type { Payloads, PayloadUse } from './payloads.ts';
+import { translateRelativeMount } from './relative-mounts.ts';
+import { templateField } from './templates.ts';
+
+type BindOptions = NonNullable<Mount['BindOptions']>;
+type VolumeOptions = NonNullable<Mount['VolumeOptions']>;
+type TmpfsOptions = NonNullable<Mount['TmpfsOptions']>;
+
+export interface PlacedMount {
+  readonly mount: Mount;
+  readonly place: Place;
+  /** Is set if the mount is of a named volume. */
+  readonly volumeKind?: 'external' | 'managed';
+}
+
+const unsupportedTypes = {
+  image: 'services cannot mount images; copy the files into the image of the service',
+  cluster: 'cluster volumes are not supported; use a volume with a driver, such as NFS',
+  npipe: 'named pipes exist only on Windows; remove the mount',
+};
+
+/** Translates the keys `volumes` and `tmpfs`. Relative bind mounts become files. */
+export function translateMounts(service: ComposeService, payloads: Payloads, servicePlace: Place) {
+  const { volumes = [], tmpfs = [], secrets = [], configs = [] } = service;
+  const mounts: PlacedMount[] = [];
+  const files: PayloadUse[] = [];
+  const targets = new Set([
+    ...[...volumes, ...secrets, ...configs].flatMap(({ target }) => target ?? []),
+    ...tmpfs.map((entry) => cut(entry, ':')[0]),
+  ]);
+  for (const [index, volume] of volumes.entries()) {
+    const place = servicePlace.key('volumes', index);
+    const { type } = volume;
+    const { written } = place.key('source');
+    const relativeTo = written?.kind === 'scalar' ? written.relativeTo : undefined;
+    reportIneffectiveOptions(volume, place);
+    if (type === 'volume') mounts.push(translateVolume(volume, place));
+    else if (type === 'tmpfs') {
+      const { size, mode } = volume.tmpfs ?? {};
+      const TmpfsOptions =
+        volume.tmpfs && compact<TmpfsOptions>({ SizeBytes: size ? Number(size) : undefined, Mode: mode });
+      mounts.push({ place, mount: compact<Mount>({ ...commonFields(volume, place), Type: type, TmpfsOptions }) });
+    } else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
+    else if (relativeTo === 'project') files.push(...translateRelativeMount(volume, targets, payloads, place));
+    else {
+      if (relativeTo === 'home') place.warn(`"~" is your own home directory, so the nodes need ${volume.source}.`);
+      mounts.push({ place, mount: translateBind(volume, place) });
+    }
+  }
+  for (const [index, entry] of tmpfs.entries()) {
+    const place = servicePlace.key('tmpfs', index);
+    mounts.push({ place, mount: translateTmpfs(entry, place) });
+  }
+  return { mounts, files };
+}
+
+/** Whether a mount is of a named volume whose data is stored on one node. */
+export function isLocalVolume(mount: Mount): boolean {
+  return localVolumeMounts({ ContainerSpec: { Mounts: [{ ...mount, ReadOnly: false }] } }).length > 0;
+}
+
+function reportIneffectiveOptions(volume: ComposeMount, place: Place): void {
+  if (volume.consistency !== undefined) place.key('consistency').note('This key has no effect on Linux.');
+  if (volume.bind?.selinux !== undefined)
+    place.warn(
+      `The option "${volume.bind.selinux}" has no effect. With SELinux, label the files on the nodes yourself.`,
+    );
+  for (const type of ['bind', 'volume', 'tmpfs', 'image'] as const) {
+    const settings = Object.keys(volume[type] ?? {}).filter((key) => key !== 'selinux');
+    if (type !== volume.type && settings.length > 0)
+      place.key(type).warn(`The ${type} options have no effect on a mount of the type ${volume.type}.`);
+  }
+}
+
+function commonFields({ source, target, read_only }: ComposeMount, place: Place): Mount {
+  return compact<Mount>({
+    Source: source && templateField(source, place),
+    Target: templateField(target, place),
+    ReadOnly: read_only,
+  });
+}
+
+function translateBind(volume: ComposeMount, place: Place): Mount {
+  const { propagation, recursive, create_host_path = true } = volume.bind ?? {};
+  // Compose creates a missing directory by default, and `docker stack deploy` never does. On a cluster, that would hide
+  // that a task runs on the wrong node, so the file has to ask for it.
+  const createsSource = create_host_path && place.key('bind', 'create_host_path').written !== undefined;
+  if (!createsSource) place.note(`${quote(volume.source ?? '')} must exist on each node that runs the service.`);
+  const options = compact<BindOptions>({
+    // Validation rejects an unknown propagation.
+    Propagation: propagation as BindOptions['Propagation'],
+    CreateMountpoint: createsSource || undefined,
+    NonRecursive: recursive === 'disabled' || undefined,
+    ReadOnlyNonRecursive: recursive === 'writable' || undefined,
+    ReadOnlyForceRecursive: recursive === 'readonly' || undefined,
+  });
+  return compact<Mount>({ ...commonFields(volume, place), Type: 'bind', BindOptions: unlessEmpty(options) });
+}
+
+function translateVolume(volume: ComposeMount, place: Place): PlacedMount {
+  const { translation } = place;
+  const { nocopy, subpath, labels } = volume.volume ?? {};
+  const templates = (texts: Readonly<Record<string, string>>) => {
+    place.spend('values', Object.keys(texts).length);
+    return mapValues(texts, (text) => templateField(text, place));
+  };
+  const options = compact<VolumeOptions>({ NoCopy: nocopy, Subpath: subpath, Labels: labels && templates(labels) });
+  const definition = volume.source === undefined ? undefined : own(translation.model.volumes, volume.source);
+  if (definition === undefined) {
+    place.warn('Each new task gets an empty anonymous volume. To keep the data, name the volume.');
+    const VolumeOptions = unlessEmpty(options);
+    return { place, mount: compact<Mount>({ ...commonFields(volume, place), Type: 'volume', VolumeOptions }) };
+  }
+  const { name, external, driver, driver_opts } = definition;
+  const common = { ...commonFields({ ...volume, source: name }, place), Type: 'volume' } as const;
+  if (external) return { place, volumeKind: 'external', mount: { ...common, VolumeOptions: options } };
+  const device = translation.root.key('volumes', volume.source ?? '', 'driver_opts', 'device');
+  const isBind = /(^|,)r?bind(,|$)/.test(driver_opts?.o ?? '');
+  if (isBind && textOf(device.written)?.startsWith('/') === false)
+    device.reject('relative-bind-mount', "the nodes do not have the project's directory; write an absolute path");
+  const DriverConfig = compact<NonNullable<VolumeOptions['DriverConfig']>>({
+    Name: driver,
+    Options: driver_opts && templates(driver_opts),
+  });
+  const VolumeOptions = compact<VolumeOptions>({
+    ...options,
+    Labels: translation.labels({ ...templates(definition.labels ?? {}), ...options.Labels }),
+    DriverConfig: unlessEmpty(DriverConfig),
+  });
+  return { place, volumeKind: 'managed', mount: { ...common, VolumeOptions } };
+}
+
+/** Translates `TARGET[:OPTIONS]`. */
+function translateTmpfs(entry: string, place: Place): Mount {
+  const [target, optionText = ''] = cut(entry, ':');
+  let options: TmpfsOptions = {};
+  let isReadOnly = false;
+  for (const option of optionText.split(',')) {
+    place.spend('values', 1);
+    const [name, value = ''] = cut(option, '=');
+    const sizeBytes = name === 'size' && value.length < 32 ? parseSize(value) : undefined;
+    if (sizeBytes !== undefined) options = { ...options, SizeBytes: sizeBytes };
+    else if (name === 'mode' && /^[0-7]{1,5}$/.test(value)) options = { ...options, Mode: Number.parseInt(value, 8) };
+    else if (option === 'exec' || option === 'noexec') options = { ...options, Options: [[option]] };
+    else if (option === 'ro' || option === 'rw') isReadOnly = option === 'ro';
+    // A tmpfs of a service always has these.
+    else if (!['', 'nosuid', 'nodev', 'uid=0', 'gid=0'].includes(option))
+      place.reject('unsupported', `a service's tmpfs cannot have ${quote(option)}; use size, mode, exec and ro`);
+  }
+  return compact<Mount>({
+    Type: 'tmpfs',
+    Target: templateField(target, place),
+    ReadOnly: isReadOnly || undefined,
+    TmpfsOptions: unlessEmpty(options),
+  });
+}

@@ -1,0 +1,154 @@
+import { type EndpointSpec, localVolumeMounts, type ServiceSpec, type TaskSpec } from '../../model/index.ts';
+import { baseName } from '../files.ts';
+import type { ComposeBuild, ComposeService } from '../load/schema.ts';
+import { compact, compareText, own, unlessEmpty } from '../records.ts';
+import { translateContainer } from './container.ts';
+import type { Place } from './context.ts';
+import { reportUntranslatedKeys } from './keys.ts';
+import { type PlacedMount, translateMounts } from './mounts.ts';
+import { type LinkAliases, translateAttachments } from './networks.ts';
+import { type Payloads, payloadReferences } from './payloads.ts';
+import {
+  translateMode,
+  translatePlacement,
+  translateResources,
+  translateRestart,
+  translateRollouts,
+} from './policies.ts';
+import { translatePorts } from './ports.ts';
+import type { StackBuild, StackDependency, StackService } from './stack.ts';
+import { validateSpec } from './validate.ts';
+
+/** The label in which `docker stack deploy` records the image as the file names it. */
+const IMAGE_LABEL = 'com.docker.stack.image';
+const AFFINITY_LABEL = 'ruche.volume.affinity';
+
+const conditions = {
+  service_started: 'started',
+  service_healthy: 'healthy',
+  service_completed_successfully: 'completed',
+} as const;
+
+/** What the translation of one service needs to know about the others. */
+export interface Surroundings {
+  readonly payloads: Payloads;
+  readonly linkAliases: LinkAliases;
+  /** The keys of the services that others wait for with `service_completed_successfully`. */
+  readonly awaited: ReadonlySet<string>;
+}
+
+export interface TranslatedService {
+  readonly service: StackService;
+  readonly mounts: readonly PlacedMount[];
+}
+
+export function translateService(
+  key: string,
+  service: ComposeService,
+  { payloads, linkAliases, awaited }: Surroundings,
+  place: Place,
+): TranslatedService {
+  const { translation } = place;
+  const { deploy, logging, build } = service;
+  const stackName = translation.model.name;
+  // Compose gives a built image the same name.
+  const image = service.image ?? `${stackName}-${key}`.toLowerCase();
+  reportUntranslatedKeys(service, place);
+
+  const { mounts, files } = translateMounts(service, payloads, place);
+  const Mounts = mounts.map(({ mount }) => mount);
+  const Networks = translateAttachments(key, service, linkAliases, place);
+  const ports = translatePorts(service, place.key('ports'));
+  const Mode = translateMode(service, awaited.has(key), place);
+  const TaskTemplate = compact<TaskSpec>({
+    ContainerSpec: {
+      Image: withDefaultTag(image),
+      ...translateContainer(service, place),
+      ...(Mounts.length > 0 && { Mounts }),
+      ...payloadReferences([...payloads.usedBy(service, place), ...files]),
+    },
+    Resources: translateResources(service, place),
+    RestartPolicy: translateRestart(service, awaited.has(key), place),
+    Placement: translatePlacement(service, place),
+    Networks,
+    LogDriver:
+      logging && compact<NonNullable<TaskSpec['LogDriver']>>({ Name: logging.driver, Options: logging.options }),
+  });
+  const rolloutFacts = {
+    isJob: Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined,
+    mounts: Mounts,
+    ports,
+    usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
+  };
+  const spec: ServiceSpec = {
+    Name: `${stackName}_${key}`,
+    Labels: translation.labels({
+      ...affinityLabel(service, TaskTemplate, place),
+      ...deploy?.labels,
+      [IMAGE_LABEL]: image,
+    }),
+    TaskTemplate,
+    Mode,
+    ...translateRollouts(service, rolloutFacts, place),
+    EndpointSpec: compact<EndpointSpec>({
+      // Validation rejects an unknown mode.
+      Mode: deploy?.endpoint_mode?.toLowerCase() as EndpointSpec['Mode'],
+      Ports: unlessEmpty(ports),
+    }),
+  };
+  validateSpec(spec, place);
+  return {
+    mounts,
+    service: compact<StackService>({
+      key,
+      spec,
+      dependsOn: translateDependencies(service, place.key('depends_on')),
+      build: build && translateBuild(build, withDefaultTag(image), place.key('build')),
+      pullPolicy: service.pull_policy,
+    }),
+  };
+}
+
+/** Adds `latest` to an image that has neither a tag nor a digest, as the docker CLI does. */
+function withDefaultTag(image: string): string {
+  return baseName(image).includes(':') ? image : `${image}:latest`;
+}
+
+/** A database must never start on another node with an empty volume. */
+function affinityLabel({ deploy, scale }: ComposeService, task: TaskSpec, place: Place): Record<string, string> {
+  if (localVolumeMounts(task).length === 0) return {};
+  if ((deploy?.replicas ?? scale ?? 1) > 1)
+    place.key('volumes').warn('Replicas on different nodes do not see the same data in a local volume.');
+  if (own(deploy?.labels, AFFINITY_LABEL) !== undefined) return {};
+  place.key('volumes').note(`A task stays on the node that has its volumes (${AFFINITY_LABEL}=require).`);
+  return { [AFFINITY_LABEL]: 'require' };
+}
+
+function translateDependencies(service: ComposeService, list: Place): StackDependency[] {
+  const dependencies = Object.entries(service.depends_on ?? {}).sort(([a], [b]) => compareText(a, b));
+  return dependencies.flatMap(([key, { condition, required, restart = false }]) => {
+    const place = list.key(key);
+    const other = own(list.translation.model.services, key);
+    if (other === undefined) {
+      place.note(`The service does not wait for ${key}, whose profile is not enabled.`);
+      return [];
+    }
+    const hasNoCheck = other.healthcheck?.disable === true || other.healthcheck?.test?.[0] === 'NONE';
+    if (condition === 'service_healthy' && hasNoCheck)
+      place.reject('invalid', `${key} can never be healthy, because its health check is disabled`);
+    return [{ service: key, condition: conditions[condition], isRequired: required, restartsDependent: restart }];
+  });
+}
+
+function translateBuild(build: ComposeBuild, image: string, place: Place): StackBuild {
+  const { model, directory } = place.translation;
+  const secrets = (build.secrets ?? []).flatMap(({ source, target: id = source }, index): StackBuild['secrets'] => {
+    const { file, environment } = own(model.secrets, source) ?? {};
+    place.spend('bytes', (file ?? environment ?? '').length);
+    if (file !== undefined) return [{ id, file }];
+    if (environment !== undefined) return [{ id, variable: environment }];
+    place.key('secrets', index).reject('unsupported', 'a build secret must come from a file or a variable');
+    return [];
+  });
+  return { ...build, image, context: build.context ?? directory, secrets };
+}

@@ -1,0 +1,86 @@
+import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/index.ts';
+import type { Note } from '../diagnostics.ts';
+import type { ComposeBuild } from '../load/schema.ts';
+
+/**
+ * What a Compose project asks of a cluster. It does not depend on the cluster's state, so objects refer to each other by
+ * name, and the same project always gives the same value. The specs are valid, but nobody has authorized them.
+ */
+export interface Stack {
+  readonly name: string;
+  /** Each service follows the services that it depends on. */
+  readonly services: readonly StackService[];
+  /** The other lists are sorted by name. They contain only objects that a service uses. */
+  readonly networks: readonly StackNetwork[];
+  readonly volumes: readonly StackVolume[];
+  readonly secrets: readonly StackPayload[];
+  readonly configs: readonly StackPayload[];
+  /** The notes of the loader and of the translation, sorted by file and line. */
+  readonly notes: readonly Note[];
+}
+
+export interface StackService {
+  /** The service's name in the Compose file. Its name on the cluster is `spec.Name`. */
+  readonly key: string;
+  /**
+   * The spec as a client would send it. Networks, secrets and configs are named as in the stack's lists, and the
+   * references have no IDs. The image is not pinned to a digest.
+   */
+  readonly spec: ServiceSpec;
+  readonly dependsOn: readonly StackDependency[];
+  readonly build?: StackBuild;
+  /** The key `pull_policy`, such as `always`, `missing` or `build`. */
+  readonly pullPolicy?: string;
+}
+
+export interface StackDependency {
+  /** The `key` of another service of the stack. If the condition is `completed`, that service is a job. */
+  readonly service: string;
+  readonly condition: 'started' | 'healthy' | 'completed';
+  /** If this is false, a dependency that fails only causes a warning. */
+  readonly isRequired: boolean;
+  /** Whether the file asks for a restart of the dependent service when this one is updated. */
+  readonly restartsDependent: boolean;
+}
+
+/** The key `build` in its long form, with absolute paths. Whether the context exists is not checked. */
+export interface StackBuild extends Omit<ComposeBuild, 'context' | 'secrets'> {
+  /** The name to give the result. It is also the image of the service's spec. */
+  readonly image: string;
+  /** A directory on the client, or a Git URL. */
+  readonly context: string;
+  /** Build secrets stay on the client, so only their origins are listed. */
+  readonly secrets: readonly ({ readonly id: string } & ({ readonly file: string } | { readonly variable: string }))[];
+}
+
+/** An object that must exist already, and that the stack never changes. */
+interface External {
+  readonly kind: 'external';
+  readonly name: string;
+}
+
+export type StackNetwork = External | { readonly kind: 'managed'; readonly name: string; readonly spec: NetworkSpec };
+
+/** A named volume. Nodes create it from the mounts in the service specs. */
+export interface StackVolume {
+  readonly kind: 'external' | 'managed';
+  readonly name: string;
+  /** Whether its data is stored on one node. An external volume is assumed to be local. */
+  readonly isLocal: boolean;
+  /** The keys of the services that mount it. */
+  readonly services: readonly string[];
+}
+
+/** A secret or a config. */
+export type StackPayload =
+  | External
+  | {
+      readonly kind: 'managed';
+      /** The name that `docker stack deploy` would use. It does not depend on the content, so it names no version. */
+      readonly name: string;
+      readonly spec: Omit<SecretSpec, 'Data'>;
+      /** At least one byte. It is separate from the spec so that printing a spec cannot reveal it. */
+      readonly content: Uint8Array;
+      /** A `mount` is a file of a relative bind mount. */
+      readonly origin: 'file' | 'variable' | 'content' | 'mount';
+    };

@@ -1,0 +1,232 @@
+// test/e2e/conformance/compose.test.ts compares the specs with those of `docker stack deploy`.
+import { describe, expect, test } from 'vitest';
+import { problemsIn, requestOf, stackOf } from '../../../test/support/compose-model.ts';
+import { type ComposeCase, serviceCase, serviceKeySamples } from '../../../test/support/compose-projects.ts';
+import { formatDiagnostic } from '../diagnostics.ts';
+import { type MemoryFile, memoryFiles, type ProjectFiles } from '../files.ts';
+import { loadProject } from '../load/project.ts';
+import { serviceKeys } from '../load/schema.ts';
+import type { Stack } from './stack.ts';
+import { translateProject } from './translate.ts';
+
+const single = (text: string): ComposeCase => ({ files: { 'compose.yaml': text } });
+const specIn = (stack: Stack, name = 'app') => stack.services.find(({ key }) => key === name)?.spec ?? {};
+const specOf = (keys: string) => specIn(stackOf(serviceCase(keys)));
+const containerOf = (keys: string) => specOf(keys).TaskTemplate?.ContainerSpec;
+const problems = (project: ComposeCase) => problemsIn(() => stackOf(project));
+
+describe('every key', () => {
+  /** Describes the result without line numbers, which a sample shifts. */
+  function outcome(keys: string): unknown {
+    const project = serviceCase(keys);
+    if (problems(project).length > 0) return 'rejected';
+    const { notes, ...stack } = stackOf(project);
+    return { stack, notes: notes.map(({ key, message }) => `${key} ${message}`).sort() };
+  }
+
+  test('has a sample', () => {
+    expect(Object.keys(serviceKeySamples).sort()).toEqual([...Object.keys(serviceKeys), 'extends'].sort());
+  });
+
+  test('takes effect, produces a note or is an error', () => {
+    const baseline = outcome('image: app');
+    expect(baseline).not.toBe('rejected');
+    for (const [key, samples] of Object.entries(serviceKeySamples)) {
+      for (const sample of samples) {
+        const keys = `${key}: ${sample}`;
+        loadProject(requestOf(serviceCase(keys)));
+        expect(outcome(keys), keys).not.toEqual(baseline);
+      }
+    }
+  });
+});
+
+describe('services', () => {
+  test.each([
+    ['tty: true', undefined],
+    ['restart: no', { Condition: 'none' }],
+    ['restart: unless-stopped', { Condition: 'any' }],
+    ['restart: on-failure:3', { Condition: 'on-failure', MaxAttempts: 3 }],
+    ['restart: always\ndeploy: {restart_policy: {condition: none}}', { Condition: 'none' }],
+  ])('derives the restart policy from %j', (keys, policy) => {
+    expect(specOf(keys).TaskTemplate?.RestartPolicy).toEqual(policy);
+  });
+
+  test.each([
+    ['ports: ["80:80"]\nvolumes: [data:/a:ro, ./token:/b]\ntmpfs: /tmp', 'start-first'],
+    ['volumes: [data:/a]', undefined],
+    ['volumes: [/a:/a]', undefined],
+    ['ports: [{target: 80, published: 80, mode: host}]', undefined],
+    ['network_mode: host', undefined],
+    ['deploy: {update_config: {delay: 1s}}', undefined],
+  ])('chooses the update order for %j', (keys, order) => {
+    expect(specOf(keys).UpdateConfig?.Order).toBe(order);
+  });
+
+  test('orders services by their dependencies, and makes a job of one that must complete', () => {
+    const stack = stackOf(serviceCase('depends_on: {other: {condition: service_completed_successfully}}'));
+    expect(stack.services).toMatchObject([
+      { key: 'other', spec: { Mode: { ReplicatedJob: {} }, TaskTemplate: { RestartPolicy: { Condition: 'none' } } } },
+      { key: 'app', dependsOn: [{ service: 'other', condition: 'completed', isRequired: true }] },
+    ]);
+  });
+
+  test('makes aliases of container names and links', () => {
+    const stack = stackOf(serviceCase('container_name: fixed\nlinks: ["other:db"]'));
+    expect(['app', 'other'].map((key) => specIn(stack, key).TaskTemplate?.Networks)).toEqual([
+      [{ Target: 'shop_default', Aliases: ['app', 'fixed'] }],
+      [{ Target: 'shop_default', Aliases: ['other', 'db'] }],
+    ]);
+  });
+
+  test('makes an overlay network of a bridge network', () => {
+    const { networks } = stackOf(single('services: {app: {image: a}}\nnetworks: {default: {driver: bridge}}'));
+    expect(networks).toMatchObject([{ name: 'shop_default', spec: { Driver: 'overlay' } }]);
+  });
+
+  test('names the image of a build, and keeps build secrets out of the cluster', () => {
+    const { services, secrets } = stackOf(serviceCase('image: !reset null\nbuild: {secrets: [token]}'));
+    const build = { image: 'shop-app:latest', context: '/shop', secrets: [{ id: 'token', file: '/shop/token' }] };
+    expect([services[0]?.build, secrets]).toEqual([{ ...build, dockerfile: 'Dockerfile' }, []]);
+  });
+
+  test('translates the keys that docker stack deploy ignores', () => {
+    const keys =
+      'cpu_quota: 50000\nmem_limit: 1g\ngroup_add: [44]\nsecurity_opt: [no-new-privileges]\ntmpfs: /t:size=1k,mode=700';
+    expect(specOf(keys).TaskTemplate).toMatchObject({
+      Resources: { Limits: { NanoCPUs: 5e8, MemoryBytes: 2 ** 30 } },
+      ContainerSpec: {
+        Groups: ['44'],
+        Privileges: { NoNewPrivileges: true },
+        Mounts: [{ Type: 'tmpfs', Target: '/t', TmpfsOptions: { SizeBytes: 1024, Mode: 0o700 } }],
+      },
+    });
+    expect(containerOf('entrypoint: []\ncommand: a b')?.Command).toEqual(['a', 'b']);
+  });
+
+  test('keeps Swarm templates, and escapes other braces', () => {
+    expect(containerOf('environment: ["A={{.Task.Slot}}", "B={{ level }}"]')?.Env).toEqual([
+      'A={{.Task.Slot}}',
+      'B={{"{{"}} level }}',
+    ]);
+  });
+});
+
+describe('volumes', () => {
+  const sharing = (volume: string, keys = '') =>
+    single(
+      `services: {a: {image: a, volumes: [data:/a], ${keys}}, b: {image: b, volumes: [data:/b:ro], ${keys}}}\nvolumes: {data: ${volume}}`,
+    );
+
+  test('ties a service to its writable local volume, unless the file decides', () => {
+    const affinity = (keys: string) => specOf(keys).Labels?.['ruche.volume.affinity'];
+    expect(affinity('volumes: [data:/a]')).toBe('require');
+    expect(affinity('volumes: [data:/a:ro]')).toBeUndefined();
+    expect(affinity('volumes: [data:/a]\ndeploy: {labels: [ruche.volume.affinity=none]}')).toBe('none');
+  });
+
+  test('rejects a volume that is a relative bind mount', () => {
+    const volume = '{driver: local, driver_opts: {type: none, o: bind, device: ./data}}';
+    const project = single(`services: {a: {image: a, volumes: [data:/a]}}\nvolumes: {data: ${volume}}`);
+    expect(problems(project)).toMatchObject([{ cause: 'relative-bind-mount', line: 2 }]);
+  });
+
+  test('rejects a shared volume, unless it is remote or the services are on one node', () => {
+    expect(problems(sharing('{}'))).toMatchObject([{ cause: 'not-supported-yet', key: 'services.b.volumes[0]' }]);
+    expect(problems(sharing('{driver_opts: {type: nfs, device: ":/a"}}'))).toEqual([]);
+    expect(problems(sharing('{}', 'deploy: {placement: {constraints: [node.hostname==a]}}'))).toEqual([]);
+  });
+});
+
+describe('files', () => {
+  function mounting(mount: string, contents: Record<string, MemoryFile>, wrap = (files: ProjectFiles) => files) {
+    const compose = { content: `services: {app: {image: a, volumes: ["${mount}"]}}` };
+    const entries = Object.entries({ 'compose.yaml': compose, ...contents });
+    const files = wrap(memoryFiles(entries.map(([name, file]) => [`/shop/${name}`, file])));
+    return translateProject(loadProject({ files, variables: new Map(), workingDirectory: '/shop' }), files);
+  }
+
+  test('reads secrets and configs from files, variables and content', () => {
+    const { secrets, configs } = stackOf({
+      variables: { KEY: 'variable' },
+      files: {
+        file: 'file',
+        'compose.yaml': `services: {app: {image: a, secrets: [a, b], configs: [c]}}
+secrets: {a: {file: file}, b: {environment: KEY}}
+configs: {c: {content: "$KEY!"}}`,
+      },
+    });
+    const contents = [...secrets, ...configs].map((each) => each.kind === 'managed' && Buffer.from(each.content));
+    expect(contents.map(String)).toEqual(['file', 'variable', 'variable!']);
+  });
+
+  test('sends a read-only directory as configs, and its private files as secrets', () => {
+    const stack = mounting('./conf:/etc/app:ro', {
+      'conf/bin/run': { content: 'a', mode: 0o755 },
+      'conf/key': { content: 'b', mode: 0o600 },
+    });
+    const { Configs, Secrets, Mounts } = specIn(stack).TaskTemplate?.ContainerSpec ?? {};
+    expect(Configs).toMatchObject([
+      { ConfigName: stack.configs[0]?.name, File: { Name: '/etc/app/bin/run', Mode: 0o555 } },
+    ]);
+    expect(Secrets).toMatchObject([{ SecretName: stack.secrets[0]?.name, File: { Name: '/etc/app/key' } }]);
+    expect(Mounts).toBeUndefined();
+  });
+
+  test('warns that a mounted file becomes read-only', () => {
+    const warnings = (mount: string) =>
+      mounting(mount, { file: { content: 'a' } }).notes.filter(({ level }) => level === 'warning');
+    expect([warnings('./file:/a').length, warnings('./file:/a:ro').length]).toEqual([1, 0]);
+  });
+
+  test.each([
+    ['./dir:/data', 'write "./dir:/data:ro" to send its files'],
+    ['./missing:/data:ro', './missing does not exist; create it, or write "data:/data" for a named volume'],
+    ['./empty:/data:ro', './empty is empty'],
+    ['./many:/data:ro', './many has more than 100 entries'],
+  ])('shows what to write in place of %s', (mount, message) => {
+    const many = Object.fromEntries(Array.from({ length: 101 }, (_, index) => [`many/${index}`, { content: 'a' }]));
+    expect(() => mounting(mount, { 'dir/a': { content: 'a' }, empty: { content: '' }, ...many })).toThrow(message);
+  });
+
+  test('does not follow a link in a mounted directory', () => {
+    const withLink = (files: ProjectFiles): ProjectFiles => ({
+      ...files,
+      stat(path) {
+        const info = files.stat(path);
+        return info && { ...info, isLink: path.endsWith('/link') };
+      },
+    });
+    expect(() => mounting('./dir:/a:ro', { 'dir/link': { content: 'a' } }, withLink)).toThrow('is a symbolic link');
+  });
+});
+
+describe('problems', () => {
+  test('never publishes a port more widely than the file says', () => {
+    expect(problems(serviceCase('ports: ["127.0.0.1:80-90:80-90"]'))).toMatchObject([{ cause: 'not-supported-yet' }]);
+    expect(specOf('ports: ["0.0.0.0:80:80", "[::]:80:80"]').EndpointSpec?.Ports).toHaveLength(1);
+  });
+
+  test('reports all problems, each at its key', () => {
+    const found = problems(serviceCase('privileged: true\nvolumes_from: [other]\ncap_add: [FLY]'));
+    expect(found.map(({ cause, line, key }) => `${line} ${key} ${cause}`)).toEqual([
+      '4 services.app.privileged not-supported-yet',
+      '5 services.app.volumes_from unsupported',
+      '6 services.app.cap_add invalid',
+    ]);
+  });
+
+  test('rejects two services that publish the same port', () => {
+    const project = single('services: {a: {image: a, ports: ["80:1"]}, b: {image: b, ports: ["80:2"]}}');
+    expect(problems(project).map(formatDiagnostic)).toEqual([
+      'compose.yaml:1: services.b.ports: the service a also publishes port 80/tcp',
+    ]);
+  });
+
+  test('bounds what many references to one large definition produce', () => {
+    const mounts = Array.from({ length: 100 }, (_, index) => `data:/${index}`);
+    const volume = `{labels: {a: ${'a'.repeat(500_000)}}}`;
+    const project = single(`services: {a: {image: a, volumes: [${mounts}]}}\nvolumes: {data: ${volume}}`);
+    expect(problems(project)).toMatchObject([{ cause: 'too-large' }]);
+  });
+});

@@ -1,0 +1,109 @@
+import { formatList } from '../../base/index.ts';
+import { nameKey, type ServiceSpec } from '../../model/index.ts';
+import { type Location, problemError, quote } from '../diagnostics.ts';
+import type { ProjectFiles } from '../files.ts';
+import { dependencyOrder } from '../load/consistency.ts';
+import type { Project } from '../load/project.ts';
+import { compareText, own } from '../records.ts';
+import { type Place, Translation } from './context.ts';
+import { isLocalVolume } from './mounts.ts';
+import { collectLinkAliases, translateNetworks } from './networks.ts';
+import { Payloads } from './payloads.ts';
+import { rejectPending } from './pending.ts';
+import { type TranslatedService, translateService } from './service.ts';
+import type { Stack, StackService, StackVolume } from './stack.ts';
+
+/**
+ * Translates a project to the objects of a cluster. A version 3 file gives the specs that `docker stack deploy` sends,
+ * except for the differences that docs/reference/compose.md lists.
+ *
+ * @param files Provides the content of secrets, configs and relative bind mounts.
+ * @throws `compose-rejected` with all problems that were found. Errors of `files` pass through.
+ */
+export function translateProject(project: Project, files: ProjectFiles): Stack {
+  const { model, source } = project;
+  const translation = new Translation(project, files);
+  const list = translation.root.key('services');
+  const awaited = Object.values(model.services)
+    .flatMap((service) => Object.entries(service.depends_on ?? {}))
+    .filter(([, { condition }]) => condition === 'service_completed_successfully')
+    .map(([key]) => key);
+  const payloads = new Payloads(translation);
+  const surroundings = { payloads, linkAliases: collectLinkAliases(translation), awaited: new Set(awaited) };
+  const translated = dependencyOrder(model, source).flatMap((key) => {
+    const service = own(model.services, key);
+    return service === undefined ? [] : translateService(key, service, surroundings, list.key(key));
+  });
+  const services = translated.map(({ service }) => service);
+  // A deployment removes the services that left the file, so a forgotten profile must not mean an empty stack.
+  if (services.length === 0) list.reject('invalid', 'no service is enabled; add --profile');
+  checkConflicts(services, list);
+  const networks = translateNetworks(translation);
+  const volumes = collectVolumes(translated);
+  if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));
+  return {
+    name: model.name,
+    services,
+    networks,
+    volumes,
+    secrets: payloads.list('secret'),
+    configs: payloads.list('config'),
+    notes: [...project.notes, ...translation.notes].sort(byLocation),
+  };
+}
+
+function byLocation(a: Location, b: Location): number {
+  return compareText(a.file, b.file) || a.line - b.line;
+}
+
+/** Finds the services that the cluster would accept one at a time, but not together. */
+function checkConflicts(services: readonly StackService[], list: Place): void {
+  const keysByName = new Map<string, string>();
+  const claims = new Map<string, { readonly key: string; readonly isIngress: boolean }>();
+  for (const { key, spec } of services) {
+    const namesake = keysByName.get(nameKey(key));
+    if (namesake !== undefined) list.key(key).reject('invalid', `this name differs from ${namesake} only in case`);
+    keysByName.set(nameKey(key), key);
+    for (const { PublishedPort, Protocol, PublishMode } of spec.EndpointSpec?.Ports ?? []) {
+      if (PublishedPort === undefined) continue;
+      const port = `${PublishedPort}/${Protocol}`;
+      const isIngress = PublishMode === 'ingress';
+      const earlier = claims.get(port) ?? { key, isIngress };
+      claims.set(port, earlier);
+      if (earlier.key === key || !(isIngress || earlier.isIngress)) continue;
+      list.key(key, 'ports').reject('invalid', `the service ${earlier.key} also publishes port ${port}`);
+      break;
+    }
+  }
+}
+
+function collectVolumes(translated: readonly TranslatedService[]): StackVolume[] {
+  const uses = translated.flatMap(({ service, mounts }) =>
+    mounts.flatMap(({ volumeKind: kind, mount, place }) => (kind ? { service, kind, mount, place } : [])),
+  );
+  const volumes: StackVolume[] = [];
+  for (const [name, group] of Map.groupBy(uses, ({ mount }) => mount.Source ?? '')) {
+    const last = group.at(-1);
+    if (last === undefined) continue;
+    const users = [...new Set(group.map(({ service }) => service))];
+    const keys = users.map(({ key }) => key).sort();
+    const isLocal = isLocalVolume(last.mount);
+    // A template can give each service a volume of its own.
+    const isShared = users.length > 1 && !/\{\{[^{}]*\.Service\./.test(name);
+    if (isLocal && isShared) {
+      const [node, ...others] = new Set(users.map(({ spec }) => pinnedNode(spec)));
+      const detail = `${formatList(keys)} mount ${quote(name)}`;
+      if (node === undefined || others.length > 0) rejectPending(last.place, 'shared-volume', detail);
+    }
+    volumes.push({ kind: last.kind, name, isLocal, services: keys });
+  }
+  return volumes.sort((a, b) => compareText(a.name, b.name));
+}
+
+/** Returns the constraint that allows only one node, if the service has one. */
+function pinnedNode(spec: ServiceSpec): string | undefined {
+  const constraint = spec.TaskTemplate?.Placement?.Constraints?.find((text) =>
+    /^\s*node\.(id|hostname)\s*==/i.test(text),
+  );
+  return constraint?.replaceAll(' ', '').toLowerCase();
+}

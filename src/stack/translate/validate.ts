@@ -1,0 +1,103 @@
+import {
+  acceptContainerLabels,
+  acceptServiceSpec,
+  type ContainerSpec,
+  checkDnsName,
+  type ServiceSpec,
+} from '../../model/index.ts';
+import { quote } from '../diagnostics.ts';
+import { failureOf, type Place } from './context.ts';
+
+/** The Compose keys that the fields of a spec come from. */
+const containerKeys: Readonly<Partial<Record<keyof ContainerSpec, string>>> = {
+  Image: 'image',
+  Labels: 'labels',
+  Hostname: 'hostname',
+  Env: 'environment',
+  Dir: 'working_dir',
+  Groups: 'group_add',
+  Privileges: 'security_opt',
+  StopSignal: 'stop_signal',
+  Mounts: 'volumes',
+  Healthcheck: 'healthcheck',
+  Hosts: 'extra_hosts',
+  DNSConfig: 'dns',
+  Secrets: 'secrets',
+  Configs: 'configs',
+  Sysctls: 'sysctls',
+  CapabilityAdd: 'cap_add',
+  CapabilityDrop: 'cap_drop',
+  Ulimits: 'ulimits',
+};
+const taskKeys = {
+  Resources: 'deploy.resources',
+  RestartPolicy: 'deploy.restart_policy',
+  Placement: 'deploy.placement',
+  Networks: 'networks',
+  LogDriver: 'logging',
+};
+const serviceKeys = {
+  Labels: 'deploy.labels',
+  Mode: 'deploy.replicas',
+  UpdateConfig: 'deploy.update_config',
+  RollbackConfig: 'deploy.rollback_config',
+  EndpointSpec: 'ports',
+};
+
+/** Runs the checks that the API would run on a spec, and reports a failure at the Compose key that caused it. */
+export function validateSpec(spec: ServiceSpec, place: Place): void {
+  chargeValue(spec, place);
+  if (failureOf(() => checkDnsName(spec.Name)) !== undefined) {
+    const rule = 'at most 63 letters, digits, "_" and "-", with a letter or digit at each end';
+    place.reject('invalid', `the name ${quote(spec.Name ?? '')} must have ${rule}; rename the service or the stack`);
+    return;
+  }
+  const failure = specFailure(spec);
+  if (failure === undefined) return;
+  // The checks do not name a field, so this looks for the field that fails in the same way on its own.
+  const culprit = singleFieldSpecs(spec).find(([, part]) => specFailure(part) === failure);
+  if (culprit === undefined) place.reject('invalid', failure);
+  else place.key(...culprit[0].split('.')).reject('invalid', failure);
+}
+
+function specFailure(spec: ServiceSpec): string | undefined {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  // Secrets and configs get their IDs when the stack is deployed.
+  const ContainerSpec = {
+    ...container,
+    Secrets: container.Secrets?.map((secret) => ({ ...secret, SecretID: secret.SecretName ?? '' })) ?? [],
+    Configs: container.Configs?.map((config) => ({ ...config, ConfigID: config.ConfigName ?? '' })) ?? [],
+  };
+  const complete = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
+  return failureOf(() => acceptContainerLabels(acceptServiceSpec(complete)));
+}
+
+/** Returns a minimal spec for each field of a spec, with the field's Compose key. */
+function singleFieldSpecs(spec: ServiceSpec): (readonly [key: string, spec: ServiceSpec])[] {
+  const minimal = (service: object, task: object, container: object): ServiceSpec => ({
+    Name: 'name',
+    ...service,
+    TaskTemplate: { ...task, ContainerSpec: { Image: 'image', ...container } },
+  });
+  const parts = (keys: Readonly<Record<string, string>>, fields: object, wrap: (part: object) => ServiceSpec) =>
+    Object.entries(fields).flatMap(([field, value]) => {
+      const key = keys[field];
+      return key === undefined ? [] : [[key, wrap({ [field]: value })] as const];
+    });
+  return [
+    ...parts(containerKeys, spec.TaskTemplate?.ContainerSpec ?? {}, (part) => minimal({}, {}, part)),
+    ...parts(taskKeys, spec.TaskTemplate ?? {}, (part) => minimal({}, part, {})),
+    ...parts(serviceKeys, spec, (part) => minimal(part, {}, {})),
+  ];
+}
+
+/** Charges a spec in full, because many of its parts can be references to one large definition. */
+function chargeValue(value: unknown, place: Place): void {
+  place.spend('values', 1);
+  if (typeof value === 'string') place.spend('bytes', value.length);
+  if (typeof value !== 'object' || value === null) return;
+  for (const [key, child] of Object.entries(value)) {
+    place.spend('bytes', key.length);
+    chargeValue(child, place);
+  }
+}
