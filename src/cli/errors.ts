@@ -128,6 +128,11 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',
   },
+  'deploy-needs-dry-run': {
+    kind: 'invalid',
+    message: () =>
+      'deploying with this command is not available yet, and nothing was changed; check the project with --dry-run, and deploy it with: docker stack deploy',
+  },
   'export-directory-missing': {
     kind: 'notFound',
     message: ({ directory }: { directory: string }) => `the directory ${directory} does not exist; create it first`,

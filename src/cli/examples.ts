@@ -37,6 +37,10 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche user grant': ['ruche user grant alice --role operator --stack shop --allow network:proxy'],
   'ruche token create': ['ruche token create deploy --user ci --ttl 90d'],
   'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
+  'ruche deploy': [
+    'ruche deploy --dry-run',
+    'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop --json',
+  ],
   'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],
   'ruche port-forward': [
     'ruche port-forward db 15432:5432',

@@ -8,6 +8,7 @@ import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
 import { registerDialStdio } from './connection.ts';
 import { registerDaemon } from './daemon.ts';
+import { registerDeploy } from './deploy.ts';
 import { registerDoctor, registerNetwork } from './doctor.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
@@ -32,6 +33,7 @@ export function createProgram(): Command {
   registerMembership(program);
 
   program.commandsGroup('Work with services:');
+  registerDeploy(program);
   registerExec(program);
   registerPortForward(program);
   registerImage(program);

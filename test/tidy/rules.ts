@@ -68,6 +68,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'lab',
     'migrate',
     'provision',
+    'stack',
   ],
   provision: ['base', 'model', 'os', 'network', 'api', 'client', 'diagnostics', 'node'],
   daemon: ['base', 'model', 'os', 'store', 'control', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],

@@ -1,0 +1,48 @@
+import { lstatSync, readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
+import type { FileInfo, ProjectFiles } from '../stack/index.ts';
+import { cliError } from './errors.ts';
+
+/** The files of this machine, for a Compose project that its own user deploys. */
+export const localFiles: ProjectFiles = {
+  stat: (path) =>
+    reading(path, () => {
+      const stats = statIfExists(path);
+      if (stats === undefined) return undefined;
+      const isLink = lstatSync(path).isSymbolicLink();
+      return { kind: kindOf(stats), sizeBytes: stats.size, mode: stats.mode & 0o777, isLink };
+    }),
+  read: (path) => reading(path, () => readFileSync(path)),
+  list: (path) => reading(path, () => readdirSync(path)),
+};
+
+/** Adds a file with the given content, such as that of the standard input. */
+export function withFile(files: ProjectFiles, name: string, content: Uint8Array): ProjectFiles {
+  const info: FileInfo = { kind: 'file', sizeBytes: content.length, mode: 0o600, isLink: false };
+  return {
+    stat: (path) => (path === name ? info : files.stat(path)),
+    read: (path) => (path === name ? content : files.read(path)),
+    list: (path) => files.list(path),
+  };
+}
+
+function statIfExists(path: string): Stats | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOTDIR') return undefined;
+    throw error;
+  }
+}
+
+function kindOf(stats: Stats): FileInfo['kind'] {
+  if (stats.isFile()) return 'file';
+  return stats.isDirectory() ? 'directory' : 'other';
+}
+
+function reading<T>(file: string, read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    throw cliError('input-file-unreadable', { what: 'file', file, cause });
+  }
+}
