@@ -43,7 +43,8 @@ export function translateRelativeMount(
     );
     return [];
   };
-  if (info === undefined) return reject(`${shown} does not exist`, 'create it, or ');
+  if (info === undefined)
+    return reject(`${shown} does not exist`, read_only ? 'create it, or ' : 'create it if it is a file, or ');
   if (info.kind === 'directory' && !read_only) {
     const readOnly = `write "${shown}:${target}:ro" to send its files with the stack, or `;
     return reject(`the nodes do not have the directory ${shown}`, readOnly);

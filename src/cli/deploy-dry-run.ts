@@ -1,0 +1,112 @@
+import { resolve } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { formatBytes } from '../base/index.ts';
+import { type PortConfig, serviceModeKind } from '../model/index.ts';
+import {
+  formatDiagnostic,
+  loadProject,
+  type Stack,
+  type StackPayload,
+  type StackService,
+  translateProject,
+} from '../stack/index.ts';
+import { alignColumns, paint, plural } from './output.ts';
+import { localFiles, withFile } from './project-files.ts';
+
+const MAX_LISTED_PORTS = 4;
+
+export interface ProjectFlags {
+  readonly file?: readonly string[];
+  readonly name?: string;
+  readonly envFile?: readonly string[];
+  readonly profile?: readonly string[];
+  readonly json?: true;
+}
+
+/** Prints what the project in the working directory would become on a cluster. */
+export async function printDryRun(flags: ProjectFlags): Promise<void> {
+  const stack = await readStack(flags);
+  process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
+}
+
+async function readStack(flags: ProjectFlags): Promise<Stack> {
+  const files = flags.file?.includes('-')
+    ? withFile(localFiles, resolve('-'), await buffer(process.stdin))
+    : localFiles;
+  const project = loadProject({
+    files,
+    variables: new Map(Object.entries(process.env).map(([name, value = '']) => [name, value])),
+    workingDirectory: process.cwd(),
+    composeFiles: flags.file,
+    envFiles: flags.envFile,
+    profiles: flags.profile,
+    name: flags.name,
+  });
+  return translateProject(project, files);
+}
+
+function formatJson(stack: Stack): string {
+  const withoutContent = (payload: StackPayload) => ({ ...payload, content: undefined });
+  const printed = { ...stack, secrets: stack.secrets.map(withoutContent), configs: stack.configs.map(withoutContent) };
+  return JSON.stringify(printed, null, 2);
+}
+
+function formatStack(stack: Stack): string[] {
+  const services = [['SERVICE', 'MODE', 'IMAGE', 'PORTS', 'WAITS FOR'], ...stack.services.map(serviceRow)];
+  const objects = [
+    ...stack.networks.map((each) => [
+      'network',
+      each.name,
+      each.kind === 'external' ? each.kind : (each.spec.Driver ?? ''),
+    ]),
+    ...stack.volumes.map(({ name, kind, services }) => [
+      'volume',
+      name,
+      `${kind === 'external' ? 'external, ' : ''}used by ${services.join(', ')}`,
+    ]),
+    ...stack.secrets.map((secret) => ['secret', secret.name, describePayload(secret)]),
+    // The size of a secret would tell something about its value.
+    ...stack.configs.map((config) => {
+      const size = config.kind === 'managed' ? `, ${formatBytes(config.content.length)}` : '';
+      return ['config', config.name, describePayload(config) + size];
+    }),
+  ];
+  const notes = (level: 'info' | 'warning', heading: string) => {
+    const lines = stack.notes.filter((note) => note.level === level).map((note) => `  ${formatDiagnostic(note)}`);
+    return lines.length === 0 ? [] : ['', heading, ...lines];
+  };
+  return [
+    `The stack ${paint('bold', stack.name)} has ${plural(stack.services.length, 'service')}.`,
+    '',
+    ...alignColumns(services),
+    ...(objects.length === 0 ? [] : ['', ...alignColumns([['KIND', 'NAME', 'DETAILS'], ...objects])]),
+    ...notes('info', paint('bold', 'Notes:')),
+    ...notes('warning', paint('yellow', 'Warnings:')),
+    '',
+    'This was a dry run. The cluster was not contacted.',
+  ];
+}
+
+function serviceRow({ spec, build, dependsOn }: StackService): string[] {
+  const { Replicated, ReplicatedJob } = spec.Mode ?? {};
+  const replicas = Replicated?.Replicas ?? ReplicatedJob?.TotalCompletions ?? 1;
+  const ports = spec.EndpointSpec?.Ports ?? [];
+  const morePorts = ports.length > MAX_LISTED_PORTS ? ` and ${ports.length - MAX_LISTED_PORTS} more` : '';
+  return [
+    spec.Name ?? '',
+    `${serviceModeKind(spec)}${Replicated || ReplicatedJob ? ` (${replicas})` : ''}`,
+    `${spec.TaskTemplate?.ContainerSpec?.Image}${build === undefined ? '' : ' (build)'}`,
+    ports.slice(0, MAX_LISTED_PORTS).map(formatPort).join(', ') + morePorts,
+    dependsOn.map(({ service, condition }) => `${service} (${condition})`).join(', '),
+  ];
+}
+
+function formatPort({ PublishedPort, TargetPort, Protocol, PublishMode }: PortConfig): string {
+  return `${PublishMode === 'host' ? 'host' : '*'}:${PublishedPort ?? 'auto'}->${TargetPort}/${Protocol}`;
+}
+
+function describePayload(payload: StackPayload): string {
+  if (payload.kind === 'external') return 'external';
+  const origins = { file: 'a file', variable: 'a variable', content: 'the Compose file', mount: 'a bind mount' };
+  return `from ${origins[payload.origin]}`;
+}
