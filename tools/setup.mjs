@@ -38,6 +38,7 @@ const packages = {
     ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
     ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],
+    ['haproxy', 'proxies HTTP requests for the ingress', ['/usr/sbin/haproxy']],
   ],
   full: [
     ...imageTools,
@@ -89,6 +90,7 @@ const services = {
   'redis-server': 'redis-server',
   prometheus: 'prometheus',
   'prometheus-alertmanager': 'prometheus-alertmanager',
+  haproxy: 'haproxy',
   rsyslog: 'rsyslog',
   'nginx-light': 'nginx',
   'postgresql-15': 'postgresql',

@@ -1,6 +1,7 @@
 import { type Clock, messageOf, type Random } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, Engine } from '../engine/index.ts';
 import {
+  type CertificateUpdate,
   type ContainerId,
   isTerminal,
   NODE_ID_LABEL,
@@ -67,6 +68,8 @@ export interface AgentOptions {
    * log. The leader then adds it to the Raft cluster.
    */
   readonly onClusterInfo?: (info: SessionClusterInfo) => void;
+  /** Called on an ingress node when the certificates of its HTTP proxy change. */
+  readonly onCertificates?: (update: CertificateUpdate) => void;
   /** Called when the cluster has removed this node. The daemon decides whether to call `leave`. */
   readonly onRemoved?: (reason: string) => void;
 }
@@ -316,6 +319,7 @@ class NodeAgent implements Agent {
         await applied;
       },
       onDrained: (tasks) => this.#taskManager.onDrained(tasks),
+      onCertificates: this.#options.onCertificates,
       readLogs: (taskId, options, signal) => this.logs(taskId, options, signal),
       willRestart: () => !this.#isLeaving,
       onOpened: (managers) => {

@@ -54,6 +54,7 @@ export type {
   Explanation,
   FeedMessage,
   FeedObject,
+  IngressStatus,
   NodePlacement,
   NodeUsage,
   Problem,

@@ -6,7 +6,7 @@ import { readSigningRequest } from './signing-request.ts';
 import { loadX509, newSerialNumber, signingKey, toPem } from './x509.ts';
 
 /**
- * Signs a certificate of the HTTPS endpoint for the key in `request`, and returns it in PEM format. A user's certificate
+ * Signs a certificate of the HTTPS endpoint or the ingress for the key in `request`, and returns it in PEM format. A user's certificate
  * is valid only for clients. A certificate for `hosts`, which are DNS names or IP addresses, is valid only for servers.
  *
  * @throws `signing-request-invalid`
@@ -14,7 +14,7 @@ import { loadX509, newSerialNumber, signingKey, toPem } from './x509.ts';
 export async function signEndpointCertificate(
   issuer: KeyedCertificate,
   request: string,
-  subject: { readonly user: string } | { readonly hosts: readonly string[] },
+  subject: { readonly user: string } | { readonly hosts: readonly string[]; readonly commonName?: string },
   { now, expiresAt }: { readonly now: Instant; readonly expiresAt: Instant },
 ): Promise<string> {
   const x509 = await loadX509();
@@ -32,7 +32,10 @@ export async function signEndpointCertificate(
   const certificate = await x509.X509CertificateGenerator.create(
     {
       serialNumber: newSerialNumber(),
-      subject: 'user' in subject ? [{ OU: ['ruche-user'] }, { CN: [subject.user] }] : [{ CN: ['ruche-manager'] }],
+      subject:
+        'user' in subject
+          ? [{ OU: ['ruche-user'] }, { CN: [subject.user] }]
+          : [{ CN: [subject.commonName ?? 'ruche-manager'] }],
       issuer: root.subjectName,
       notBefore: new Date(now - CLOCK_TOLERANCE_MS),
       notAfter: new Date(expiresAt),

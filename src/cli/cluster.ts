@@ -5,6 +5,7 @@ import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
+import { enableIngress } from './ingress.ts';
 import { collect } from './options.ts';
 import { printable } from './output.ts';
 
@@ -15,6 +16,7 @@ interface InstallFlags extends ConnectionOptions {
 
 interface CreateFlags extends InstallFlags, FirstLoginFlags {
   readonly managers?: string;
+  readonly ingress?: true;
   readonly defaultAddrPool?: readonly string[];
 }
 
@@ -37,6 +39,7 @@ export function registerCluster(program: Command): void {
     .option(...advertiseOption)
     .option('--managers <count>', 'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)')
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
+    .option('--ingress', 'Serve HTTP routes on ports 80 and 443 of all machines')
     .option('-u, --username <name>', 'Name of the first administrator', 'admin')
     .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')
     .option('--name <name>', 'Name of the docker context', 'ruche')
@@ -69,7 +72,7 @@ export function registerCluster(program: Command): void {
     );
 }
 
-async function create(targets: string[], { managers, ...flags }: CreateFlags): Promise<void> {
+async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {
   if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
     throw cliError('manager-count-invalid', { machines: targets.length });
   const logIn = await prepareFirstLogin(flags);
@@ -78,7 +81,12 @@ async function create(targets: string[], { managers, ...flags }: CreateFlags): P
     packages: await Packages.open(flags.packages),
     ...(managers && { managers: Number(managers) }),
   };
-  await withSession(async (session) => logIn(await createCluster(session, targets, options)));
+  await withSession(async (session) => {
+    const machines = await createCluster(session, targets, options);
+    await logIn(machines);
+    if (ingress) await enableIngress(machines[0].daemon);
+    else process.stdout.write('To serve your services on domains, run: ruche ingress enable\n');
+  });
 }
 
 /** Prints an operation's progress with the elapsed time, and closes its connections however it ends. */

@@ -7,6 +7,15 @@ export const cliError = defineErrors({
     message: ({ lines }: { lines: readonly string[] }) =>
       `${lines.join('\n')}\nYou can run the command again. It continues where it stopped.`,
   },
+  'ingress-not-running': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) =>
+      `the ingress is enabled, but it does not work everywhere yet:\n  ${reasons.join('\n  ')}\nThe nodes keep trying. To follow them, run: ruche ingress status`,
+  },
+  'ingress-ca-missing': {
+    kind: 'notFound',
+    message: () => 'the cluster has no internal CA yet; it is created by: ruche ingress enable',
+  },
   'input-file-missing': {
     kind: 'notFound',
     message: ({ what, file }: { what: string; file: string }) => `the ${what} ${file} does not exist; check the path`,

@@ -21,6 +21,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
+  'ruche ingress enable': [
+    'ruche ingress enable',
+    'ruche ingress enable --node-label ingress=true',
+    'ruche ingress enable --trusted-proxies 192.0.2.0/24 --proxy-protocol',
+  ],
+  'ruche ingress ca': ['ruche ingress ca > ingress-ca.pem'],
   'ruche endpoint enable': [
     'ruche endpoint enable --name swarm.example.com',
     'ruche endpoint enable --cert chain.pem --key key.pem',

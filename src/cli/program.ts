@@ -14,6 +14,7 @@ import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
 import { registerImage } from './image.ts';
+import { registerIngress } from './ingress.ts';
 import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
 import { registerMigrate } from './migrate.ts';
@@ -37,6 +38,7 @@ export function createProgram(): Command {
   registerExec(program);
   registerPortForward(program);
   registerImage(program);
+  registerIngress(program);
 
   program.commandsGroup('Monitor and troubleshoot:');
   registerStatus(program);

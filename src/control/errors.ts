@@ -57,6 +57,26 @@ export const controlError = defineErrors({
     rpc: 'FailedPrecondition',
     message: () => 'service needs ingress network, but no ingress network is present',
   },
+  'host-in-other-stack': {
+    kind: 'conflict',
+    message: ({ host }: { host: string }) =>
+      `the host name ${host} belongs to another stack: choose another name, or remove the routes of that stack first`,
+  },
+  'route-in-use': {
+    kind: 'conflict',
+    message: ({ host, path, service }: { host: string; path: string; service: string }) =>
+      `service ${service} already has a route for ${host}${path}: choose another host name or path, or remove that route first`,
+  },
+  'port-used-by-ingress': {
+    kind: 'conflict',
+    message: ({ port }: { port: number }) =>
+      `the HTTP ingress uses port ${port}: give the service a route with the labels ruche.http.host and ruche.http.port, or publish another port`,
+  },
+  'ingress-port-published': {
+    kind: 'conflict',
+    message: ({ port, service }: { port: number; service: string }) =>
+      `the HTTP ingress needs port ${port}, which service ${service} publishes: remove that port from the service, or choose other ports with --http-port and --https-port`,
+  },
   'ingress-in-use': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

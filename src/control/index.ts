@@ -31,6 +31,7 @@ export {
 } from './allocator/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
+export { type CertificateSigner, certificateJobs, checkProxyPortsFree } from './ingress/index.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   affectsMembership,
@@ -68,6 +69,7 @@ export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,
   findNetworkExact,
+  ingressNetwork,
   isNetworkUsed,
   type NetworkLookup,
   networkCreation,

@@ -91,7 +91,7 @@ export class JobRunner {
   onCommit(commit: Commit): void {
     if (this.#needsScan) return;
     try {
-      for (const key of this.#options.job.changedKeys(commit)) this.#mark(key);
+      for (const key of this.#options.job.changedKeys(commit, this.#options.view)) this.#mark(key);
     } catch (error) {
       this.#logBug(error);
       this.#needsScan = true;

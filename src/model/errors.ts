@@ -185,6 +185,13 @@ export const modelError = defineErrors({
   ),
   /** A spec that Swarm accepts although it can never run. Ruche deliberately rejects it up front. */
   'spec-unusable': invalidArgument(({ reason }: { reason: string }) => reason),
+  'route-label-missing': invalidArgument(
+    ({ label }: { label: string }) => `an HTTP route needs a host name and a port: add the label ${label}`,
+  ),
+  'route-duplicate': invalidArgument(
+    ({ host, path }: { host: string; path: string }) =>
+      `two HTTP routes of the service match ${host}${path}: give them different host names or paths`,
+  ),
   'label-unknown': invalidArgument(
     ({ label, nearest }: { label: string; nearest?: string | undefined }) =>
       `unknown label ${JSON.stringify(label)}: the "ruche." prefix is reserved` +

@@ -100,6 +100,34 @@ export {
   type TaskId,
   type VolumeId,
 } from './ids.ts';
+export {
+  type CertificateUpdate,
+  certificateId,
+  type HostCertificate,
+  INGRESS_CA_ID,
+  type ServedCertificate,
+} from './ingress/certificate.ts';
+export { type CertificateSource, isRouteHost, MAX_ROUTE_TIMEOUT_MS } from './ingress/label-types.ts';
+export {
+  claimsConflict,
+  type HostClaim,
+  type HttpRoute,
+  hasHttpRoutes,
+  hostClaims,
+  httpRoutes,
+  isValidRoute,
+} from './ingress/routes.ts';
+export {
+  HEALTH_PATH,
+  isIngressNode,
+  MAX_PROXY_MESSAGE,
+  MAX_REJECTED_CERTIFICATES,
+  type ProxyReport,
+  type ProxySettings,
+  proxySettings,
+  ROUTED_INGRESS_ADDRESSES,
+  ROUTED_INGRESS_PREFIX_LENGTH,
+} from './ingress/settings.ts';
 export type { ApiObject } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';
 export { findTypeMismatch, type SchemaViolation } from './json/conform.ts';
@@ -174,6 +202,7 @@ export {
   isClusterWide,
   isEncrypted,
   isPredefinedNetwork,
+  joinsIngress,
   LAST_VXLAN_ID,
   LOCAL_BRIDGE_ID,
   MTU_LIMITS,
@@ -245,7 +274,7 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
-export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
+export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { isEquivalentSpec } from './service/equivalence.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';

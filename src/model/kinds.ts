@@ -2,6 +2,7 @@ import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
+import { certificateKind, ingressCaKind } from './ingress/certificate.ts';
 import type { ApiObject } from './json/api-form.ts';
 import type { Kind, RelatedObjects } from './kind.ts';
 import { networkKind } from './network/kind.ts';
@@ -33,6 +34,8 @@ const registry = {
   user: userKind,
   credential: credentialKind,
   endpoint: httpsEndpointKind,
+  certificate: certificateKind,
+  ingressCa: ingressCaKind,
 };
 
 type Registry = typeof registry;

@@ -43,10 +43,12 @@ export {
   overlappingRange,
 } from './plan/local-networks.ts';
 export { isOwnNamespace, LINK_PREFIX, sandboxName, stripPrefixLength, subnetContains } from './plan/names.ts';
+export { withoutUnreachableBackends } from './plan/peer-probes.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';
 export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace, VXLAN6_OVERHEAD } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
+export { ReconcileLoop } from './reconcile-loop.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';
 export { canEncrypt, TunnelKeys } from './wireguard/keys.ts';

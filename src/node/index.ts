@@ -28,6 +28,7 @@ export { localContainers } from './runtime/container-ports.ts';
 export { openDocker } from './runtime/docker/docker.ts';
 export { containerPids, tryRemoveContainerCgroups } from './runtime/embedded/container-cgroups.ts';
 export { openEmbedded, ownerName, stopEmbeddedContainers } from './runtime/embedded/embedded.ts';
+export { stopIngressProxy } from './runtime/ingress.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ensureDirectory, lockState } from './state-lock.ts';

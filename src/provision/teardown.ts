@@ -2,7 +2,14 @@ import { existsSync, readdirSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import type { Clock } from '../base/index.ts';
 import { Firewall, HostLock, isOwnNamespace, LINK_PREFIX, type RunWithInput, tableName } from '../network/index.ts';
-import { containerPids, forwardingMarkerPath, lockState, ownerName, tryRemoveContainerCgroups } from '../node/index.ts';
+import {
+  containerPids,
+  forwardingMarkerPath,
+  lockState,
+  ownerName,
+  stopIngressProxy,
+  tryRemoveContainerCgroups,
+} from '../node/index.ts';
 import { execOutput, ifExists, tryKillAll } from '../os/index.ts';
 import { provisionError } from './errors.ts';
 
@@ -25,6 +32,7 @@ export async function tearDown(
   const unlock = await lockState(stateDirectory);
   try {
     const owner = ownerName(stateDirectory);
+    await stopIngressProxy({ ...configuration, stateDirectory }, clock);
     await killContainers(owner);
     // Another run directory may be shared with other programs, so it is left for the next reboot.
     const runDirectories = configuration.runDirectory === DEFAULT_RUN_DIRECTORY ? [DEFAULT_RUN_DIRECTORY] : [];

@@ -1,5 +1,5 @@
 import type { Instant } from '../base/index.ts';
-import type { NodeId, Task, TaskId } from '../model/index.ts';
+import type { HostClaim, NodeId, Task, TaskId } from '../model/index.ts';
 import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**
@@ -108,7 +108,12 @@ export type Precondition =
       readonly port: string;
       readonly mode: 'ingress' | 'host';
       readonly exceptId?: string;
-    };
+    }
+  /**
+   * No service but `exceptId` has an HTTP route that conflicts with this claim. Managers before 0.3 do not know this
+   * precondition. It comes only with `ruche.http` labels, which the feature gate keeps from them.
+   */
+  | ({ readonly kind: 'hostFree'; readonly table: 'service'; readonly exceptId?: string } & HostClaim);
 
 /** Changes that are applied atomically. */
 export interface Transaction {

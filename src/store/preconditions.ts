@@ -1,5 +1,5 @@
 import { unreachable } from '../base/index.ts';
-import type { Node, Task } from '../model/index.ts';
+import { claimsConflict, hostClaims, type Node, type Task } from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
@@ -69,6 +69,13 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
       const index = precondition.mode === 'ingress' ? 'port' : 'ingressPort';
       for (const id of contents.indexes.service.find(index, precondition.port))
         if (id !== precondition.exceptId) return false;
+      return true;
+    }
+    case 'hostFree': {
+      for (const id of contents.indexes.service.find('host', precondition.host)) {
+        const claims = id === precondition.exceptId ? [] : hostClaims(contents.rows.service.get(id)?.Spec ?? {});
+        if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
+      }
       return true;
     }
     default:

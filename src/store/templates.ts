@@ -1,6 +1,6 @@
 import {
   equalCanonical,
-  hasViewerSocket,
+  haveSameTaskEffects,
   type Service,
   type ServiceSpec,
   type TaskTemplate,
@@ -63,7 +63,7 @@ function matchesSpec(template: TaskTemplate, spec: ServiceSpec): boolean {
   return (
     equalCanonical(template.Spec, taskSpecOf(spec)) &&
     equalCanonical(template.EndpointSpec, spec.EndpointSpec) &&
-    hasViewerSocket(template.ServiceLabels) === hasViewerSocket(spec.Labels)
+    haveSameTaskEffects(template.ServiceLabels, spec.Labels)
   );
 }
 
@@ -71,7 +71,7 @@ function hasSameTemplate(a: ServiceSpec, b: ServiceSpec): boolean {
   return (
     equalCanonical(taskSpecOf(a), taskSpecOf(b)) &&
     equalCanonical(a.EndpointSpec, b.EndpointSpec) &&
-    hasViewerSocket(a.Labels) === hasViewerSocket(b.Labels)
+    haveSameTaskEffects(a.Labels, b.Labels)
   );
 }
 

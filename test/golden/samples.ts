@@ -221,6 +221,13 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       },
     },
   },
+  certificate: {
+    ID: 'tls:example.com',
+    ...meta,
+    Spec: { Host: 'example.com', Source: 'internal', ExpiresAt: 2_000, RenewAt: 1_000 },
+    Internal: { Revision: 1, Chain: 'certificate', Key: 'key' },
+  },
+  ingressCa: { ID: 'ingress-ca', ...meta, Spec: { Certificate: 'certificate' }, Internal: { Revision: 1, Key: 'key' } },
   volumeLocation: {
     ID: 'service1:1',
     ...meta,

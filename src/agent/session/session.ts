@@ -1,5 +1,5 @@
 import { baseError, type Cancel, type Clock, messageOf, type Random, sleep } from '../../base/index.ts';
-import type { NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
+import type { CertificateUpdate, NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
 import type {
   AgentConnection,
   Assignments,
@@ -58,6 +58,8 @@ export interface SessionOptions {
   readonly waitForApplied: (signal: AbortSignal) => Promise<void>;
   /** Called when load balancers have stopped sending traffic to these tasks. */
   readonly onDrained: (tasks: readonly TaskId[]) => void;
+  /** Called with the certificates of the HTTP proxy. They contain private keys, and must not be written to disk. */
+  readonly onCertificates?: ((update: CertificateUpdate) => void) | undefined;
   readonly readLogs: ReadTaskLogs;
   /** Returns whether a stopping agent leaves its tasks running for the next agent process. */
   readonly willRestart: () => boolean;
@@ -178,6 +180,9 @@ export class Session {
         return;
       case 'drained':
         this.#options.onDrained(message.tasks);
+        return;
+      case 'certificates':
+        this.#options.onCertificates?.(message);
         return;
       case 'statusesAck':
         this.#handleStatusesAck(message.batch);

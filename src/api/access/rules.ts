@@ -113,9 +113,10 @@ export const byEndpoint: Rules<string> = {
   'GET /ruche/v1/login': 'public',
   'POST /ruche/v1/login': 'public',
   'GET /ruche/v1/login/sso': 'public',
-  // These two handlers filter their own streams.
+  // These handlers filter their own responses.
   'GET /events': anyUser,
   'GET /ruche/v1/feed': anyUser,
+  'GET /ruche/v1/ingress': anyUser,
   'GET /info': read.info,
   'GET /swarm': read.swarm,
   'GET /ruche/v1/status': read.status,

@@ -10,10 +10,12 @@ import {
   decodeJson,
   type execCreateSchema,
   type Grant,
+  hostClaims,
   type Mount,
   type NodeSpec,
   networkConnectSchema,
   type ServiceSpec,
+  type SwarmSpec,
 } from '../../model/index.ts';
 import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -28,8 +30,8 @@ type Describe = (body: never, exchange: Exchange) => Details;
 
 /** Handlers use the first value of these parameters. */
 const parameters =
-  (...names: readonly string[]): Describe =>
-  (_body, { query }) =>
+  (...names: readonly string[]) =>
+  (_body: unknown, { query }: Exchange): Details =>
     Object.fromEntries(names.map((name) => [name, query.get(name) === 'false' ? undefined : query.get(name)]));
 
 const archive: Describe = (_body, { query }) => {
@@ -38,10 +40,20 @@ const archive: Describe = (_body, { query }) => {
   return { path: path.length > MAX_VALUE_LENGTH ? posix.normalize(path) : path };
 };
 
-const service = ({ TaskTemplate, Mode }: ServiceSpec): Details => ({
+const service = ({ TaskTemplate, Mode, Labels = {} }: ServiceSpec): Details => ({
   image: TaskTemplate?.ContainerSpec?.Image,
   replicas: Mode?.Replicated?.Replicas,
   mounts: sourcesOf(TaskTemplate?.ContainerSpec?.Mounts).join(','),
+  hosts: [...new Set(hostClaims({ Labels }).map(({ host }) => host))].join(','),
+});
+
+/** An update replaces all labels, so a record without `ingress` means that the ingress has its default settings. */
+const swarm: Describe = (spec: SwarmSpec, exchange) => ({
+  ...parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(spec, exchange),
+  ingress: Object.entries(spec.Labels ?? {})
+    .filter(([label]) => label.startsWith('ruche.ingress.'))
+    .map(([label, value]) => `${label.slice('ruche.ingress.'.length)}=${value}`)
+    .join(';'),
 });
 
 const user = ({ Grants, Disabled, Password }: { Grants?: Grant[]; Disabled?: boolean; Password?: string }) => ({
@@ -62,7 +74,7 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     return { rollback: 'previous', ...service(subject?.restoredSpec ?? {}) };
   },
   'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
-  'POST /swarm/update': parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey'),
+  'POST /swarm/update': swarm,
   'POST /networks/{id}/connect': connection,
   'POST /networks/{id}/disconnect': connection,
   'POST /ruche/v1/users': user,

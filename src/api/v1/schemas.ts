@@ -186,6 +186,47 @@ const drainEffect = named('DrainEffect', {
 export type DrainEffect = Type.Static<typeof drainEffect>;
 export const drainPreviewSchema = list(drainEffect);
 
+export const ingressStatusSchema = named('IngressStatus', {
+  Enabled: flag(),
+  HTTPPort: integer(),
+  HTTPSPort: integer(),
+  NodeLabel: optional(text('The label of the ingress nodes, as KEY=VALUE. If it is absent, all nodes run the proxy.')),
+  TrustedProxies: list(text()),
+  ProxyProtocol: flag(),
+  Problem: optional(text('Why no node serves the routes.')),
+  Network: optional(
+    Type.Object({
+      ID: text(),
+      Addresses: integer('The number of tasks and nodes that the ingress network can hold.'),
+      Replaceable: flag('Whether the network has default settings and no service uses it.'),
+    }),
+  ),
+  CACertificate: optional(text('The internal CA in PEM format. It is created when the ingress is first enabled.')),
+  Nodes: list(
+    named('IngressNode', {
+      ID: text(),
+      Name: text(),
+      Addr: text(),
+      State: oneOf('running', 'starting', 'failing', 'down'),
+      Problem: optional(text('Why the proxy does not run, or runs with an outdated configuration.')),
+    }),
+  ),
+  Routes: list(
+    named('IngressRoute', {
+      Host: text(),
+      Path: text(),
+      ServiceID: text(),
+      Service: text(),
+      Stack: stack,
+      Port: integer('The port of the tasks.'),
+      Tasks: integer('The number of tasks that receive requests.'),
+      Certificate: optional(Type.Object({ Source: text(), ExpiresAt: optional(time()), Problem: optional(text()) })),
+    }),
+    'One entry for each host name and path in the stacks that the user may see.',
+  ),
+});
+export type IngressStatus = Type.Static<typeof ingressStatusSchema>;
+
 export const statusSchema = named('ClusterStatus', {
   ClusterID: text(),
   Health: oneOf('healthy', 'degraded', 'unavailable'),

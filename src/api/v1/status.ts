@@ -26,6 +26,7 @@ import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
+import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, serviceProblems } from './problems.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
@@ -67,8 +68,10 @@ export async function clusterStatus(
     (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
   );
   const brokenPaths = describeBrokenPaths(view);
+  const ingress = ingressProblems(view, visibleView(view, permissions));
   const isDegraded =
     brokenPaths.length > 0 ||
+    ingress.length > 0 ||
     Quorum.Managers.some(({ Reachable }) => !Reachable) ||
     // A drained node is out of service on purpose.
     Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.Conditions.length > 0)) ||
@@ -88,6 +91,7 @@ export async function clusterStatus(
     Rollouts,
     Warnings: [
       ...brokenPaths.map((Message) => ({ Message })),
+      ...ingress,
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };

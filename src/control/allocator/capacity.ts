@@ -2,13 +2,13 @@ import {
   desiredReplicas,
   INGRESS,
   isJob,
+  joinsIngress,
   maxConcurrent,
   type Network,
   type Node,
   type ServiceSpec,
   serviceModeKind,
   taskNetworks,
-  usesIngress,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { describeNetwork, enlargementAdvice } from './messages.ts';
@@ -79,7 +79,7 @@ function unattachedNodes(view: View, { ID }: Network): number {
 
 function networksOf(view: View, spec: ServiceSpec): readonly Network[] {
   const named = taskNetworks(spec).flatMap(({ Target = '' }) => view.get('network', Target) ?? []);
-  return [...new Set([...(usesIngress(spec) ? view.find('network', 'role', INGRESS) : []), ...named])];
+  return [...new Set([...(joinsIngress(spec, spec.Labels) ? view.find('network', 'role', INGRESS) : []), ...named])];
 }
 
 /** Returns how many tasks the service runs at a time. The constraints of a global service are ignored. */

@@ -1,4 +1,5 @@
 import {
+  type AddressPools,
   type Family,
   formatPrefix,
   freeSubnet,
@@ -7,6 +8,8 @@ import {
   type NetworkSpec,
   type Prefix,
   parsePrefix,
+  proxySettings,
+  ROUTED_INGRESS_PREFIX_LENGTH,
   requestedVxlanIds,
   segmentCount,
   VXLAN_OPTION,
@@ -54,7 +57,9 @@ function planAllocation(view: View, { Spec }: Network, state: NetworkState): Res
       const pools = addressPools(view, requested);
       const own = config.flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
       const inUse = [...state.subnets(), ...own, ...blocks.map(({ prefix }) => prefix)];
-      const subnet = freeSubnet(pools, [...inUse, ...removedSubnets(view)]) ?? freeSubnet(pools, inUse);
+      const inUseOrCooling = [...inUse, ...removedSubnets(view)];
+      const large = requested === 4 ? largeIngressSubnet(view, Spec, pools, inUseOrCooling) : undefined;
+      const subnet = large ?? freeSubnet(pools, inUseOrCooling) ?? freeSubnet(pools, inUse);
       if (subnet === undefined) return { waiting: poolsExhaustedReason(pools, requested, blocks) };
       config.push({ Subnet: formatPrefix(subnet), Gateway: SubnetPool.defaultGateway({ subnet }) });
     } else {
@@ -74,6 +79,19 @@ function planAllocation(view: View, { Spec }: Network, state: NetworkState): Res
       Options,
     },
   };
+}
+
+/** Returns a subnet for an ingress network that must also hold all tasks with HTTP routes, if the pools can spare one. */
+function largeIngressSubnet(
+  view: View,
+  spec: NetworkSpec,
+  { pools, length }: AddressPools,
+  inUse: readonly Prefix[],
+): Prefix | undefined {
+  if (spec.Ingress !== true || proxySettings(view.cluster()?.Spec) === undefined) return undefined;
+  // The subnet must leave at least half of its pool to other networks.
+  const largePools = pools.filter((pool) => pool.length < ROUTED_INGRESS_PREFIX_LENGTH);
+  return freeSubnet({ pools: largePools, length: Math.min(length, ROUTED_INGRESS_PREFIX_LENGTH) }, inUse);
 }
 
 /** Returns the user's subnets, followed by each IP family for which the allocator must choose a subnet. */

@@ -1,11 +1,11 @@
 import {
   isPredefinedNetwork,
+  joinsIngress,
   type NetworkAttachment,
   type NetworkId,
   type Task,
   type TaskAttachment,
   type TaskTemplate,
-  usesIngress,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
@@ -119,7 +119,7 @@ function templateNeeds(template: TaskTemplate): TaskNeeds {
   const targets = (template.Spec.Networks ?? []).flatMap(({ Target = '' }) =>
     isPredefinedNetwork(Target) ? [] : [Target],
   );
-  const ingress = usesIngress(template);
+  const ingress = joinsIngress(template, template.ServiceLabels);
   // The API resolved each target to a network ID when it accepted the spec.
   const networks = [...new Set(targets)] as readonly string[] as readonly NetworkId[];
   const needs: TaskNeeds = { networks, ingress, isEmpty: networks.length === 0 && !ingress };

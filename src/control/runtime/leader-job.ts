@@ -23,7 +23,7 @@ export interface LeaderJob<Input = unknown, Result = unknown> {
   /** Returns all keys that may need work. It is called when this manager becomes the leader. */
   keys(view: View): Iterable<string>;
   /** Returns the keys whose `input` or `dueAt` a commit may have changed. It is called for every commit. */
-  changedKeys(commit: Commit): Iterable<string>;
+  changedKeys(commit: Commit, view: View): Iterable<string>;
   /**
    * Returns what `perform` needs, as plain data, or undefined if the key needs no work. When the value changes, a running
    * attempt is canceled and the key's backoff starts over. It must therefore not include anything that `record` writes.

@@ -399,6 +399,8 @@ function preconditionKey(precondition: Precondition): string {
       return `name ${precondition.table} ${precondition.exceptId ?? ''} ${precondition.name}`;
     case 'portFree':
       return `port ${precondition.port} ${precondition.mode} ${precondition.exceptId ?? ''}`;
+    case 'hostFree':
+      return `host ${precondition.host}${precondition.path} ${precondition.stack} ${precondition.exceptId ?? ''}`;
     default:
       return unreachable(precondition);
   }

@@ -2,8 +2,10 @@ import {
   type ConditionType,
   type Constraint,
   equalCanonical,
+  hasHttpRoutes,
   INGRESS,
   isEncrypted,
+  joinsIngress,
   localVolumeMounts,
   maxReplicasPerNode,
   type Network,
@@ -11,7 +13,6 @@ import {
   reservations,
   type TaskSpec,
   type TaskTemplate,
-  usesIngress,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ConditionNeeds } from '../tasks/index.ts';
@@ -195,12 +196,13 @@ export function networkRequirements(view: View, template: TaskTemplate): Network
     const network = view.get('network', Target);
     return network === undefined ? none : [network];
   });
-  const ingress = usesIngress(template) ? [...view.find('network', 'role', INGRESS)] : none;
+  const ingress = joinsIngress(template, template.ServiceLabels) ? [...view.find('network', 'role', INGRESS)] : none;
   if (named.length + ingress.length === 0) return noNetworks;
   const isOverlay = ({ Spec: { Driver = '' } }: Network) => Driver === '' || Driver === 'overlay';
   return {
     networkDrivers: flatMapShared(named, (network) => (isOverlay(network) ? none : [network.Spec.Driver ?? ''])),
-    swarmNetworks: named.length > 0,
+    // A node without overlay networks can publish ports by itself, but no proxy can reach its tasks.
+    swarmNetworks: named.length > 0 || hasHttpRoutes(template.ServiceLabels),
     usesDataPath: [...named, ...ingress].some(isOverlay),
     encryption: [...named, ...ingress].some(({ Spec }) => isEncrypted(Spec)),
   };

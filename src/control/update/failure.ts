@@ -15,6 +15,7 @@ import {
   updateDeadlineMs,
 } from '../../model/index.ts';
 import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
+import { findHostConflict, hostPreconditions } from '../ingress/index.ts';
 import { taskSpec } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
@@ -132,11 +133,15 @@ export function handleFailures(
     const problem = `cannot roll back, because objects that the previous spec uses were removed: ${names}`;
     return pauseRollout(updated, `update paused ${cause}; ${problem}; update the service to a working spec`);
   }
+  const hostConflict = findHostConflict(view, service.PreviousSpec ?? {}, service.ID);
+  if (hostConflict !== undefined)
+    return pauseRollout(updated, `update paused ${cause}; cannot roll back, because ${hostConflict.message}`);
   const rollback = rollBack(service, `update rolled back ${cause}`, context);
   if (rollback === undefined)
     return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
-  return { ...rollback, preconditions: [...rollback.preconditions, ...exist] };
+  const hostsFree = hostPreconditions(service.PreviousSpec ?? {}, service.ID);
+  return { ...rollback, preconditions: [...rollback.preconditions, ...exist, ...hostsFree] };
 }
 
 /** Returns the secrets, configs and networks of a spec. Only the current spec protects them from removal. */

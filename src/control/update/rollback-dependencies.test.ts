@@ -41,3 +41,20 @@ test('a failed update pauses and names the missing secrets and configs of the pr
     Message: expect.stringContaining('were removed: secret key, config site;'),
   });
 });
+
+test('a failed update pauses if another stack has taken a host name of the previous spec', () => {
+  const world = new World();
+  world.addNode();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 3_000, exitCode: 1 });
+  const Labels = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80' };
+  const { ID } = world.createService(web(1, { Labels, UpdateConfig: { FailureAction: 'rollback' } }));
+  world.run(10);
+  world.updateService(ID, (spec) => toImage('web:2')({ ...spec, Labels: {} }));
+  world.createService(web(1, { Name: 'other', Labels: { ...Labels, 'com.docker.stack.namespace': 'other' } }));
+  world.run(60);
+  expect(world.service(ID).UpdateStatus).toMatchObject({
+    State: 'paused',
+    Message: expect.stringContaining('cannot roll back, because the host name shop.test belongs to another stack'),
+  });
+});

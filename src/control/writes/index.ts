@@ -9,6 +9,7 @@ export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,
   findNetworkExact,
+  ingressNetwork,
   isNetworkUsed,
   networkCreation,
   unusedNetworkRemoval,

@@ -2,6 +2,7 @@ import {
   checkPortConflicts,
   isClusterWide,
   isPredefinedNetwork,
+  joinsIngress,
   modelError,
   type Network,
   type PortConfig,
@@ -10,7 +11,6 @@ import {
   type ServiceId,
   type ServiceSpec,
   taskNetworks,
-  usesIngress,
 } from '../../model/index.ts';
 import type { Precondition, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
@@ -74,7 +74,7 @@ const underlayDrivers = new Set(['macvlan', 'ipvlan']);
 function checkReachable(view: View, spec: ServiceSpec): void {
   const port = (spec.EndpointSpec?.Ports ?? []).find(({ PublishMode }) => PublishMode === 'host');
   const drivers = taskNetworks(spec).map(({ Target = '' }) => view.get('network', Target)?.Spec.Driver ?? '');
-  if (port === undefined || usesIngress(spec) || drivers.length === 0) return;
+  if (port === undefined || joinsIngress(spec, spec.Labels) || drivers.length === 0) return;
   if (drivers.every((driver) => underlayDrivers.has(driver)))
     throw modelError('spec-unusable', {
       reason: `port ${port.TargetPort}: a task that is attached only to ${drivers.join(' and ')} networks is reachable only at its own IP address; remove --publish`,
@@ -89,7 +89,7 @@ export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId)
     for (const service of view.find('service', 'port', portKey(port))) portOwners.set(service.ID, service);
   if (serviceId !== undefined) portOwners.delete(serviceId);
   checkPortConflicts(spec, portOwners.values());
-  if (usesIngress(spec) && ingressNetwork(view) === undefined) throw controlError('ingress-missing');
+  if (joinsIngress(spec, spec.Labels) && ingressNetwork(view) === undefined) throw controlError('ingress-missing');
 }
 
 /** Returns preconditions that the spec's networks still exist and its ports are still free at commit time. */

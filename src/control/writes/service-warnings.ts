@@ -2,6 +2,7 @@ import { formatBytes } from '../../base/index.ts';
 import {
   classifyContainerLabels,
   describeVolumes,
+  haveSameTaskEffects,
   isEquivalentSpec,
   isJob,
   isPredefinedNetwork,
@@ -52,7 +53,8 @@ export function updateWarnings(
   const existing = new Set(serviceWarnings(before));
   const added = serviceWarnings(after).filter((warning) => !existing.has(warning));
   const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
-  if (isEquivalentSpec(tasksOf(before), tasksOf(after))) return added;
+  if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && haveSameTaskEffects(before.Labels, after.Labels))
+    return added;
   return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
 }
 

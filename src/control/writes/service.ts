@@ -20,6 +20,7 @@ import {
 import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
 import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
+import { checkPublishedPorts, findHostConflict, hostPreconditions, routeWarnings } from '../ingress/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { rollBackSpec, updateSpec } from '../update/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
@@ -77,6 +78,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ...serviceWarnings(accepted),
     ...driverWarnings(view, accepted),
     ...serviceAddressWarnings(view, spec),
+    ...routeWarnings(view, spec),
   ];
   return { id, name, transaction, warnings };
 }
@@ -156,13 +158,14 @@ function changeWarnings(view: View, before: ServiceSpec, after: ServiceSpec, kin
     ...ignoredLabelWarnings(after),
     ...driverWarnings(view, after, before),
     ...serviceAddressWarnings(view, after, before),
+    ...routeWarnings(view, after),
   ];
 }
 
 /**
  * Validates a spec against the store and returns it with network names resolved to IDs.
  *
- * Throws if a network, secret or config is missing, or if a port is in use. Unsupported fields are checked last, so
+ * Throws if a network, secret or config is missing, or if a port or a host name is in use. Unsupported fields are checked last, so
  * that an invalid spec is reported as invalid.
  */
 function resolveSpec(
@@ -175,6 +178,9 @@ function resolveSpec(
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
+  checkPublishedPorts(view, spec);
+  const hostConflict = findHostConflict(view, spec, serviceId);
+  if (hostConflict !== undefined) throw hostConflict;
   const field = findUnsupportedField(spec);
   if (field !== undefined) throw baseError('not-implemented', { what: field });
   return spec;
@@ -185,7 +191,7 @@ function specPreconditions(spec: ServiceSpec, serviceId?: ServiceId): readonly P
   const exist = referencesOf(spec).flatMap(([table, references]) =>
     references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
   );
-  return [...networkPreconditions(spec, serviceId), ...exist];
+  return [...networkPreconditions(spec, serviceId), ...hostPreconditions(spec, serviceId), ...exist];
 }
 
 function referencesOf({ TaskTemplate }: ServiceSpec) {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { routeLabels } from '../../../test/support/ingress/records.ts';
 import { registerLabel } from '../../../test/support/labels.ts';
 import { cluster, write } from '../../../test/support/store/fixtures.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/index.ts';
@@ -119,4 +120,33 @@ test('applies only the first of two writes that were decided from the same state
   const config = store.byName('config', 'site')[0] ?? expect.unreachable('no config');
   const relabel = (owner: string) => payloadUpdate('config', config, { Name: 'site', Labels: { owner } });
   expect(apply(relabel('a'), relabel('b'))).toEqual([true, false]);
+});
+
+test('a host name belongs to one stack and each path to one service, also when writes race', () => {
+  const { store, context, apply, create, update } = setUp();
+  apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction);
+  const routed = (Name: string, stack: string, path: string) => {
+    const Labels = { ...routeLabels({ host: 'shop.test', port: 80, path }), 'com.docker.stack.namespace': stack };
+    return web({}, { Name, Labels });
+  };
+  const [owner, sibling] = [routed('web', 'shop', '/'), routed('api', 'shop', '/api')];
+  const [thief, duplicate] = [routed('thief', 'evil', '/login'), routed('copy', 'shop', '/api/')];
+  expect(apply(...[owner, thief, sibling, duplicate].map(create))).toEqual([true, false, true, false]);
+  expect(() => create(thief)).toThrow('the host name shop.test belongs to another stack');
+  expect(() => create(duplicate)).toThrow('service api already has a route for shop.test/api');
+  expect(() => update(routed('web', 'evil', '/'))).toThrow('belongs to another stack');
+  expect(apply(update(routed('web', 'shop', '/new')))).toEqual([true]);
+});
+
+test('only the first route of a service and the removal of the last one replace its tasks', () => {
+  const { store, context, apply, stored, create, update } = setUp();
+  apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction, create(web()));
+  const replacesTasks = (Labels: Record<string, string>) => {
+    const before = stored().Internal.SpecVersion;
+    apply(update(web({}, { Labels })));
+    return stored().Internal.SpecVersion !== before;
+  };
+  expect(replacesTasks(routeLabels({ host: 'a.test', port: 80 }))).toBe(true);
+  expect(replacesTasks(routeLabels({ host: 'b.test', port: 80, sticky: 'true' }))).toBe(false);
+  expect(replacesTasks({})).toBe(true);
 });

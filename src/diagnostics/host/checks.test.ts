@@ -49,7 +49,17 @@ test('reports a check that throws as a note', async () => {
 test('skips the checks for the embedded engine when a Docker Engine is configured', async () => {
   const findings = await checkHost({ ...configuration, engine: 'docker', dockerSocket: '/nonexistent.sock' });
   const names = findings.map(({ name }) => name);
-  expect(names).toEqual(['root', 'group', 'flock', 'Docker Engine', 'WireGuard', 'netfilter', 'cgroups', 'disk']);
+  expect(names).toEqual([
+    'root',
+    'group',
+    'flock',
+    'Docker Engine',
+    'WireGuard',
+    'haproxy',
+    'netfilter',
+    'cgroups',
+    'disk',
+  ]);
   expect(findings[3]).toMatchObject({ state: 'missing', detail: 'socket not found at /nonexistent.sock' });
 });
 

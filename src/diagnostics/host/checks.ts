@@ -85,6 +85,15 @@ const flock: Program = {
   purpose: 'required to lock the state directory',
 };
 
+/** Both engines need HAProxy on an ingress node. */
+const haproxy: Program = {
+  name: 'haproxy',
+  files: binaryPaths('haproxy'),
+  packageName: 'haproxy',
+  purpose: 'without it, this node cannot serve HTTP routes',
+  isOptional: true,
+};
+
 const root: Check = async ({ engine }) => {
   if (process.getuid?.() === 0) return { name: 'root', state: 'ok', detail: 'running as root' };
   const fix = 'sudo ruche daemon';
@@ -216,7 +225,9 @@ export function checkHost(configuration: HostSettings): Promise<Finding[]> {
       ? [dockerEngine, wireguard]
       : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
-    [root, group, program(flock), ...engine, netfilter, cgroups, disk].map((check) => runCheck(check, configuration)),
+    [root, group, program(flock), ...engine, program(haproxy), netfilter, cgroups, disk].map((check) =>
+      runCheck(check, configuration),
+    ),
   );
 }
 

@@ -9,6 +9,7 @@ import { taskLogs } from './logs/task-logs.ts';
 import type { DispatcherOptions, Peer } from './options.ts';
 import { ConnectionAcceptor } from './sessions/acceptor.ts';
 import { ClusterInfoPublisher } from './sessions/cluster-info.ts';
+import { CertificatePublisher } from './sessions/ingress-certificates.ts';
 import { SessionManager } from './sessions/session-manager.ts';
 import { SessionTable } from './sessions/session-table.ts';
 import { StatusUpdater } from './sessions/status-updates.ts';
@@ -22,6 +23,7 @@ export class Dispatcher {
   readonly #liveness: LivenessTracker;
   readonly #assignments: AssignmentPublisher;
   readonly #clusterInfo: ClusterInfoPublisher;
+  readonly #certificates: CertificatePublisher;
   readonly #statuses: StatusUpdater;
   /** Removes the endpoints of stopping tasks from the load balancers. */
   readonly drainer: EndpointDrainer;
@@ -39,6 +41,7 @@ export class Dispatcher {
       onFailed: (session, reason) => this.#sessionManager.close(session, reason),
     });
     this.#clusterInfo = new ClusterInfoPublisher(shared);
+    this.#certificates = new CertificatePublisher(shared);
     this.#statuses = new StatusUpdater(options);
     this.drainer = new EndpointDrainer({
       ...options,
@@ -50,6 +53,7 @@ export class Dispatcher {
       liveness: this.#liveness,
       assignments: this.#assignments,
       clusterInfo: this.#clusterInfo,
+      certificates: this.#certificates,
       drainer: this.drainer,
       statuses: this.#statuses,
     });
@@ -76,6 +80,7 @@ export class Dispatcher {
     this.#sessionManager.closeAll(reason);
     this.#acceptor.resetAllRateLimits();
     this.#assignments.stop();
+    this.#certificates.clear();
     this.drainer.clear();
     this.#liveness.stop();
     this.#statuses.stop();
@@ -118,6 +123,7 @@ export class Dispatcher {
     if (this.#clusterInfo.haveManagersChanged) this.drainer.onManagersChanged();
     this.drainer.onCommit();
     this.#clusterInfo.onCommit(commit);
+    this.#certificates.onCommit(commit);
   }
 
   /** Resynchronizes every agent after a snapshot has replaced the contents of the store. */

@@ -8,6 +8,7 @@ const valuedPrivileges = [
   'bind',
   'capability',
   'config',
+  'host',
   'label',
   'log-driver',
   'network',

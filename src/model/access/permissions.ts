@@ -45,5 +45,12 @@ function covers({ Stack }: Grant, stack: string | undefined): boolean {
 }
 
 function includes({ Role, Allow = [] }: Grant, privilege: Privilege): boolean {
-  return Role === 'admin' || Allow.some((allowed) => allowed === privilege || allowed === privilege.split(':')[0]);
+  return Role === 'admin' || Allow.some((allowed) => implies(allowed, privilege));
+}
+
+function implies(allowed: string, privilege: Privilege): boolean {
+  if (allowed === privilege || allowed === privilege.split(':')[0]) return true;
+  // `host:*.example.com` covers all names below example.com, at any depth, but not example.com itself.
+  const domain = allowed.startsWith('host:*.') ? allowed.slice('host:*'.length) : undefined;
+  return domain !== undefined && privilege.startsWith('host:') && privilege.endsWith(domain);
 }

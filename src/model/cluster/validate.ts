@@ -1,6 +1,7 @@
 import { RucheError } from '../../base/index.ts';
 import { formatDuration } from '../duration.ts';
 import { modelError } from '../errors.ts';
+import { checkProxySettings } from '../ingress/settings.ts';
 import { canonical } from '../json/canonical.ts';
 import { checkLabels } from '../labels/check.ts';
 import { parsePrefix } from '../network/address.ts';
@@ -74,6 +75,7 @@ export function acceptSwarmSpec(requested: SwarmSpec, apiMinor?: number): SwarmS
   checkSettings(requested);
   checkRaftTicks(requested);
   checkLabels(requested.Labels, 'cluster');
+  checkProxySettings(requested);
   return canonicalSwarmSpec(requested, apiMinor);
 }
 
@@ -126,6 +128,7 @@ export function checkInitRequest(request: SwarmInitRequest): void {
   checkTaskDefaults(spec);
   checkRaftTicks(spec);
   checkLabels(spec.Labels, 'cluster');
+  checkProxySettings(spec);
   const port = request.DataPathPort ?? 0;
   if (port !== 0 && (port < 1024 || port > 49_151)) throw modelError('data-path-port-invalid', { port });
   const { DefaultAddrPool: pools = [], SubnetSize = 0 } = request;

@@ -1,5 +1,6 @@
 import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
 import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { ingressLabels } from '../ingress/labels.ts';
 import {
   balancingAlgorithms,
   booleanType,
@@ -81,6 +82,7 @@ export const labelRegistry = {
     description:
       'Sets how long a task on a drained node waits for its replacement to start running. After this time, the task is stopped anyway.',
   },
+  ...ingressLabels,
   'ruche.lb': {
     scope: 'service',
     type: choiceType(balancingAlgorithms),

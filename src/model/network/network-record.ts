@@ -1,4 +1,6 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
+import type { HttpRoute } from '../ingress/routes.ts';
+import type { ProxySettings } from '../ingress/settings.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { NetworkSettings, TunnelKey } from './network.ts';
 
@@ -29,6 +31,8 @@ export interface NetworkRecord extends BaseRecord {
   readonly Internal: boolean;
   /** Whether this is the ingress network. */
   readonly Ingress: boolean;
+  /** Set on the ingress network while the HTTP proxy is enabled. */
+  readonly Proxy?: ProxySettings;
   /** Set if traffic between nodes may only use encrypted tunnels. */
   readonly Encrypted?: true;
   /** Set for a node-local network, which has no subnets or VXLAN ID in this record. */
@@ -58,6 +62,8 @@ export interface NodeInNetwork extends BaseRecord {
   readonly DataPathMTU?: number;
   /** Set if the node does not implement overlay networks. Its tasks are only reachable through its published ports. */
   readonly OverlayUnsupported?: true;
+  /** Set on the ingress network if the node runs the HTTP proxy. */
+  readonly RunsProxy?: true;
   /** The node's tunnel keys, with the preferred key first. Only set in an encrypted network. */
   readonly TunnelKeys?: readonly TunnelKey[];
 }
@@ -114,6 +120,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly Balance: BalancingAlgorithm;
   /** The ports that every node publishes. Only used in the ingress network. */
   readonly Ports: readonly PublishedPortRecord[];
+  /** The service's HTTP routes, if it has any. Only set in the ingress network. */
+  readonly Routes?: readonly HttpRoute[];
 }
 
 export interface PublishedPortRecord {

@@ -1,6 +1,8 @@
 import type { Instant } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { NetworkId } from '../ids.ts';
+import { hasHttpRoutes } from '../ingress/routes.ts';
+import type { Labels } from '../labels/lookup.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import type { NetworkSpec } from './network.ts';
 
@@ -49,9 +51,14 @@ export function isEncrypted({ Options }: NetworkSpec): boolean {
   return Options !== undefined && Object.hasOwn(Options, 'encrypted');
 }
 
-/** Whether a service publishes a port in ingress mode, which attaches it to the ingress network. */
+/** Whether a service publishes a port in ingress mode, which gives it a VIP on the ingress network. */
 export function usesIngress(spec: Pick<ServiceSpec, 'EndpointSpec'>): boolean {
   return (spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host');
+}
+
+/** Whether tasks join the ingress network, because they publish a port in ingress mode or have an HTTP route. */
+export function joinsIngress(spec: Pick<ServiceSpec, 'EndpointSpec'>, serviceLabels: Labels | undefined): boolean {
+  return usesIngress(spec) || hasHttpRoutes(serviceLabels);
 }
 
 /** Returns the VXLAN IDs that a network's options request, or an empty list for automatic allocation. */

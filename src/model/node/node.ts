@@ -1,6 +1,7 @@
 import type { Static } from 'typebox';
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
+import type { ProxyReport } from '../ingress/settings.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
@@ -63,6 +64,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     /** What else the node cannot do. Read it with `conditionsOf`. */
     readonly Conditions?: readonly NodeCondition[];
     readonly UnreachablePeers?: UnreachablePeers;
+    /** Set on an ingress node. A broken proxy is not a condition, because it does not affect the node's tasks. */
+    readonly Proxy?: ProxyReport;
   };
 };
 

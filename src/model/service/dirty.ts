@@ -1,4 +1,6 @@
+import { hasHttpRoutes } from '../ingress/routes.ts';
 import { equalCanonical } from '../json/canonical.ts';
+import type { Labels } from '../labels/lookup.ts';
 import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
@@ -8,9 +10,14 @@ import { normalPlacement, normalTask } from './equivalence.ts';
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
 
-/** Compares the normal forms of two templates. Of the service's name and labels, only `ruche.api.role` counts. */
+/** Whether two sets of service labels call for the same tasks. Most labels are policies, which affect no task. */
+export function haveSameTaskEffects(a: Labels | undefined, b: Labels | undefined): boolean {
+  return hasViewerSocket(a) === hasViewerSocket(b) && hasHttpRoutes(a) === hasHttpRoutes(b);
+}
+
+/** Compares the normal forms of two templates. The service's name does not count, and neither do most of its labels. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
-  if (hasViewerSocket(old.ServiceLabels) !== hasViewerSocket(current.ServiceLabels)) return 'other';
+  if (!haveSameTaskEffects(old.ServiceLabels, current.ServiceLabels)) return 'other';
   if (!equalCanonical(normalTask(old.Spec, old.EndpointSpec), normalTask(current.Spec, current.EndpointSpec)))
     return 'other';
   return equalCanonical(normalPlacement(old.Spec.Placement), normalPlacement(current.Spec.Placement))

@@ -1,4 +1,5 @@
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { httpRoutes } from '../ingress/routes.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
@@ -17,7 +18,7 @@ import {
   type TaskSpec,
 } from './service-spec.ts';
 
-export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort'> = {
+export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort' | 'host'> = {
   level: LEVEL_0_2,
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
@@ -35,6 +36,8 @@ export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port'
     // Requested and allocated ports by `portKey`: in any publish mode, and in ingress mode only.
     port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
     ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),
+    // The host names of the HTTP routes.
+    host: (service) => distinctKeys(httpRoutes(service.Spec.Labels).flatMap(({ Hosts }) => Hosts)),
   },
   present: (service, apiMinor) => {
     const Spec = serviceSpecView(service.Spec);

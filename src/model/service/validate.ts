@@ -1,4 +1,5 @@
 import { modelError } from '../errors.ts';
+import { checkHttpRoutes } from '../ingress/routes.ts';
 import { canonical, NEWEST_MINOR } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
 import { checkLabels } from '../labels/check.ts';
@@ -50,6 +51,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   } else checkUpdate(spec.UpdateConfig);
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels, 'service');
+  checkHttpRoutes(spec);
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))
     throw modelError('forwarding-needs-net-admin');
   checkFeasible(spec);

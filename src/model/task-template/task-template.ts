@@ -2,7 +2,7 @@ import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta } from '../meta.ts';
-import { usesIngress } from '../network/rules.ts';
+import { joinsIngress } from '../network/rules.ts';
 import type { PullCredentials } from '../service/service.ts';
 import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
 
@@ -32,7 +32,7 @@ export const taskTemplateKind: Kind<TaskTemplate, 'network'> = {
     network: (template) =>
       distinctKeys([
         ...(template.Spec.Networks ?? []).map(({ Target }) => Target),
-        usesIngress(template) ? INGRESS : undefined,
+        joinsIngress(template, template.ServiceLabels) ? INGRESS : undefined,
       ]),
   },
 };

@@ -12,6 +12,7 @@ import type { DiskReport } from '../disk/disk-monitor.ts';
 import { nodeError } from '../errors.ts';
 import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
+import { createIngressProxy, withIngressProxy } from '../runtime/ingress.ts';
 import type { UsageExchange } from '../usage/exchange.ts';
 import type { UsageReading } from '../usage/sampler.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
@@ -166,8 +167,11 @@ export class ActiveMember {
       await active.#roles.start(bootstrap);
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
       const disk = await active.#monitors.watchDisk((references) => active.#images.isNeeded(references));
+      const proxy = createIngressProxy(context, context.node.network, () => active.#agent?.checkDescription());
       const agent = createAgent({
         ...agentOptions,
+        network: withIngressProxy(context.node.network, proxy),
+        onCertificates: (update) => proxy.updateCertificates(update),
         nodeId: member.nodeId,
         address: member.usesObservedAddress === true ? undefined : member.advertiseHost,
         transport: active.#connections.transport,
@@ -183,6 +187,7 @@ export class ActiveMember {
             diskPressure: disk.monitor.report.pressure,
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
+            proxy: proxy.report,
           });
         },
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),

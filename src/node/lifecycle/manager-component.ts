@@ -230,7 +230,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
-    jobs: createLeaderJobs(),
+    jobs: createLeaderJobs(wall),
   });
 }
 

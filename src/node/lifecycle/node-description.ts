@@ -5,6 +5,7 @@ import {
   featureLevels,
   type NodeCondition,
   type NodeDescription,
+  type ProxyReport,
   parseGenericResources,
   type RucheVersion,
   type UnreachablePeers,
@@ -24,6 +25,7 @@ export interface InternalDetails {
   readonly diskPressure?: DiskPressure | undefined;
   readonly conditions?: readonly NodeCondition[];
   readonly unreachablePeers?: UnreachablePeers | undefined;
+  readonly proxy?: ProxyReport | undefined;
 }
 
 /** Limits the reported port conflicts. A longer list usually means that a port range was published by mistake. */
@@ -54,6 +56,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(DiskPressure !== undefined && { DiskPressure }),
       ...(Conditions.length > 0 && { Conditions }),
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),
+      ...(details.proxy !== undefined && { Proxy: details.proxy }),
     },
   };
 }

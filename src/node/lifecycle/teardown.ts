@@ -9,6 +9,7 @@ import type { EngineContext, MemberContext } from '../context.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { secretsDirectory } from '../runtime/embedded/embedded.ts';
+import { stopIngressProxy } from '../runtime/ingress.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
 import { type Member, readMember, readNodeId } from './member-file.ts';
@@ -46,6 +47,7 @@ export async function stopAllTasks(agent: Agent, context: Pick<EngineContext, 'l
 /** Removes the tasks of a member that is not running, using the state on disk. A manager first resigns from Raft. */
 export async function tearDown(context: MemberContext, directory: SwarmDirectory): Promise<void> {
   await resignFromStoredState(context, directory);
+  await stopIngressProxy(context.configuration, context.clock);
   const nodeId = await readStoredNodeId(directory);
   if (nodeId === undefined) {
     context.log.warn({ directory: directory.path }, "no node ID found; the swarm's tasks may be left behind");

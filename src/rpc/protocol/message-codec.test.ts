@@ -104,6 +104,7 @@ const managerMessages: readonly ManagerMessage[] = [
     },
   },
   { kind: 'statusesAck', batch: 7 },
+  { kind: 'certificates', put: [{ Host: 'example.com', Pem: 'pem' }], hosts: ['example.com'] },
   { kind: 'sessionEnded', reason: 'node was removed', removed: true },
   {
     kind: 'assignments',

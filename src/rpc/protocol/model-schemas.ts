@@ -5,9 +5,12 @@ import {
   conditionTypes,
   type EndpointRecord,
   type EndpointSpec,
+  type HttpRoute,
   isCidr,
   isTunnelPublicKey,
   MAX_CONDITION_MESSAGE,
+  MAX_PROXY_MESSAGE,
+  MAX_REJECTED_CERTIFICATES,
   MAX_UNREACHABLE_PEERS,
   meshModes,
   type NetworkId,
@@ -113,6 +116,16 @@ export const taskStatus = typed<TaskStatus>(
 
 const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 
+const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
+
+const proxyReport = object(
+  { Ports: list(port, 2) },
+  {
+    Problem: proxyMessage,
+    RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
+  },
+);
+
 const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
   object(
     {},
@@ -127,6 +140,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       DiskPressure: object({ Path: displayLine, Resource: oneOf('space', 'inodes') }),
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
+      Proxy: proxyReport,
     },
   ),
 );
@@ -180,6 +194,21 @@ const publishedPort = object(
   { Name: text },
 );
 
+const proxySettings = object({ HttpPort: port, HttpsPort: port, TrustedProxies: list(text), ProxyProtocol: bool });
+
+/** The proxy skips a route with invalid values. Rejecting its record here would block all other assignments. */
+const httpRoute = object({
+  Name: text,
+  Hosts: list(text),
+  Path: text,
+  Port: count,
+  Protocol: string<HttpRoute['Protocol']>(),
+  Tls: string<HttpRoute['Tls']>(),
+  Sticky: bool,
+  TimeoutMs: count,
+  Allow: list(text),
+});
+
 const nodeDriver = object(
   { Name: text },
   {
@@ -204,12 +233,25 @@ export const endpointRecord = typed<EndpointRecord>(
         Internal: bool,
         Ingress: bool,
       },
-      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver, IsRemoved: oneOf(true) },
+      {
+        MTU: count,
+        DataPathMTU: count,
+        Encrypted: oneOf(true),
+        Driver: nodeDriver,
+        IsRemoved: oneOf(true),
+        Proxy: proxySettings,
+      },
     ),
     object(
       // The plan skips a node with an unusable address. Rejecting its record here would block all other assignments.
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
-      { PrivateAddr: ipAddress, DataPathMTU: count, OverlayUnsupported: oneOf(true), TunnelKeys: tunnelKeys },
+      {
+        PrivateAddr: ipAddress,
+        DataPathMTU: count,
+        OverlayUnsupported: oneOf(true),
+        TunnelKeys: tunnelKeys,
+        RunsProxy: oneOf(true),
+      },
     ),
     object(
       {
@@ -243,7 +285,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Balance: oneOf(...balancingAlgorithms),
         Ports: list(publishedPort),
       },
-      { Stack: text },
+      { Stack: text, Routes: list(httpRoute) },
     ),
   ),
 );

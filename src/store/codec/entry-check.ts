@@ -19,6 +19,7 @@ const preconditionSchemas = byKind({
   absent: byId,
   nameFree: Type.Object({ table: anyTable, name: Type.String() }),
   portFree: Type.Object({ table: anyTable, port: Type.String() }),
+  hostFree: Type.Object({ table: anyTable, host: Type.String(), path: Type.String(), stack: Type.String() }),
   unused: Type.Object({ table: Type.Enum([...usedTables]), id: Type.String() }),
 } satisfies Record<Precondition['kind'], TSchema>);
 

@@ -1,4 +1,4 @@
-import { isTerminal, type Task, usesIngress } from '../../../src/model/index.ts';
+import { isTerminal, joinsIngress, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { AllocationChecker } from '../../support/control/allocation-checker.ts';
 import type { World } from '../world/world.ts';
@@ -37,7 +37,7 @@ function checkAttached(world: World, view: View, task: Task | undefined): void {
   const attached = new Set<string>((task.NetworksAttachments ?? []).map(({ Network }) => Network));
   const required = (template.Spec.Networks ?? []).map(({ Target = '' }) => Target);
   const missing = required.find((id) => view.get('network', id) !== undefined && !attached.has(id));
-  const isMissingIngress = usesIngress(template) && attached.size === new Set(required).size;
+  const isMissingIngress = joinsIngress(template, template.ServiceLabels) && attached.size === new Set(required).size;
   if (missing !== undefined || isMissingIngress)
     world.fail(
       'unique-allocations',

@@ -1,5 +1,5 @@
-import { type Clock, type Random, sleep } from '../../../src/base/index.ts';
-import type { LeaderJob } from '../../../src/control/index.ts';
+import { type Clock, type Random, sleep, wallTime } from '../../../src/base/index.ts';
+import { certificateJobs, type LeaderJob } from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -14,8 +14,15 @@ const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
 
 /** The counterpart of `createLeaderJobs`. It creates the same jobs, and gives them I/O that uses `simulatedCall`. */
-export function simulatedJobs(_environment: JobEnvironment): readonly LeaderJob[] {
-  return [];
+export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[] {
+  // Signing takes no time, and it cannot fail.
+  return certificateJobs({
+    createCa: async () => ({ certificate: `CA of ${environment.nodeId}`, privateKey: 'key' }),
+    issue: async (_ca, host, validityMs) => {
+      const expiresAt = wallTime(environment.clock) + validityMs;
+      return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
+    },
+  });
 }
 
 /** Simulates a call to an outside server, which takes time, and sometimes fails or hangs until `signal` aborts. */

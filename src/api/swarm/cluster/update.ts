@@ -1,3 +1,4 @@
+import { checkProxyPortsFree } from '../../../control/index.ts';
 import type { Cluster, SwarmSpec } from '../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -29,7 +30,12 @@ export async function applySwarmUpdate(swarm: SwarmControl, update: SwarmUpdate,
     if (!isUnchanged && withNewRoot !== before) throw storeError('concurrent-update', { object: 'the swarm' });
     const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec: withExplicitRoots(Spec, before) };
     const withUnlockKey = swarm.changeUnlockKey(changed, rotation.unlockKey);
-    return buildClusterUpdate(withUnlockKey, before.Version.Index, rotatedTokens(swarm, rotation));
+    const { preconditions, changes } = buildClusterUpdate(
+      withUnlockKey,
+      before.Version.Index,
+      rotatedTokens(swarm, rotation),
+    );
+    return { preconditions: [...preconditions, ...checkProxyPortsFree(view, Spec)], changes };
   });
 }
 

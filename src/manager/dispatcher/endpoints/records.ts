@@ -8,9 +8,11 @@ import {
   expandTemplate,
   forwardsPackets,
   hasNetAdmin,
+  httpRoutes,
   INGRESS,
   isClusterWide,
   isEncrypted,
+  isIngressNode,
   isPredefinedNetwork,
   isTerminal,
   MIN_DATA_PATH_MTU,
@@ -24,6 +26,7 @@ import {
   type NodeId,
   type PortConfig,
   type PublishedPortRecord,
+  proxySettings,
   publishesUnhealthyTasks,
   requestedVxlanIds,
   type Service,
@@ -49,6 +52,7 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
   const [VxlanID = 0] = requestedVxlanIds(Allocated?.Options);
   if (Allocated === undefined) return undefined;
   const MTU = Number(Spec.Options?.[MTU_OPTION] ?? 0);
+  const proxy = Spec.Ingress === true ? proxySettings(view.cluster()?.Spec) : undefined;
   return {
     Kind: 'network',
     Network: ID,
@@ -60,6 +64,7 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
     ...(Spec.Ingress === true && { DataPathMTU: Math.max(MIN_DATA_PATH_MTU, view.smallestDataPathMtu()) }),
     Internal: Spec.Internal === true,
     Ingress: Spec.Ingress === true,
+    ...(proxy && { Proxy: proxy }),
     ...(isClusterWide(Spec) ? isEncrypted(Spec) && { Encrypted: true } : { Driver: nodeDriver(Spec) }),
   };
 }
@@ -79,6 +84,7 @@ export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
   const PrivateAddr = unicastAddress(reportedPrivateAddr);
   const DataPathMTU = reportedMtu === undefined ? undefined : Math.max(MIN_DATA_PATH_MTU, reportedMtu);
   const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
+  const proxyNetwork = isIngressNode(view.cluster()?.Spec, node) ? findIngressId(view) : undefined;
   return (Internal.Attachments ?? []).map(({ Network, Addresses }) => {
     const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
     const optionalFields = {
@@ -86,6 +92,7 @@ export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
       ...(DataPathMTU !== undefined && { DataPathMTU }),
       ...(OverlayUnsupported && { OverlayUnsupported }),
       ...(includeKeys && { TunnelKeys }),
+      ...(Network === proxyNetwork && { RunsProxy: true as const }),
     };
     return { Kind: 'node', Network, ID, Addresses, DataPathAddr, ...optionalFields };
   });
@@ -169,7 +176,7 @@ function nameServersOf(
   return upstreamNameServers(configured, addresses, hasNetAdmin(container));
 }
 
-/** Returns one record for each network on which the service has a VIP or that its spec references. */
+/** Returns one record for each network on which the service has a VIP or routes, or that its spec references. */
 export function serviceRecords(
   { ID, Spec, Endpoint }: Service,
   ingress: NetworkId | undefined,
@@ -184,12 +191,15 @@ export function serviceRecords(
   }
   for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
     if (Addr !== '') addresses.set(NetworkID, [...(addresses.get(NetworkID) ?? []), Addr]);
+  const Routes = httpRoutes(Spec.Labels);
+  if (Routes.length > 0 && ingress !== undefined && !addresses.has(ingress)) addresses.set(ingress, []);
   const Balance = balancingAlgorithmOf(Spec);
   const Stack = Spec.Labels?.[STACK_LABEL];
   return [...addresses].map(([Network, VirtualIPs]) => {
     const Names = [Spec.Name ?? '', ...(aliases.get(Network) ?? [])];
     const Ports = Network === ingress ? (Endpoint?.Ports ?? []).flatMap((port) => publishedPort(Spec, port)) : [];
-    return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...(Stack && { Stack }) };
+    const optionalFields = { ...(Stack && { Stack }), ...(Network === ingress && Routes.length > 0 && { Routes }) };
+    return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...optionalFields };
   });
 }
 
@@ -202,20 +212,20 @@ function publishedPort(spec: ServiceSpec, port: PortConfig): readonly PublishedP
 
 /**
  * Returns the networks whose records a node receives. Every node is attached to the ingress network, but it receives
- * those records only while a port is published.
+ * those records only while that network is in use.
  */
 export function subscribedNetworks(view: View, node: Node | undefined): readonly Network[] {
-  const isUsed = ({ Spec }: Network) => Spec.Ingress !== true || hasPublishedPorts(view);
+  const isUsed = ({ Spec }: Network) => Spec.Ingress !== true || isIngressInUse(view);
   return (node?.Internal.Attachments ?? []).flatMap(({ Network: id }) => {
     const network = view.get('network', id);
     return network !== undefined && isUsed(network) ? [network] : [];
   });
 }
 
-/** Returns whether any service publishes an ingress port, or still has tasks from a spec that did. */
-export function hasPublishedPorts(view: View): boolean {
+/** Returns whether the HTTP proxy is enabled, or any current or earlier spec puts tasks on the ingress network. */
+export function isIngressInUse(view: View): boolean {
   for (const _template of view.find('template', 'network', INGRESS)) return true;
-  return false;
+  return proxySettings(view.cluster()?.Spec) !== undefined;
 }
 
 /** Yields the records of all networks. It scans the whole store. */

@@ -1,6 +1,8 @@
 import {
+  type Cluster,
   type EndpointRecord,
   endpointRecordKey,
+  equalCanonical,
   forwardsPackets,
   type NetworkId,
   type Node,
@@ -16,7 +18,7 @@ import { RecordIndex } from './record-index.ts';
 import {
   allRecords,
   findIngressId,
-  hasPublishedPorts,
+  isIngressInUse,
   networkRecord,
   nodeRecords,
   serviceRecords,
@@ -34,7 +36,7 @@ export class EndpointUpdates {
   readonly #subscribers = new Map<NetworkId, Set<Session>>();
   readonly #index = new RecordIndex();
   readonly #hosts: PublishedHosts;
-  #hasPublishedPorts = false;
+  #isIngressInUse = false;
   #smallestMtu = 0;
 
   constructor(view: View, sessions: () => Iterable<Session>, sender: RecordSender) {
@@ -46,7 +48,8 @@ export class EndpointUpdates {
 
   /** Marks the records that a store change affects. This is cheap for objects that are on no network. */
   onChange(changed: Changed): void {
-    if (changed.table === 'template') this.#checkPublishedPorts();
+    if (changed.table === 'template') this.#checkIngressUse();
+    if (changed.table === 'cluster') this.#checkProxyLabels(changed.before, changed.after);
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     // A network that was just created or removed has no tasks.
@@ -71,12 +74,20 @@ export class EndpointUpdates {
     for (const id of networks) if (!session.networks.has(id)) this.#join(session, id);
   }
 
-  /** Keeps all nodes subscribed to the ingress network for as long as any port is published. */
-  #checkPublishedPorts(): void {
-    const hasPublished = hasPublishedPorts(this.#view);
-    if (hasPublished === this.#hasPublishedPorts) return;
-    this.#hasPublishedPorts = hasPublished;
+  /** Keeps all nodes subscribed to the ingress network for as long as it is in use. */
+  #checkIngressUse(): void {
+    const isInUse = isIngressInUse(this.#view);
+    if (isInUse === this.#isIngressInUse) return;
+    this.#isIngressInUse = isInUse;
     for (const session of this.#sessions()) this.syncSubscriptions(session, this.#view.get('node', session.nodeId));
+  }
+
+  /** Resends the records that tell each node whether and how it runs the HTTP proxy. This scans all nodes. */
+  #checkProxyLabels(before: Cluster | undefined, after: Cluster | undefined): void {
+    if (equalCanonical(before?.Spec.Labels, after?.Spec.Labels)) return;
+    this.#putIngressRecord();
+    for (const node of this.#view.list('node')) for (const record of nodeRecords(this.#view, node)) this.#put(record);
+    this.#checkIngressUse();
   }
 
   /** Resends the records of a service's tasks when a label that they depend on changes. */
@@ -93,6 +104,10 @@ export class EndpointUpdates {
     const smallest = this.#view.smallestDataPathMtu();
     if (smallest === this.#smallestMtu) return;
     this.#smallestMtu = smallest;
+    this.#putIngressRecord();
+  }
+
+  #putIngressRecord(): void {
     const ingress = findIngressId(this.#view);
     const network = ingress && this.#view.get('network', ingress);
     const record = network && networkRecord(this.#view, network);
@@ -167,7 +182,7 @@ export class EndpointUpdates {
     this.#index.clear();
     for (const record of allRecords(this.#view)) this.#index.put(record);
     this.#hosts.start(this.#index);
-    this.#hasPublishedPorts = hasPublishedPorts(this.#view);
+    this.#isIngressInUse = isIngressInUse(this.#view);
     this.#smallestMtu = this.#view.smallestDataPathMtu();
   }
 

@@ -7,6 +7,7 @@ import { withdrawEndpoints } from '../endpoints/withdrawal.ts';
 import type { LivenessTracker } from '../liveness/tracker.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { ClusterInfoPublisher } from './cluster-info.ts';
+import type { CertificatePublisher } from './ingress-certificates.ts';
 import { Session, type SessionOptions } from './session.ts';
 import type { SessionTable } from './session-table.ts';
 import type { StatusUpdater } from './status-updates.ts';
@@ -18,6 +19,7 @@ export interface SessionManagerOptions extends DispatcherOptions {
   readonly liveness: LivenessTracker;
   readonly assignments: AssignmentPublisher;
   readonly clusterInfo: ClusterInfoPublisher;
+  readonly certificates: CertificatePublisher;
   readonly drainer: EndpointDrainer;
   readonly statuses: StatusUpdater;
 }
@@ -56,6 +58,7 @@ export class SessionManager {
   /** Sends the complete assignments, and starts draining the endpoints of the node's tasks that are due to stop. */
   sendFullState(session: Session, node: Node): void {
     this.#options.assignments.subscribe(session, node);
+    this.#options.certificates.sendAll(session);
     this.#options.drainer.onSessionOpened(session.nodeId);
   }
 
@@ -106,6 +109,7 @@ export class SessionManager {
     const { SessionID, SessionOwner } = node.Internal;
     if (session !== undefined) {
       clusterInfo.onNodeChanged(session, before, node);
+      this.#options.certificates.checkEntitlement(session);
       if (SessionID === session.id) {
         session.isRegistered = true;
         return;
@@ -158,6 +162,7 @@ export class SessionManager {
     const { sessions, assignments, drainer } = this.#options;
     session.onDisconnected();
     assignments.unsubscribe(session);
+    this.#options.certificates.forget(session);
     if (sessions.get(session.nodeId) !== session) return;
     sessions.delete(session.nodeId);
     drainer.onSessionClosed(session.nodeId);

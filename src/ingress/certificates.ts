@@ -1,0 +1,133 @@
+import { hash } from 'node:crypto';
+import { type CertificateUpdate, isRouteHost } from '../model/index.ts';
+import { paths } from './configuration.ts';
+import type { Haproxy } from './haproxy.ts';
+
+/** A command and its payload must fit in one buffer of HAProxy, which has 16 kB. */
+const MAX_PEM_CHARACTERS = 15_000;
+
+/** The number of certificates that one call of `apply` loads, so that a long list does not delay changes of tasks. */
+const MAX_LOADS_PER_PASS = 20;
+
+const PEM_BLOCK = /-----BEGIN (CERTIFICATE|(?:RSA |EC )?PRIVATE KEY)-----\n(?:[A-Za-z0-9+/=]+\n)+-----END \1-----/g;
+
+const fileOf = (host: string) => `${paths.certificates}/${hash('sha256', host).slice(0, 32)}.pem`;
+
+/** The host name is an SNI filter. It keeps a certificate from being served for the other names that it lists. */
+const listEntry = (host: string) => `${fileOf(host)} ${host}`;
+
+/**
+ * Loads certificates into the running HAProxy, without a reload.
+ *
+ * A certificate is written to a file only after HAProxy has accepted it. The files therefore always load, and a bad
+ * certificate cannot make a reload fail. They also let HAProxy restart while no manager is reachable.
+ */
+export class CertificateStore {
+  readonly #haproxy: Haproxy;
+  /** The certificates from the managers, by host name. */
+  readonly #desired = new Map<string, string>();
+  /** Whether `#desired` is complete. Until then, the certificates of an earlier daemon are kept. */
+  #isComplete = false;
+  /** The certificates in HAProxy's files, by host name. */
+  #loaded: Map<string, string> | undefined;
+  readonly #rejected = new Map<string, string>();
+
+  constructor(haproxy: Haproxy) {
+    this.#haproxy = haproxy;
+  }
+
+  /** Why HAProxy did not accept the newest certificate of a host name. It keeps serving the previous one. */
+  get rejected(): ReadonlyMap<string, string> {
+    return this.#rejected;
+  }
+
+  update({ put, hosts }: CertificateUpdate): void {
+    for (const { Host, Pem } of put) {
+      if (!isRouteHost(Host)) continue;
+      // Any other text could end the payload and start a command.
+      const blocks = Pem.replaceAll('\r', '').match(PEM_BLOCK) ?? [];
+      this.#desired.set(Host, blocks.join('\n'));
+      this.#rejected.delete(Host);
+    }
+    if (hosts === undefined) return;
+    this.#isComplete = true;
+    for (const host of new Set(this.#desired.keys()).difference(new Set(hosts))) {
+      this.#desired.delete(host);
+      this.#rejected.delete(host);
+    }
+  }
+
+  /** Must be called when HAProxy's directory has been removed. */
+  onFilesRemoved(): void {
+    this.#loaded = undefined;
+  }
+
+  /** Brings HAProxy closer to the desired certificates. Resolves with whether work remains for another call. */
+  async apply(): Promise<boolean> {
+    this.#loaded ??= await this.#readFiles();
+    const loaded = this.#loaded;
+    const obsolete = this.#isComplete ? [...loaded.keys()].filter((host) => !this.#desired.has(host)) : [];
+    for (const host of obsolete) await this.#unload(host, loaded);
+    const pending = [...this.#desired].filter(([host, pem]) => loaded.get(host) !== pem && !this.#rejected.has(host));
+    for (const [host, pem] of pending.slice(0, MAX_LOADS_PER_PASS)) {
+      const reason = await this.#load(host, pem, loaded.has(host));
+      if (reason === undefined) {
+        await this.#haproxy.write(fileOf(host), `${pem}\n`);
+        if (!loaded.has(host)) await this.#writeList([...loaded.keys(), host]);
+        loaded.set(host, pem);
+      } else if (this.#desired.get(host) === pem) this.#rejected.set(host, reason);
+    }
+    return pending.length > MAX_LOADS_PER_PASS;
+  }
+
+  /** Returns the reason if HAProxy rejects the certificate. An interrupted call can be repeated. */
+  async #load(host: string, pem: string, isRenewal: boolean): Promise<string | undefined> {
+    if (pem === '') return 'it is not in PEM format';
+    if (pem.length > MAX_PEM_CHARACTERS) return `its chain and key have more than ${MAX_PEM_CHARACTERS} characters`;
+    const file = fileOf(host);
+    if (!isRenewal) {
+      await this.#deleteFromWorker(file);
+      await this.#haproxy.command(`new ssl cert ${file}`);
+    }
+    const steps = [
+      { command: `set ssl cert ${file}`, payload: pem, success: /^Transaction (created|updated)/ },
+      { command: `commit ssl cert ${file}`, success: /Success!$/ },
+      { command: `add ssl crt-list ${paths.certificateList}`, payload: listEntry(host), success: /Success!$/ },
+    ];
+    for (const { command, payload, success } of isRenewal ? steps.slice(0, 2) : steps) {
+      const response = await this.#haproxy.command(command, payload);
+      if (success.test(response)) continue;
+      // HAProxy allows only one transaction at a time.
+      await this.#haproxy.command(`abort ssl cert ${file}`);
+      if (!isRenewal) await this.#deleteFromWorker(file);
+      return response.replaceAll(file, host);
+    }
+    return undefined;
+  }
+
+  async #unload(host: string, loaded: Map<string, string>): Promise<void> {
+    await this.#deleteFromWorker(fileOf(host));
+    await this.#writeList([...loaded.keys()].filter((other) => other !== host));
+    await this.#haproxy.remove(fileOf(host));
+    loaded.delete(host);
+  }
+
+  /** The responses are ignored, because the worker may not have the certificate. */
+  async #deleteFromWorker(file: string): Promise<void> {
+    await this.#haproxy.command(`del ssl crt-list ${paths.certificateList} ${file}`);
+    await this.#haproxy.command(`del ssl cert ${file}`);
+  }
+
+  #writeList(hosts: readonly string[]): Promise<void> {
+    return this.#haproxy.write(paths.certificateList, hosts.map((host) => `${listEntry(host)}\n`).join(''));
+  }
+
+  async #readFiles(): Promise<Map<string, string>> {
+    const loaded = new Map<string, string>();
+    for (const line of ((await this.#haproxy.read(paths.certificateList)) ?? '').split('\n')) {
+      const [, host] = line.split(' ');
+      if (host !== undefined) loaded.set(host, ((await this.#haproxy.read(fileOf(host))) ?? '').trimEnd());
+    }
+    return loaded;
+  }
+}

@@ -1,0 +1,93 @@
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { IngressRecords, NODE_ID } from '../../test/support/ingress/records.ts';
+import { skipUnless } from '../../test/support/skip.ts';
+import { assert } from '../base/index.ts';
+import type { HttpRoute } from '../model/index.ts';
+import { exec } from '../os/index.ts';
+import { configurationId, paths, renderConfiguration } from './configuration.ts';
+import { type ProxyPlan, planProxy } from './plan.ts';
+
+const HAPROXY = '/usr/sbin/haproxy';
+const host = { hasIpv6: true, sourceAddress: '127.0.0.1', publishAddresses: ['192.0.2.1', '2001:db8::/32'] };
+
+function plan(records: IngressRecords, previous?: ProxyPlan): ProxyPlan {
+  const result = planProxy(records.map, NODE_ID, previous);
+  assert(result !== undefined, 'the node runs a proxy');
+  return result;
+}
+
+test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY), 'requires HAProxy'), async () => {
+  const ranges = Array.from({ length: 100 }, (_, index) =>
+    index % 2 ? `10.${index}.0.0/16` : `2001:db8:${index}::/48`,
+  );
+  const records = new IngressRecords({ HttpsPort: 8443, TrustedProxies: ranges, ProxyProtocol: true });
+  const longest = `*.${['a', 'b', 'c'].map((letter) => letter.repeat(63)).join('.')}.${'d'.repeat(59)}`;
+  const options = {
+    host: longest,
+    port: 65_535,
+    path: `/${'~'.repeat(199)}`,
+    protocol: 'h2c',
+    sticky: 'true',
+    timeout: '1h',
+    allow: ranges.join(),
+  };
+  const named = Object.entries(options).map(([name, value]) => [`${'n'.repeat(63)}.${name}`, value]);
+  records.putService('web', { host: 'a.test', port: 80, tls: 'off', ...Object.fromEntries(named) });
+  records.putTask('t1', 'web', '10.0.0.2');
+  expect(plan(records).routing.backends).toHaveLength(2);
+  const cwd = await mkdtemp(join(tmpdir(), 'ruche-haproxy-'));
+  onTestFinished(() => rm(cwd, { recursive: true }));
+  for (const [path, content] of [...renderConfiguration(plan(records), host), [paths.certificateList, ''] as const])
+    await writeFile(join(cwd, path), content);
+  const { code, stderr } = await exec(HAPROXY, ['-c', '-f', paths.configuration], { cwd });
+  // The list of certificates is empty.
+  const messages = stderr
+    .split('\n')
+    .filter((line) => /ALERT|WARNING/.test(line) && !line.includes('no SSL certificate'));
+  expect({ code, messages }).toEqual({ code: 0, messages: [] });
+});
+
+test('a change of tasks keeps the routing and needs no reload, but a change of a route does', () => {
+  const records = new IngressRecords();
+  records.putService('web', { host: 'a.test', port: 80 });
+  const before = plan(records);
+  records.putTask('t1', 'web', '10.0.0.2');
+  records.putTask('t2', 'web', '10.0.0.3', false);
+  const after = plan(records, before);
+  expect(after.routing).toBe(before.routing);
+  expect([...after.servers]).toEqual([['web', [{ name: 't1', address: '10.0.0.2' }]]]);
+  records.putService('web', { host: 'b.test', port: 80 });
+  expect(configurationId(plan(records, after).routing, host)).not.toEqual(configurationId(before.routing, host));
+});
+
+test('the configuration does not depend on the order of the records', () => {
+  const idOf = (...names: string[]) => {
+    const records = new IngressRecords();
+    for (const name of names) records.putService(name, { host: `${name}.test,same.test`, port: 80 }, name);
+    return configurationId(plan(records).routing, host);
+  };
+  expect(idOf('a', 'b')).toEqual(idOf('b', 'a'));
+});
+
+test.each<Partial<Record<keyof HttpRoute, unknown>>>([
+  { Name: 'x\nINJECTED' },
+  { Hosts: ['a.test INJECTED'] },
+  { Hosts: ['a.test,INJECTED'] },
+  { Path: '/ INJECTED' },
+  { Port: '80 INJECTED' },
+  { Protocol: 'INJECTED' },
+  { TimeoutMs: '1000 INJECTED' },
+  { Allow: ['10.0.0.0/8 INJECTED'] },
+])('skips a route with %j and keeps the others', (corruption) => {
+  const records = new IngressRecords({ TrustedProxies: ['INJECTED'] });
+  records.putService('bad', { host: 'bad.test', port: 80 }, 'evil', corruption as Partial<HttpRoute>);
+  records.putService('web', { host: 'a.test', port: 80 });
+  records.putTask('t1 INJECTED', 'web', '10.0.0.2');
+  const result = plan(records);
+  expect([result.skipped, [...result.routing.hosts.keys()]]).toEqual([['bad'], ['a.test']]);
+  expect([...renderConfiguration(result, host).values()].join()).not.toContain('INJECTED');
+});

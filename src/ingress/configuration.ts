@@ -1,0 +1,273 @@
+import { hash } from 'node:crypto';
+import { HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import { type Backend, type ProxyPlan, parseRanges, type Routing, type Server } from './plan.ts';
+
+/** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
+export const paths = {
+  configuration: 'haproxy.cfg',
+  hosts: 'hosts.map',
+  wildcards: 'wildcards.map',
+  prefixes: 'prefixes.map',
+  certificateList: 'certificates.list',
+  certificates: 'certificates',
+  /** The only directory in which HAProxy can write. */
+  sockets: 'sockets',
+  masterSocket: 'sockets/master',
+  workerSocket: 'sockets/worker',
+} as const;
+
+/** An old worker runs until its last connection ends, or until this many reloads have followed. */
+const MAX_OLD_WORKERS = 100;
+
+/** HAProxy derives its connection limit from this number. It allows about 100,000 clients. */
+const MAX_FILE_DESCRIPTORS = 200_000;
+
+/** The maximum number of trusted proxies that a request may have passed through. */
+const MAX_TRUSTED_HOPS = 4;
+
+/** The headers that describe the client. The dots also match underscores, which CGI programs treat as hyphens. */
+const CLIENT_HEADERS = '^(forwarded|x.real.ip|x.forwarded.(for|host|port|proto|scheme|ssl))$';
+
+/** What the configuration depends on besides the cluster's state. */
+export interface HostOptions {
+  readonly hasIpv6: boolean;
+  /** The address from which the proxy connects to tasks. */
+  readonly sourceAddress: string;
+  /** The addresses or subnets at which clients may connect, besides loopback. If empty, all addresses are served. */
+  readonly publishAddresses: readonly string[];
+}
+
+/** Identifies a configuration apart from its servers and certificates. HAProxy reports it as its description. */
+export interface ConfigurationId {
+  readonly digest: string;
+  /** The HTTP and HTTPS ports. */
+  readonly ports: readonly number[];
+}
+
+export function configurationId(routing: Routing, host: HostOptions): ConfigurationId {
+  const files = render({ routing, servers: new Map() }, host, 'none');
+  const { HttpPort, HttpsPort } = routing.settings;
+  return { digest: hash('sha256', [...files.values()].join('\0')), ports: [HttpPort, HttpsPort] };
+}
+
+/** Parses the description of a running HAProxy. */
+export function parseConfigurationId(description: string): ConfigurationId {
+  const [digest = '', ...ports] = description.split(' ');
+  return { digest, ports: ports.slice(0, 2).map((port) => Number.parseInt(port, 10) || 0) };
+}
+
+/** Returns the contents of the configuration file and of its maps, by path. `CertificateStore` writes the certificate list. */
+export function renderConfiguration(
+  plan: Pick<ProxyPlan, 'routing' | 'servers'>,
+  host: HostOptions,
+): ReadonlyMap<string, string> {
+  const { digest, ports } = configurationId(plan.routing, host);
+  return render(plan, host, [digest, ...ports].join(' '));
+}
+
+function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, host: HostOptions, description: string) {
+  const { settings, backends } = routing;
+  const sections = [
+    section('global', globalLines(description)),
+    section('defaults', defaultLines),
+    section('frontend ingress', [
+      ...listenerLines(settings, host),
+      ...handoverLines,
+      ...clientLines(settings),
+      ...routingLines,
+    ]),
+    ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
+    section('backend no-route', [respond(404, 'No route matches this host name and path.')]),
+    ...backends.map((backend) =>
+      section(`backend ${backend.name}`, backendLines(backend, servers.get(backend.serviceId) ?? [], settings, host)),
+    ),
+  ];
+  return new Map([[paths.configuration, sections.join('\n')], ...renderMaps(routing)]);
+}
+
+function section(title: string, lines: readonly string[]): string {
+  return `${[title, ...lines].join('\n  ')}\n`;
+}
+
+function respond(status: number, text: string): string {
+  return `http-request return status ${status} content-type text/plain string "${text}\\n"`;
+}
+
+/** Defines an ACL with one line for each range, because a line can have only 64 words. */
+function rangeAcl(name: string, sample: string, ranges: readonly string[]): readonly string[] {
+  return ranges.map((range) => `acl ${name} ${sample} -m ip ${range}`);
+}
+
+function globalLines(description: string): readonly string[] {
+  return [
+    `description ${description}`,
+    `stats socket unix@${paths.workerSocket} mode 600 level admin`,
+    `mworker-max-reloads ${MAX_OLD_WORKERS}`,
+    `fd-hard-limit ${MAX_FILE_DESCRIPTORS}`,
+    // Otherwise, another HAProxy on the host could bind the same ports and take half of the connections.
+    'noreuseport',
+    'ssl-default-bind-options ssl-min-ver TLSv1.2',
+    'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
+    'ssl-load-extra-files none',
+  ];
+}
+
+const defaultLines = [
+  'mode http',
+  'timeout connect 2s',
+  'timeout http-request 10s',
+  // Cloud load balancers keep idle connections for 60 seconds, and they must be the ones to close them.
+  'timeout http-keep-alive 75s',
+  // A silent response is limited by the timeout of its route.
+  `timeout client ${MAX_ROUTE_TIMEOUT_MS}`,
+  `timeout server ${MAX_ROUTE_TIMEOUT_MS}`,
+  'timeout client-fin 30s',
+  'timeout tunnel 1h',
+  // By default, a reload closes idle connections, which fails the requests that are already on their way.
+  'option idle-close-on-response',
+  'retries 3',
+  'option redispatch 1',
+];
+
+function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: HostOptions): readonly string[] {
+  // With `strict-sni`, there is no default certificate, so a client never sees the certificate of another stack.
+  const tls = `ssl crt-list ${paths.certificateList} strict-sni alpn h2,http/1.1`;
+  const lines = [`bind 0.0.0.0:${settings.HttpPort} name http`, `bind 0.0.0.0:${settings.HttpsPort} name https ${tls}`];
+  if (hasIpv6)
+    lines.push(
+      `bind :::${settings.HttpPort} v6only name http`,
+      `bind :::${settings.HttpsPort} v6only name https ${tls}`,
+    );
+  if (publishAddresses.length > 0)
+    lines.push(
+      ...rangeAcl('is_published', 'dst', ['127.0.0.0/8', '::1/128', ...parseRanges(publishAddresses)]),
+      'tcp-request connection reject if { so_name -m str http https } !is_published',
+    );
+  lines.push(...rangeAcl('from_proxy', 'src', settings.TrustedProxies));
+  if (settings.ProxyProtocol && settings.TrustedProxies.length > 0)
+    lines.push('tcp-request connection expect-proxy layer4 if { so_name -m str http https } from_proxy');
+  return lines;
+}
+
+/**
+ * After a reload, the old worker still serves the connections that it had, but its servers can no longer be changed. It
+ * would send requests to tasks that have stopped. It therefore hands every new request over to the current worker.
+ */
+const handoverLines = [
+  `bind unix@${paths.sockets}/http mode 600 accept-proxy name handover-http`,
+  `bind unix@${paths.sockets}/https mode 600 accept-proxy name handover-https`,
+  'acl over_tls so_name -m str https handover-https',
+  // The variable keeps the decision stable if the reload happens between two rules.
+  'http-request set-var(txn.handover) bool(true) if { stopping }',
+  'acl is_handover var(txn.handover) -m found',
+  'http-request allow if is_handover',
+];
+
+function handoverBackendLines(scheme: string): readonly string[] {
+  return ['http-reuse never', `server current unix@${paths.sockets}/${scheme} send-proxy-v2 proto h2 ws h1`];
+}
+
+/** Determines the client's address and scheme, and replaces the headers in which a client could claim others. */
+function clientLines({ TrustedProxies }: ProxySettings): readonly string[] {
+  const lines = [
+    'http-request set-var(txn.client) src',
+    'http-request set-var(txn.scheme) str(http)',
+    'http-request set-var(txn.scheme) str(https) if over_tls',
+  ];
+  if (TrustedProxies.length > 0) {
+    lines.push(
+      'http-request set-var(txn.scheme) str(https) if from_proxy { req.hdr(x-forwarded-proto,-1) -m str https }',
+      ...rangeAcl('client_is_proxy', 'var(txn.client)', TrustedProxies),
+    );
+    // Each proxy appends the address of its peer. The client is the last entry that is not a trusted proxy.
+    for (let hop = 1; hop <= MAX_TRUSTED_HOPS; hop++)
+      lines.push(`http-request set-var(txn.client) req.hdr_ip(x-forwarded-for,-${hop}) if client_is_proxy`);
+  }
+  return [
+    ...lines,
+    `http-request del-header '${CLIENT_HEADERS}' -m reg`,
+    'http-request add-header X-Forwarded-For %[var(txn.client)]',
+    'http-request add-header X-Real-IP %[var(txn.client)]',
+    'http-request add-header X-Forwarded-Proto %[var(txn.scheme)]',
+    'http-request add-header X-Forwarded-Host %[req.fhdr(host)]',
+  ];
+}
+
+/** In the maps of host names, this character starts a key of the map of prefixes. Other values are names of backends. */
+const HAS_PREFIXES = '@';
+
+/** Selects the backend with at most three lookups, regardless of the number of routes. */
+const routingLines = [
+  `${respond(200, 'OK')} if { path ${HEALTH_PATH} }`,
+  'http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)',
+  `http-request set-var(txn.route) var(txn.host),map_str(${paths.hosts})`,
+  `http-request set-var(txn.route) var(txn.host),field(2,.,0),map_str(${paths.wildcards}) unless { var(txn.route) -m found }`,
+  `acl has_prefixes var(txn.route) -m beg ${HAS_PREFIXES}`,
+  // A task may read `//admin`, `/%61dmin`, `/admin;x` and `/x/../admin` as `/admin`. They must not evade that route.
+  `http-request set-var(txn.path) "path,url_dec,concat(/),regsub(';[^/]*',,g),regsub(/+,/,g)" if has_prefixes`,
+  `${respond(400, 'The path is invalid.')} if has_prefixes !{ var(txn.path) -m beg / } || { var(txn.path) -m sub /../ /./ }`,
+  `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
+  'use_backend handover-https if is_handover over_tls',
+  'use_backend handover-http if is_handover',
+  'use_backend %[var(txn.route)]',
+  'default_backend no-route',
+];
+
+function renderMaps({ hosts }: Routing): ReadonlyArray<readonly [string, string]> {
+  const exact: string[] = [];
+  const wildcards: string[] = [];
+  const prefixes: string[] = [];
+  for (const [host, backends] of hosts) {
+    const onlyBackend = backends.size === 1 ? backends.get('/') : undefined;
+    const value = onlyBackend ?? `${HAS_PREFIXES}${host}`;
+    if (host.startsWith('*.')) wildcards.push(`${host.slice(2)} ${value}\n`);
+    else exact.push(`${host} ${value}\n`);
+    if (onlyBackend !== undefined) continue;
+    // The keys end with a slash, so that `/api` does not match `/apiary`. The longest one comes first.
+    for (const [path, backend] of [...backends].sort(([a], [b]) => b.length - a.length))
+      prefixes.push(`${value}${path === '/' ? '' : path}/ ${backend}\n`);
+  }
+  return [
+    [paths.hosts, exact.join('')],
+    [paths.wildcards, wildcards.join('')],
+    [paths.prefixes, prefixes.join('')],
+  ];
+}
+
+function backendLines(
+  backend: Backend,
+  servers: readonly Server[],
+  { HttpsPort }: ProxySettings,
+  { sourceAddress }: HostOptions,
+): readonly string[] {
+  const { name, route } = backend;
+  const lines = [
+    'balance roundrobin',
+    `source ${sourceAddress}`,
+    `timeout server ${route.TimeoutMs}`,
+    // A task that closes the connection may have acted on the request, so only safe methods are repeated in that case.
+    'retry-on conn-failure empty-response',
+    'http-request disable-l7-retry unless { method GET HEAD OPTIONS }',
+  ];
+  if (route.Allow.length > 0)
+    lines.push(...rangeAcl('is_allowed', 'var(txn.client)', route.Allow), 'http-request deny unless is_allowed');
+  if (route.Tls !== 'off') {
+    const location = `https://%[var(txn.host)]${HttpsPort === 443 ? '' : `:${HttpsPort}`}%[pathq]`;
+    lines.push(`http-request redirect location ${location} code 308 unless { var(txn.scheme) -m str https }`);
+  }
+  if (route.Sticky) {
+    // The value is a hash of the key and the task's address, so all nodes agree on it.
+    const cookie = `ruche-${hash('sha256', name).slice(0, 8)}`;
+    const secure = route.Tls === 'off' ? '' : ' secure';
+    lines.push(
+      `cookie ${cookie} insert indirect nocache dynamic httponly${secure} attr SameSite=Lax`,
+      `dynamic-cookie-key ${name}`,
+    );
+  }
+  return [...lines, ...servers.map((server) => `server ${server.name} ${serverOptions(backend, server)}`)];
+}
+
+/** Returns what follows the name of a server, both in the configuration and in the command `add server`. */
+export function serverOptions({ route }: Backend, { address }: Server): string {
+  return `${address}:${route.Port}${route.Protocol === 'h2c' ? ' proto h2' : ''}`;
+}

@@ -1,0 +1,31 @@
+import { defineErrors } from '../base/index.ts';
+
+export const ingressError = defineErrors({
+  'haproxy-missing': {
+    kind: 'unavailable',
+    message: () => 'HAProxy is not installed: run "apt-get install haproxy" on the node',
+  },
+  'haproxy-too-old': {
+    kind: 'unavailable',
+    message: ({ version, required }: { version: string; required: string }) =>
+      `HAProxy ${version} is too old: install version ${required} or later on the node`,
+  },
+  'haproxy-user-missing': {
+    kind: 'unavailable',
+    message: ({ user }: { user: string }) =>
+      `the user ${user} does not exist: run "useradd --system ${user}" on the node`,
+  },
+  'haproxy-failed': {
+    kind: 'unavailable',
+    message: ({ action, reason }: { action: string; reason: string }) => `HAProxy failed to ${action}: ${reason}`,
+  },
+  'proxy-port-in-use': {
+    kind: 'unavailable',
+    message: ({ port }: { port: number }) =>
+      `another process uses port ${port}: stop it, or choose other ports or nodes with "ruche ingress enable"`,
+  },
+  'proxy-needs-overlay': {
+    kind: 'unavailable',
+    message: () => 'the proxy cannot reach tasks, because the node has no overlay networks: run "ruche doctor" on it',
+  },
+});

@@ -1,0 +1,276 @@
+import { existsSync } from 'node:fs';
+import { chmod, chown, mkdir, open, rename, rm, truncate, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import { type Clock, sleep } from '../base/index.ts';
+import {
+  errorCode,
+  exec,
+  identify,
+  isAlive,
+  killNow,
+  type ProcessIdentity,
+  readIfExists,
+  sendSignal,
+  spawn,
+  withoutOomProtection,
+} from '../os/index.ts';
+import { paths } from './configuration.ts';
+import { ingressError } from './errors.ts';
+import { type Processes, parseProcesses, sendCommand } from './runtime-api.ts';
+
+const PROGRAMS = ['/usr/local/sbin/haproxy', '/usr/local/bin/haproxy', '/usr/sbin/haproxy', '/usr/bin/haproxy'];
+
+/** Earlier versions cannot add servers while they run. */
+const OLDEST_VERSION = '2.6';
+
+/** The system user that the packages of HAProxy create. */
+const USER = 'haproxy';
+
+/** These files belong to the daemon, so HAProxy cannot make it signal another process. */
+const MASTER_FILE = 'master.json';
+const LOG_FILE = 'haproxy.log';
+
+/** Loading thousands of routes and certificates takes a few seconds. */
+const LOAD_TIMEOUT_MS = 30_000;
+const STOP_TIMEOUT_MS = 2_000;
+const POLL_MS = 10;
+
+/**
+ * Returns the directory of a daemon's proxy. It holds private keys, so it must not be on a disk. HAProxy's user must be
+ * able to enter the run directory.
+ */
+export function proxyDirectory(runDirectory: string, owner: string): string {
+  return join(runDirectory, `${owner}-proxy`);
+}
+
+/** Stops the HAProxy of a directory, if one runs, and removes the directory. Open connections are closed. */
+export async function stopHaproxy(directory: string, clock: Clock): Promise<void> {
+  await stopProcesses(directory, clock);
+  await rm(directory, { recursive: true, force: true });
+}
+
+async function stopProcesses(directory: string, clock: Clock): Promise<void> {
+  const master = await readMaster(directory);
+  if (master === undefined || !(await sendSignal(master, constants.signals.SIGTERM))) return;
+  const deadline = clock.now() + STOP_TIMEOUT_MS;
+  while (await isAlive(master)) {
+    if (clock.now() > deadline) {
+      // The master leads the process group of its workers.
+      killNow(-master.pid);
+      return;
+    }
+    await sleep(clock, POLL_MS);
+  }
+}
+
+async function readMaster(directory: string): Promise<ProcessIdentity | undefined> {
+  const text = await readIfExists(join(directory, MASTER_FILE));
+  // Only `Haproxy.start` writes this file, and it does so atomically.
+  return text === undefined ? undefined : (JSON.parse(text) as ProcessIdentity);
+}
+
+interface Installation {
+  readonly program: string;
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/**
+ * HAProxy in master-worker mode, and its directory. The processes outlive the daemon, and the next daemon takes them
+ * over. They run as an unprivileged user that can read the directory and bind low ports.
+ */
+export class Haproxy {
+  readonly #directory: string;
+  readonly #clock: Clock;
+  #installation: Installation | undefined;
+
+  constructor(directory: string, clock: Clock) {
+    this.#directory = directory;
+    this.#clock = clock;
+  }
+
+  async isRunning(): Promise<boolean> {
+    const master = await readMaster(this.#directory);
+    return master !== undefined && (await isAlive(master));
+  }
+
+  /** Sends a command to the current worker. See `sendCommand`. */
+  command(command: string, payload?: string): Promise<string> {
+    return sendCommand(join(this.#directory, paths.workerSocket), command, payload);
+  }
+
+  /** Sends a command to a worker that still serves the connections from before a reload. */
+  commandOldWorker(pid: number, command: string): Promise<string> {
+    return this.#commandMaster(`@!${pid} ${command}`);
+  }
+
+  async processes(): Promise<Processes> {
+    return parseProcesses(await this.#commandMaster('show proc'));
+  }
+
+  read(path: string): Promise<string | undefined> {
+    return readIfExists(join(this.#directory, path));
+  }
+
+  /** Replaces a file atomically. Only root and HAProxy can read it. */
+  async write(path: string, content: string): Promise<void> {
+    const { gid } = await this.#findInstallation();
+    const temporary = join(this.#directory, `${path}.new`);
+    await writeFile(temporary, content, { mode: 0o600 });
+    await chown(temporary, 0, gid);
+    await chmod(temporary, 0o640);
+    await rename(temporary, join(this.#directory, path));
+  }
+
+  remove(path: string): Promise<void> {
+    return rm(join(this.#directory, path), { force: true });
+  }
+
+  /** Discards HAProxy's messages. It prints one for each change of a server, and the log is kept in memory. */
+  clearLog(): Promise<void> {
+    return truncate(join(this.#directory, LOG_FILE));
+  }
+
+  /**
+   * Starts HAProxy with these configuration files, and with the certificates of its previous run. Resolves when it listens.
+   *
+   * @throws {RucheError} If HAProxy is not installed, a port is in use, or HAProxy exits.
+   */
+  async start(files: ReadonlyMap<string, string>, ports: readonly number[]): Promise<void> {
+    this.#installation = undefined;
+    await requireFreePorts(ports);
+    await this.#createDirectories();
+    if ((await this.read(paths.certificateList)) === undefined) await this.write(paths.certificateList, '');
+    for (const [path, content] of files) await this.write(path, content);
+    const [program, args] = await this.#commandLine(['-W', '-S', `unix@${paths.masterSocket},mode,600`]);
+    const log = await open(join(this.#directory, LOG_FILE), 'a', 0o600);
+    await log.truncate();
+    const child = spawn(program, args, { ...this.#environment(), detached: true, stdio: ['ignore', log.fd, log.fd] });
+    child.unref();
+    try {
+      await new Promise((resolve, reject) => child.once('spawn', resolve).on('error', reject));
+    } finally {
+      await log.close();
+    }
+    const master = child.pid === undefined ? undefined : await identify(child.pid);
+    if (master === undefined) throw await this.#failure('start');
+    try {
+      await this.write(MASTER_FILE, JSON.stringify(master));
+      await this.#waitForMaster('start', ({ worker }) => worker !== undefined);
+    } catch (error) {
+      // No later daemon could find a process that is missing from the file.
+      killNow(-master.pid);
+      throw error;
+    }
+  }
+
+  /**
+   * Starts a new worker with these configuration files. It takes over the listening sockets, so no connection is refused.
+   *
+   * @param newPorts The ports on which the current worker does not listen.
+   * @throws {RucheError} If the configuration is invalid or a port is in use. The current worker then keeps running.
+   */
+  async reload(files: ReadonlyMap<string, string>, newPorts: readonly number[]): Promise<void> {
+    // If HAProxy cannot bind a port, it pauses the listeners of the current worker while it tries again.
+    await requireFreePorts(newPorts);
+    for (const [path, content] of files) await this.write(path, content);
+    const [program, args] = await this.#commandLine(['-c']);
+    const check = await exec(program, args, { ...this.#environment(), timeoutMs: LOAD_TIMEOUT_MS });
+    if (check.code !== 0)
+      throw ingressError('haproxy-failed', { action: 'accept its configuration', reason: firstAlert(check.stderr) });
+    const before = await this.processes();
+    const master = await readMaster(this.#directory);
+    await this.clearLog();
+    if (master !== undefined) await sendSignal(master, constants.signals.SIGUSR2);
+    const after = await this.#waitForMaster('reload', ({ reloads }) => reloads > before.reloads);
+    if (after.worker === undefined || after.worker === before.worker) throw await this.#failure('reload');
+  }
+
+  /** Stops the processes, but keeps the certificates for the next start. */
+  kill(): Promise<void> {
+    return stopProcesses(this.#directory, this.#clock);
+  }
+
+  stop(): Promise<void> {
+    return stopHaproxy(this.#directory, this.#clock);
+  }
+
+  #commandMaster(command: string): Promise<string> {
+    return sendCommand(join(this.#directory, paths.masterSocket), command);
+  }
+
+  async #waitForMaster(action: string, isDone: (processes: Processes) => boolean): Promise<Processes> {
+    const deadline = this.#clock.now() + LOAD_TIMEOUT_MS;
+    while ((await this.isRunning()) && this.#clock.now() < deadline) {
+      // The master does not respond while it loads a configuration.
+      const [listed] = await Promise.allSettled([this.processes()]);
+      if (listed.status === 'fulfilled' && isDone(listed.value)) return listed.value;
+      await sleep(this.#clock, POLL_MS);
+    }
+    throw await this.#failure(action);
+  }
+
+  async #failure(action: string): Promise<Error> {
+    return ingressError('haproxy-failed', { action, reason: firstAlert((await this.read(LOG_FILE)) ?? '') });
+  }
+
+  async #createDirectories(): Promise<void> {
+    const { uid, gid } = await this.#findInstallation();
+    const owners = { '.': 0, [paths.certificates]: 0, [paths.sockets]: uid };
+    for (const [name, owner] of Object.entries(owners)) {
+      const path = join(this.#directory, name);
+      await mkdir(path, { recursive: true, mode: 0o700 });
+      await chown(path, owner, gid);
+      await chmod(path, 0o750);
+    }
+  }
+
+  #environment() {
+    return { cwd: this.#directory, env: { PATH: process.env.PATH } };
+  }
+
+  async #commandLine(options: readonly string[]): Promise<[string, string[]]> {
+    const { program, uid, gid } = await this.#findInstallation();
+    const user = [`--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', '--no-new-privs'];
+    const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,+net_bind_service`);
+    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', paths.configuration, ...options]);
+  }
+
+  async #findInstallation(): Promise<Installation> {
+    this.#installation ??= await findInstallation();
+    return this.#installation;
+  }
+}
+
+async function findInstallation(): Promise<Installation> {
+  const program = PROGRAMS.find((path) => existsSync(path));
+  if (program === undefined) throw ingressError('haproxy-missing');
+  const { stdout: banner } = await exec(program, ['-v'], { timeoutMs: LOAD_TIMEOUT_MS });
+  const version = /version (\d+\.\d+)/.exec(banner)?.[1];
+  if (version !== undefined && version.localeCompare(OLDEST_VERSION, 'en', { numeric: true }) < 0)
+    throw ingressError('haproxy-too-old', { version, required: OLDEST_VERSION });
+  const { stdout: account } = await exec('getent', ['passwd', USER], { timeoutMs: LOAD_TIMEOUT_MS });
+  const [, , uid = 0, gid = 0] = account.split(':').map(Number);
+  if (!(uid > 0 && gid > 0)) throw ingressError('haproxy-user-missing', { user: USER });
+  return { program, uid, gid };
+}
+
+async function requireFreePorts(ports: readonly number[]): Promise<void> {
+  for (const port of ports) {
+    const server = createServer((connection) => connection.destroy());
+    try {
+      await new Promise<void>((resolve, reject) => server.once('error', reject).listen(port, resolve));
+    } catch (error) {
+      throw errorCode(error) === 'EADDRINUSE' ? ingressError('proxy-port-in-use', { port }) : error;
+    }
+    await new Promise((resolve) => server.close(resolve));
+  }
+}
+
+/** Returns the first error in HAProxy's output. Its process ID is removed, so that the same error has the same text. */
+function firstAlert(output: string): string {
+  const alert = /^\[ALERT\][^:]*: (.*)$/m.exec(output)?.[1];
+  return alert ?? (output.trim().split('\n').at(-1) || 'it gave no reason');
+}

@@ -1,0 +1,8 @@
+/**
+ * The HTTP proxy of an ingress node. See docs/decisions/57-http-ingress.md.
+ * - `IngressProxy` is the entry point. It follows the node's endpoint records and certificates.
+ * - `plan.ts` and `configuration.ts` do no I/O. They turn the records into HAProxy's configuration.
+ * - `haproxy.ts` starts, reloads and stops HAProxy. `servers.ts` and `certificates.ts` change it while it runs.
+ */
+export { proxyDirectory, stopHaproxy } from './haproxy.ts';
+export { IngressProxy } from './proxy.ts';

@@ -1,0 +1,166 @@
+import {
+  claimsConflict,
+  type EndpointRecord,
+  endpointRecordKey,
+  formatAddress,
+  formatPrefix,
+  type HostClaim,
+  type HttpRoute,
+  isValidRoute,
+  type NetworkId,
+  type NodeId,
+  type ProxySettings,
+  parseAddress,
+  parsePrefix,
+  type ServiceId,
+  type ServiceInNetwork,
+  type TaskInNetwork,
+} from '../model/index.ts';
+
+export type Records = ReadonlyMap<string, EndpointRecord>;
+
+/** One route of one service. */
+export interface Backend {
+  readonly name: string;
+  readonly serviceId: ServiceId;
+  readonly route: HttpRoute;
+}
+
+/** A task that receives requests. */
+export interface Server {
+  /** The ID of the task. */
+  readonly name: string;
+  /** Its IPv4 address on the ingress network. */
+  readonly address: string;
+}
+
+/** The part of a plan that HAProxy can change only with a reload. */
+export interface Routing {
+  readonly settings: ProxySettings;
+  readonly backends: readonly Backend[];
+  /** The name of the backend for each host name and path. */
+  readonly hosts: ReadonlyMap<string, ReadonlyMap<string, string>>;
+}
+
+/** What the proxy of a node should do. Every string in it is safe to write into HAProxy's configuration. */
+export interface ProxyPlan {
+  readonly routing: Routing;
+  readonly servers: ReadonlyMap<ServiceId, readonly Server[]>;
+  /** The services of which a route was left out, because it is invalid or another service has its host name. */
+  readonly skipped: readonly ServiceId[];
+  /** The records that `routing` was built from. */
+  readonly sources: { readonly settings: ProxySettings; readonly services: readonly ServiceInNetwork[] };
+}
+
+const SAFE_ID = /^[a-z0-9]{1,64}$/;
+
+/** Returns the ingress network and the proxy's settings, or `undefined` if this node is not an ingress node. */
+export function findAssignment(
+  records: Records,
+  nodeId: NodeId,
+): { readonly network: NetworkId; readonly settings: ProxySettings } | undefined {
+  for (const record of records.values()) {
+    if (record.Kind !== 'network' || record.Proxy === undefined || record.IsRemoved) continue;
+    const self = records.get(endpointRecordKey({ Kind: 'node', Network: record.Network, ID: nodeId }));
+    if (self?.Kind === 'node' && self.RunsProxy) return { network: record.Network, settings: record.Proxy };
+  }
+  return undefined;
+}
+
+/**
+ * Plans the proxy of a node, or returns `undefined` if the node runs none.
+ *
+ * @param previous The last plan. Its `routing` object is reused if only tasks have changed.
+ */
+export function planProxy(records: Records, nodeId: NodeId, previous?: ProxyPlan): ProxyPlan | undefined {
+  const assignment = findAssignment(records, nodeId);
+  if (assignment === undefined) return undefined;
+  const services: ServiceInNetwork[] = [];
+  const tasks: TaskInNetwork[] = [];
+  const nodesWithoutOverlay = new Set<NodeId>();
+  for (const record of records.values()) {
+    if (record.Network !== assignment.network) continue;
+    if (record.Kind === 'service' && record.Routes !== undefined) services.push(record);
+    else if (record.Kind === 'task' && record.IsServing) tasks.push(record);
+    else if (record.Kind === 'node' && record.OverlayUnsupported) nodesWithoutOverlay.add(record.ID);
+  }
+  const servers = serversByService(tasks.filter(({ NodeID }) => !nodesWithoutOverlay.has(NodeID)));
+  const sources = { settings: assignment.settings, services };
+  if (previous !== undefined && areSameSources(previous.sources, sources)) return { ...previous, servers };
+  return { ...planRouting(sources), servers, sources };
+}
+
+/** Records are immutable, so their identity shows whether they have changed. */
+function areSameSources(a: ProxyPlan['sources'], b: ProxyPlan['sources']): boolean {
+  return (
+    a.settings === b.settings &&
+    a.services.length === b.services.length &&
+    a.services.every((service, index) => service === b.services[index])
+  );
+}
+
+const serverOfRecord = new WeakMap<TaskInNetwork, Server>();
+
+function serversByService(tasks: readonly TaskInNetwork[]): ProxyPlan['servers'] {
+  const servers = new Map<ServiceId, Server[]>();
+  for (const task of tasks) {
+    const server = serverOfRecord.get(task) ?? parseServer(task);
+    if (server === undefined) continue;
+    serverOfRecord.set(task, server);
+    const ofService = servers.get(task.ServiceID) ?? [];
+    ofService.push(server);
+    servers.set(task.ServiceID, ofService);
+  }
+  return servers;
+}
+
+function parseServer({ ID, Addresses }: TaskInNetwork): Server | undefined {
+  const ipv4 = Addresses.map((cidr) => parseAddress(cidr.split('/')[0] ?? '')).find((parsed) => parsed?.family === 4);
+  return ipv4 !== undefined && SAFE_ID.test(ID) ? { name: ID, address: formatAddress(ipv4) } : undefined;
+}
+
+/**
+ * Managers reject invalid and conflicting routes. They are checked again here, because one bad line would make HAProxy
+ * reject the routes of all stacks. The order of the services does not affect the result.
+ */
+function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPlan, 'routing' | 'skipped'> {
+  const backends: Backend[] = [];
+  const hosts = new Map<string, Map<string, string>>();
+  const claims = new Map<string, readonly HostClaim[]>();
+  const skipped = new Set<ServiceId>();
+  for (const { ID, Stack = '', Routes = [] } of services.toSorted((a, b) => (a.ID < b.ID ? -1 : 1))) {
+    const names = new Set<string>();
+    for (const route of Routes) {
+      if (!SAFE_ID.test(ID) || !isValidRoute(route) || names.has(route.Name)) {
+        skipped.add(ID);
+        continue;
+      }
+      names.add(route.Name);
+      // The name has a dot, which distinguishes it from the fixed backends of the configuration.
+      const name = `${ID}.${route.Name || '_'}`;
+      backends.push({ name, serviceId: ID, route });
+      for (const host of route.Hosts) {
+        const claim = { host, path: route.Path, stack: Stack };
+        const earlier = claims.get(host) ?? [];
+        if (earlier.some((other) => claimsConflict(claim, other))) {
+          skipped.add(ID);
+          continue;
+        }
+        claims.set(host, [...earlier, claim]);
+        hosts.set(host, (hosts.get(host) ?? new Map<string, string>()).set(route.Path, name));
+      }
+    }
+  }
+  const routing = { settings: { ...settings, TrustedProxies: parseRanges(settings.TrustedProxies) }, backends, hosts };
+  return { routing, skipped: [...skipped] };
+}
+
+/** Returns the valid ones of some addresses and subnets, in CIDR notation. */
+export function parseRanges(ranges: readonly string[]): readonly string[] {
+  return ranges.flatMap((range) => {
+    const prefix = parsePrefix(range);
+    if (prefix !== undefined) return formatPrefix(prefix);
+    const address = parseAddress(range);
+    return address === undefined ? [] : `${formatAddress(address)}/${address.family === 4 ? 32 : 128}`;
+  });
+}

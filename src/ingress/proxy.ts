@@ -1,0 +1,267 @@
+import { existsSync } from 'node:fs';
+import { Backoff, type Clock, messageOf, sanitizeLine } from '../base/index.ts';
+import {
+  type CertificateUpdate,
+  equalCanonical,
+  MAX_PROXY_MESSAGE,
+  MAX_REJECTED_CERTIFICATES,
+  type NodeId,
+  type ProxyReport,
+} from '../model/index.ts';
+import { ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
+import { CertificateStore } from './certificates.ts';
+import {
+  type ConfigurationId,
+  configurationId,
+  type HostOptions,
+  parseConfigurationId,
+  renderConfiguration,
+} from './configuration.ts';
+import { ingressError } from './errors.ts';
+import { Haproxy } from './haproxy.ts';
+import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
+import { infoField } from './runtime-api.ts';
+import { RequestDrains, WorkerServers } from './servers.ts';
+
+/** The interval at which an idle proxy is checked. */
+const CHECK_INTERVAL_MS = 1_000;
+
+/** Each reload leaves a process behind for a while, so the route changes within this time share one reload. */
+const MIN_RELOAD_INTERVAL_MS = 1_000;
+
+/** The delay after HAProxy failed to start or to reload. */
+const LOAD_BACKOFF = { initialMs: 1_000, maxMs: 8_000 };
+
+/** HAProxy is replaced after it has failed to take commands in this many consecutive passes. */
+const MAX_FAILED_PASSES = 3;
+
+export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'> {
+  /** The result of `proxyDirectory`. */
+  readonly directory: string;
+  readonly supportsOverlay: boolean;
+  /** Returns the nodes that do not respond on the data path. Their tasks get no requests while others can serve them. */
+  readonly unreachableNodes: () => readonly NodeId[];
+  readonly clock: Clock;
+  readonly log: Readonly<Record<'info' | 'warn', (fields: Readonly<Record<string, unknown>>, message: string) => void>>;
+  /** Called when `report` changes. */
+  readonly onReport: () => void;
+}
+
+/** HAProxy's current worker, as it was read when it started or when this daemon found it. */
+interface Worker {
+  readonly pid: string;
+  readonly configuration: ConfigurationId;
+  readonly servers: WorkerServers;
+}
+
+/** Runs HAProxy while the node's endpoint records call for it, and keeps it in line with them. */
+export class IngressProxy {
+  readonly #options: IngressProxyOptions;
+  readonly #host: HostOptions;
+  readonly #haproxy: Haproxy;
+  readonly #certificates: CertificateStore;
+  readonly #drains: RequestDrains;
+  readonly #loop: ReconcileLoop;
+  readonly #loadBackoff = new Backoff(LOAD_BACKOFF);
+  readonly #configurationIds = new WeakMap<Routing, ConfigurationId>();
+  #input: { readonly records: Records; readonly nodeId: NodeId } | undefined;
+  #plan: ProxyPlan | undefined;
+  #worker: Worker | undefined;
+  /** False only once this daemon has made sure that HAProxy does not run. An earlier daemon may have started it. */
+  #mayBeRunning = true;
+  /** Why the last start or reload failed. */
+  #loadProblem: string | undefined;
+  #nextLoadAt = Number.NEGATIVE_INFINITY;
+  #failedPasses = 0;
+  #report: ProxyReport | undefined;
+  #isClosed = false;
+
+  constructor(options: IngressProxyOptions) {
+    const { directory, clock, publishAddresses, sourceAddress } = options;
+    this.#options = options;
+    this.#host = { hasIpv6: existsSync('/proc/net/if_inet6'), publishAddresses, sourceAddress };
+    this.#haproxy = new Haproxy(directory, clock);
+    this.#certificates = new CertificateStore(this.#haproxy);
+    this.#drains = new RequestDrains(this.#haproxy, clock);
+    this.#loop = new ReconcileLoop({ clock, reconcile: () => this.#runPass(), onResync: () => undefined });
+  }
+
+  /** The state of the proxy, or `undefined` if this node runs none. */
+  get report(): ProxyReport | undefined {
+    return this.#report;
+  }
+
+  /** Sets the live map of the node's endpoint records. Before the first call, a running HAProxy is left as it is. */
+  update(records: Records, nodeId: NodeId): void {
+    this.#input = { records, nodeId };
+    if (!this.#mayBeRunning && findAssignment(records, nodeId) === undefined) return;
+    this.#mayBeRunning = true;
+    this.#isClosed = false;
+    this.#loop.update();
+  }
+
+  updateCertificates(update: CertificateUpdate): void {
+    this.#certificates.update(update);
+    if (!this.#isClosed) this.#loop.trigger();
+  }
+
+  /**
+   * Resolves when HAProxy sends no more requests to the tasks that earlier updates have removed, and their requests in
+   * progress have ended or timed out. A proxy that cannot start does not delay it.
+   */
+  async applied(): Promise<void> {
+    await this.#loop.applied();
+    await this.#drains.ended();
+  }
+
+  /** Stops HAProxy and removes its files, including the private keys. */
+  async leave(): Promise<void> {
+    this.#input = undefined;
+    this.#loop.update();
+    await this.#loop.applied();
+  }
+
+  /** Stops following the records. HAProxy keeps running. */
+  close(): void {
+    this.#isClosed = true;
+    this.#loop.close();
+    this.#drains.clear();
+  }
+
+  /** Resolves with false if HAProxy may still send requests to a removed task. Never rejects. */
+  async #runPass(): Promise<boolean> {
+    try {
+      const plan = this.#currentPlan();
+      if (plan === undefined) await this.#stop();
+      else await this.#reconcile(plan);
+      this.#failedPasses = 0;
+      return true;
+    } catch (error) {
+      await this.#onPassFailed(error);
+      return false;
+    }
+  }
+
+  #currentPlan(): ProxyPlan | undefined {
+    const { log, unreachableNodes } = this.#options;
+    const [input, previous] = [this.#input, this.#plan];
+    const records = input && withoutUnreachableBackends(input.records, new Set(unreachableNodes()));
+    const plan = input && records && planProxy(records, input.nodeId, previous);
+    if (plan !== undefined && plan.skipped.length > 0 && plan.routing !== previous?.routing)
+      log.warn({ services: plan.skipped }, 'ignoring HTTP routes that are invalid or conflict with others');
+    this.#plan = plan;
+    return plan;
+  }
+
+  async #stop(): Promise<void> {
+    if (this.#mayBeRunning) await this.#haproxy.stop();
+    this.#certificates.onFilesRemoved();
+    this.#drains.clear();
+    this.#mayBeRunning = false;
+    this.#worker = undefined;
+    this.#loadProblem = undefined;
+    this.#nextLoadAt = Number.NEGATIVE_INFINITY;
+    this.#setReport(undefined);
+  }
+
+  async #reconcile(plan: ProxyPlan): Promise<void> {
+    this.#mayBeRunning = true;
+    const desired = this.#configurationOf(plan.routing);
+    // Servers are changed first and in every case, so that tasks never depend on a reload that is delayed or fails.
+    let worker = await this.#applyServers(plan);
+    if (worker?.configuration.digest === desired.digest) this.#loadProblem = undefined;
+    else if (this.#options.clock.now() >= this.#nextLoadAt && !this.#isClosed) {
+      await this.#load(plan, desired, worker);
+      worker = await this.#applyServers(plan);
+    }
+    let hasMoreCertificates = false;
+    if (worker === undefined) this.#drains.clear();
+    else {
+      await this.#drains.check();
+      if (this.#drains.isEmpty) await worker.servers.deleteDisabled();
+      hasMoreCertificates = await this.#certificates.apply();
+    }
+    this.#publishReport(this.#loadProblem);
+    // The loop leaves a short pause between two passes.
+    const isBusy = hasMoreCertificates || !this.#drains.isEmpty;
+    if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
+  }
+
+  /** Updates the servers of the current worker and returns it. Returns `undefined` if HAProxy is not running. */
+  async #applyServers(plan: ProxyPlan): Promise<Worker | undefined> {
+    if (!(await this.#haproxy.isRunning())) {
+      if (this.#worker !== undefined) this.#options.log.warn({}, 'HAProxy has exited');
+      this.#worker = undefined;
+      return undefined;
+    }
+    const info = await this.#haproxy.command('show info');
+    const pid = infoField(info, 'Pid');
+    if (this.#worker?.pid !== pid) {
+      const configuration = parseConfigurationId(infoField(info, 'description'));
+      this.#worker = { pid, configuration, servers: await WorkerServers.read(this.#haproxy) };
+    }
+    await this.#worker.servers.apply(plan, (backend, server) => this.#drains.add(backend, server));
+    return this.#worker;
+  }
+
+  /** Starts or reloads HAProxy. After a failure, a running worker keeps its configuration. Never rejects. */
+  async #load(plan: ProxyPlan, { ports }: ConfigurationId, worker: Worker | undefined): Promise<void> {
+    const { clock, log, supportsOverlay } = this.#options;
+    try {
+      if (!supportsOverlay) throw ingressError('proxy-needs-overlay');
+      const files = renderConfiguration(plan, this.#host);
+      const newPorts = ports.filter((port) => !worker?.configuration.ports.includes(port));
+      if (worker === undefined) await this.#haproxy.start(files, newPorts);
+      else await this.#haproxy.reload(files, newPorts);
+      log.info({ routes: plan.routing.backends.length }, worker === undefined ? 'started HAProxy' : 'reloaded HAProxy');
+      this.#loadProblem = undefined;
+      this.#loadBackoff.reset();
+      this.#nextLoadAt = clock.now() + MIN_RELOAD_INTERVAL_MS;
+    } catch (error) {
+      const reason = messageOf(error);
+      if (reason !== this.#loadProblem) log.warn({ reason }, 'failed to configure the HTTP proxy');
+      this.#loadProblem = reason;
+      this.#nextLoadAt = clock.now() + this.#loadBackoff.next();
+    }
+  }
+
+  async #onPassFailed(error: unknown): Promise<void> {
+    const { log } = this.#options;
+    log.warn({ reason: messageOf(error) }, 'failed to update the HTTP proxy');
+    this.#worker = undefined;
+    this.#failedPasses += 1;
+    // A single failure is normal if HAProxy has just exited.
+    if (this.#failedPasses > 1) this.#publishReport(messageOf(error));
+    if (this.#failedPasses < MAX_FAILED_PASSES) return;
+    this.#failedPasses = 0;
+    try {
+      await this.#haproxy.kill();
+    } catch (cause) {
+      log.warn({ reason: messageOf(cause) }, 'failed to stop HAProxy');
+    }
+  }
+
+  #configurationOf(routing: Routing): ConfigurationId {
+    const id = this.#configurationIds.get(routing) ?? configurationId(routing, this.#host);
+    this.#configurationIds.set(routing, id);
+    return id;
+  }
+
+  #publishReport(problem: string | undefined): void {
+    const toLine = (text: string) => sanitizeLine(text.replaceAll(/\s+/g, ' ')).slice(0, MAX_PROXY_MESSAGE);
+    const RejectedCertificates = [...this.#certificates.rejected]
+      .slice(0, MAX_REJECTED_CERTIFICATES)
+      .map(([Host, reason]) => ({ Host, Reason: toLine(reason) }));
+    this.#setReport({
+      Ports: this.#worker?.configuration.ports ?? [],
+      ...(problem !== undefined && { Problem: toLine(problem) }),
+      ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
+    });
+  }
+
+  #setReport(report: ProxyReport | undefined): void {
+    if (equalCanonical(report, this.#report)) return;
+    this.#report = report;
+    this.#options.onReport();
+  }
+}

@@ -1,0 +1,50 @@
+import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import type { Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { CertificateSource } from './label-types.ts';
+
+/** The certificate that the ingress nodes serve for one host name. Its times are wall-clock times. */
+export interface HostCertificate extends Meta {
+  /** The result of `certificateId`. */
+  readonly ID: string;
+  readonly Spec: {
+    /** The host name as routes spell it, which may be a wildcard. */
+    readonly Host: string;
+    readonly Source: CertificateSource;
+    readonly ExpiresAt: Instant;
+    readonly RenewAt: Instant;
+  };
+  /** The certificate with its intermediates, and the private key, in PEM format. */
+  readonly Internal: InternalMeta & { readonly Chain: string; readonly Key: string };
+}
+
+export const certificateId = (host: string): string => `tls:${host}`;
+
+export const certificateKind: Kind<HostCertificate> = { level: LEVEL_0_3, indexes: {} };
+
+/** The CA behind `ruche.http.tls=internal`. It is unrelated to the CAs of the nodes and of the HTTPS endpoint. */
+export interface IngressCa extends Meta {
+  readonly ID: string;
+  readonly Spec: { readonly Certificate: string };
+  readonly Internal: InternalMeta & { readonly Key: string };
+}
+
+export const INGRESS_CA_ID = 'ingress-ca';
+
+export const ingressCaKind: Kind<IngressCa> = { level: LEVEL_0_3, indexes: {} };
+
+/** A certificate as an ingress node receives it. */
+export interface ServedCertificate {
+  readonly Host: string;
+  /** The chain, followed by the private key. */
+  readonly Pem: string;
+}
+
+/** A change of the certificates of an ingress node. */
+export interface CertificateUpdate {
+  /** New and renewed certificates. */
+  readonly put: readonly ServedCertificate[];
+  /** If present, the node has been sent the certificates of all these host names, and it discards any others. */
+  readonly hosts?: readonly string[];
+}

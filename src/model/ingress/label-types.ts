@@ -1,0 +1,105 @@
+// Operators choose these values, and they end up in HAProxy's configuration. Each parser therefore accepts only
+// characters that have no meaning there.
+import { durationType, type LabelType } from '../labels/value-types.ts';
+import { formatPrefix, parsePrefix } from '../network/address.ts';
+
+/** These limits keep the routes of one service, which every node receives, below about 200 kB. */
+const MAX_HOSTS = 20;
+const MAX_ADDRESS_RANGES = 100;
+const MAX_PATH_LENGTH = 200;
+
+const MAX_HOST_LENGTH = 253;
+const MAX_PORT = 65_535;
+
+/** The longest time that a route may wait for a task, in milliseconds. */
+export const MAX_ROUTE_TIMEOUT_MS = 3_600_000;
+
+const DNS_LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
+const PATH_SEGMENT = /^[\w.~-]+$/;
+
+/** Whether a text is a lowercase DNS label. */
+export const isDnsLabel = (text: string): boolean => DNS_LABEL.test(text);
+
+/** Whether a text is a lowercase DNS name, optionally with `*` as its first label. IP addresses are not host names. */
+export function isRouteHost(text: string): boolean {
+  if (text.length > MAX_HOST_LENGTH) return false;
+  const labels = text.replace(/^\*\./, '').split('.');
+  return labels.every(isDnsLabel) && !/^\d+$/.test(labels.at(-1) ?? '');
+}
+
+/** Parses a comma-separated list and removes its duplicates. Returns `undefined` if it is too long or an item is invalid. */
+function parseList(text: string, maxItems: number, parseItem: (item: string) => string | undefined) {
+  const items = text.split(',', maxItems + 1).map((item) => parseItem(item.trim()));
+  const valid = items.filter((item) => item !== undefined);
+  return valid.length < items.length || items.length > maxItems ? undefined : [...new Set(valid)];
+}
+
+export const hostListType: LabelType<readonly string[]> = {
+  name: 'host names',
+  expected: `up to ${MAX_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com`,
+  parse: (text) => parseList(text, MAX_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
+};
+
+/** The parsed value is in CIDR notation, also for a single address. */
+export const addressListType: LabelType<readonly string[]> = {
+  name: 'address ranges',
+  expected: `up to ${MAX_ADDRESS_RANGES} IP addresses or subnets that are separated by commas, such as 192.0.2.7,10.0.0.0/8`,
+  parse: (text) =>
+    parseList(text, MAX_ADDRESS_RANGES, (range) => {
+      const singleAddress = `${range}/${range.includes(':') ? 128 : 32}`;
+      const prefix = parsePrefix(range.includes('/') ? range : singleAddress);
+      return prefix && formatPrefix(prefix);
+    }),
+};
+
+export const portType: LabelType<number> = {
+  name: 'port',
+  expected: `a port from 1 to ${MAX_PORT}`,
+  parse: (text) => (/^[1-9]\d{0,4}$/.test(text) && Number(text) <= MAX_PORT ? Number(text) : undefined),
+};
+
+/** The parsed value has no trailing slash, unless it is `/`. */
+export const pathPrefixType: LabelType<string> = {
+  name: 'path',
+  expected: 'a path such as /api/v1, which has only letters, digits and the characters _ . ~ -',
+  parse: (text) => {
+    if (text === '/') return text;
+    if (!text.startsWith('/') || text.length > MAX_PATH_LENGTH) return undefined;
+    const path = text.replace(/\/$/, '');
+    const isValid = (segment: string) => PATH_SEGMENT.test(segment) && segment !== '.' && segment !== '..';
+    return path.slice(1).split('/').every(isValid) ? path : undefined;
+  },
+};
+
+/** The parsed value is in whole milliseconds. */
+export const routeTimeoutType: LabelType<number> = {
+  name: 'duration',
+  expected: 'a duration from 1s to 1h',
+  parse: (text) => {
+    const ms = durationType.parse(text);
+    return ms !== undefined && ms >= 1_000 && ms <= MAX_ROUTE_TIMEOUT_MS ? Math.round(ms) : undefined;
+  },
+};
+
+/** Where the certificate of a host name comes from. */
+export type CertificateSource = 'internal';
+
+export const tlsType: LabelType<CertificateSource | 'off'> = {
+  name: 'internal, off',
+  expected: 'internal or off (this version supports neither acme nor secret:NAME)',
+  parse: (text) => (text === 'internal' || text === 'off' ? text : undefined),
+};
+
+export interface NodeLabelSelector {
+  readonly key: string;
+  readonly value: string;
+}
+
+export const nodeLabelType: LabelType<NodeLabelSelector> = {
+  name: 'KEY=VALUE',
+  expected: 'a node label such as ingress=true',
+  parse: (text) => {
+    const [, key, value] = /^([\w./-]{1,128})=([\w.:/-]{0,128})$/.exec(text) ?? [];
+    return key === undefined || value === undefined ? undefined : { key, value };
+  },
+};

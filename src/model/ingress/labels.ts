@@ -1,0 +1,107 @@
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { booleanType, choiceType } from '../labels/value-types.ts';
+import {
+  addressListType,
+  hostListType,
+  nodeLabelType,
+  pathPrefixType,
+  portType,
+  routeTimeoutType,
+  tlsType,
+} from './label-types.ts';
+
+/** The protocols in which the proxy can talk to tasks. */
+export const routeProtocols = ['http', 'h2c'] as const;
+
+const routeOption = { scope: 'service', level: LEVEL_0_3, privilege: 'none', hasGroups: true } as const;
+const setting = { scope: 'cluster', level: LEVEL_0_3, privilege: 'none' } as const;
+
+/** The entries of the label registry for HTTP routes and for the proxy that serves them. */
+export const ingressLabels = {
+  'ruche.http.host': {
+    ...routeOption,
+    type: hostListType,
+    // Validation rejects a value that cannot be parsed.
+    privilege: { name: 'host', valuesOf: (text: string) => hostListType.parse(text) ?? [] },
+    description:
+      'Routes the HTTP requests for these host names to the service. A wildcard such as `*.example.com` stands for one label. Adding the first route or removing the last one replaces the tasks.',
+  },
+  'ruche.http.port': {
+    ...routeOption,
+    type: portType,
+    description: 'Names the port on which the tasks listen. Every route needs it.',
+  },
+  'ruche.http.path': {
+    ...routeOption,
+    type: pathPrefixType,
+    default: '/',
+    description: 'Limits the route to this path and everything below it. The tasks receive the whole path.',
+  },
+  'ruche.http.tls': {
+    ...routeOption,
+    type: tlsType,
+    default: 'internal',
+    description:
+      "Selects the certificate. With internal, the cluster's internal CA issues it, and HTTP redirects to HTTPS. With off, the route is served over plain HTTP.",
+  },
+  'ruche.http.protocol': {
+    ...routeOption,
+    type: choiceType(routeProtocols),
+    default: 'http',
+    description:
+      'Selects the protocol between the proxy and the tasks: HTTP/1.1 (http), or HTTP/2 without TLS (h2c), which gRPC needs.',
+  },
+  'ruche.http.sticky': {
+    ...routeOption,
+    type: booleanType,
+    default: 'false',
+    description: 'Sets a cookie that keeps a client on one task for as long as that task runs.',
+  },
+  'ruche.http.timeout': {
+    ...routeOption,
+    type: routeTimeoutType,
+    default: '1m',
+    description: 'Sets how long a task may stay silent before or during its response.',
+  },
+  'ruche.http.allow': {
+    ...routeOption,
+    type: addressListType,
+    defaultText: 'all clients',
+    description: 'Admits only the clients with these addresses. Others get status 403.',
+  },
+  'ruche.ingress.enabled': {
+    ...setting,
+    type: booleanType,
+    default: 'false',
+    description: 'Runs the HTTP proxy. The command ruche ingress enable sets this label and the following ones.',
+  },
+  'ruche.ingress.node-label': {
+    ...setting,
+    type: nodeLabelType,
+    defaultText: 'all nodes',
+    description: 'Runs the proxy only on the nodes that have this label.',
+  },
+  'ruche.ingress.http-port': {
+    ...setting,
+    type: portType,
+    default: '80',
+    description: 'Sets the port on which the proxy serves HTTP.',
+  },
+  'ruche.ingress.https-port': {
+    ...setting,
+    type: portType,
+    default: '443',
+    description: 'Sets the port on which the proxy serves HTTPS.',
+  },
+  'ruche.ingress.trusted-proxies': {
+    ...setting,
+    type: addressListType,
+    description: "Lists the load balancers in front of the cluster that may report a client's address.",
+  },
+  'ruche.ingress.proxy-protocol': {
+    ...setting,
+    type: booleanType,
+    default: 'false',
+    description: 'Requires the PROXY protocol on the connections from trusted proxies.',
+  },
+} as const;

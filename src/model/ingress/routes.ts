@@ -1,0 +1,120 @@
+import { STACK_LABEL } from '../access/grant.ts';
+import { modelError } from '../errors.ts';
+import { type Labels, labelGroups, labelInGroup, labelValue } from '../labels/lookup.ts';
+import type { ServiceSpec } from '../service/service-spec.ts';
+import {
+  addressListType,
+  type CertificateSource,
+  hostListType,
+  isDnsLabel,
+  pathPrefixType,
+  portType,
+  routeTimeoutType,
+} from './label-types.ts';
+import { routeProtocols } from './labels.ts';
+
+const MAX_ROUTES_PER_SERVICE = 20;
+
+/** The parsed `ruche.http` labels of one group. */
+export interface HttpRoute {
+  /** The group name, or an empty string for the labels without one. */
+  readonly Name: string;
+  readonly Hosts: readonly string[];
+  /** `/`, or a prefix without a trailing slash. */
+  readonly Path: string;
+  /** The port of the tasks. */
+  readonly Port: number;
+  readonly Protocol: (typeof routeProtocols)[number];
+  readonly Tls: CertificateSource | 'off';
+  readonly Sticky: boolean;
+  readonly TimeoutMs: number;
+  /** The admitted clients in CIDR notation. If it is empty, all clients are admitted. */
+  readonly Allow: readonly string[];
+}
+
+const NO_ROUTES: readonly HttpRoute[] = [];
+const parsedRoutes = new WeakMap<Labels, readonly HttpRoute[]>();
+
+/** Returns the routes that a service's labels define. The result is cached, because stored labels never change. */
+export function httpRoutes(labels: Labels | undefined): readonly HttpRoute[] {
+  if (labels === undefined) return NO_ROUTES;
+  const cached = parsedRoutes.get(labels);
+  if (cached !== undefined) return cached;
+  const routes = labelGroups(labels, 'ruche.http').flatMap((group) => parseRoute({ Labels: labels }, group) ?? []);
+  parsedRoutes.set(labels, routes);
+  return routes;
+}
+
+/** Whether a service has a route. Its tasks then join the ingress network, through which the proxies reach them. */
+export function hasHttpRoutes(labels: Labels | undefined): boolean {
+  return httpRoutes(labels).length > 0;
+}
+
+function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined): HttpRoute | undefined {
+  const Hosts = labelValue(spec, 'ruche.http.host', group);
+  const Port = labelValue(spec, 'ruche.http.port', group);
+  if (Hosts === undefined || Port === undefined) return undefined;
+  return {
+    Name: group ?? '',
+    Hosts,
+    Path: labelValue(spec, 'ruche.http.path', group),
+    Port,
+    Protocol: labelValue(spec, 'ruche.http.protocol', group),
+    Tls: labelValue(spec, 'ruche.http.tls', group),
+    Sticky: labelValue(spec, 'ruche.http.sticky', group),
+    TimeoutMs: labelValue(spec, 'ruche.http.timeout', group),
+    Allow: labelValue(spec, 'ruche.http.allow', group) ?? [],
+  };
+}
+
+/** Whether labels could have produced this route. A node checks this before it writes a route into a configuration. */
+export function isValidRoute({ Name, Hosts, Path, Port, Protocol, TimeoutMs, Allow }: HttpRoute): boolean {
+  return (
+    (Name === '' || isDnsLabel(Name)) &&
+    Hosts.every((host) => hostListType.parse(host)?.[0] === host) &&
+    pathPrefixType.parse(Path) === Path &&
+    portType.parse(String(Port)) === Port &&
+    routeProtocols.includes(Protocol) &&
+    routeTimeoutType.parse(`${TimeoutMs}ms`) === TimeoutMs &&
+    Allow.every((range) => addressListType.parse(range)?.[0] === range)
+  );
+}
+
+/** Throws if the routes of a spec are incomplete, repeat each other, or cannot work. Its label values must be valid. */
+export function checkHttpRoutes(spec: ServiceSpec): void {
+  const groups = labelGroups(spec.Labels, 'ruche.http');
+  if (groups.length === 0) return;
+  if (groups.length > MAX_ROUTES_PER_SERVICE)
+    throw modelError('spec-unusable', { reason: `a service can have at most ${MAX_ROUTES_PER_SERVICE} HTTP routes` });
+  for (const group of groups)
+    for (const name of ['ruche.http.host', 'ruche.http.port'] as const)
+      if (labelValue(spec, name, group) === undefined)
+        throw modelError('route-label-missing', { label: labelInGroup(name, group) });
+  const seen = new Set<string>();
+  for (const { host, path } of hostClaims(spec)) {
+    if (seen.has(host + path)) throw modelError('route-duplicate', { host, path });
+    seen.add(host + path);
+  }
+  const networks = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])];
+  if (networks.some(({ Target }) => Target === 'host'))
+    throw modelError('spec-unusable', {
+      reason: 'a service on the host network cannot have HTTP routes: remove the network or the ruche.http labels',
+    });
+}
+
+/** A stack's use of a host name for one path. The services outside stacks count as one stack, whose name is empty. */
+export interface HostClaim {
+  readonly host: string;
+  readonly path: string;
+  readonly stack: string;
+}
+
+export function hostClaims({ Labels }: Pick<ServiceSpec, 'Labels'>): readonly HostClaim[] {
+  const stack = Labels?.[STACK_LABEL] ?? '';
+  return httpRoutes(Labels).flatMap(({ Hosts, Path }) => Hosts.map((host) => ({ host, path: Path, stack })));
+}
+
+/** Whether two services cannot make both claims. A host name belongs to one stack, and each of its paths to one service. */
+export function claimsConflict(a: HostClaim, b: HostClaim): boolean {
+  return a.host === b.host && (a.stack !== b.stack || a.path === b.path);
+}

@@ -1,0 +1,66 @@
+import type { SwarmSpec } from '../cluster/cluster.ts';
+import { modelError } from '../errors.ts';
+import { labelValue } from '../labels/lookup.ts';
+import type { Node } from '../node/node.ts';
+
+/** Every proxy responds to requests for this path itself, so that load balancers can check it. */
+export const HEALTH_PATH = '/.well-known/ruche/health';
+
+/** The prefix length of an ingress network that is created while the proxy is enabled, and its number of addresses. */
+export const ROUTED_INGRESS_PREFIX_LENGTH = 20;
+export const ROUTED_INGRESS_ADDRESSES = 2 ** (32 - ROUTED_INGRESS_PREFIX_LENGTH);
+
+/** How the HTTP proxy of each ingress node listens. */
+export interface ProxySettings {
+  readonly HttpPort: number;
+  readonly HttpsPort: number;
+  /** The load balancers that may report a client's address, in CIDR notation. */
+  readonly TrustedProxies: readonly string[];
+  /** Whether trusted proxies start each connection with a PROXY protocol header. */
+  readonly ProxyProtocol: boolean;
+}
+
+/** The state of the proxy on an ingress node. It has no time or counter, because every change is a Raft write. */
+export interface ProxyReport {
+  /** The HTTP and HTTPS ports on which the proxy listens. The list is empty while it does not run. */
+  readonly Ports: readonly number[];
+  /** Why the proxy does not run, or runs with an outdated configuration. */
+  readonly Problem?: string;
+  readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
+}
+
+/** The maximum number of rejected certificates that a node reports. */
+export const MAX_REJECTED_CERTIFICATES = 16;
+
+/** The maximum length of each message in a `ProxyReport`, in characters. */
+export const MAX_PROXY_MESSAGE = 300;
+
+/** Returns the settings of the proxy, or `undefined` if the ingress is disabled. */
+export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | undefined {
+  if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;
+  return {
+    HttpPort: labelValue(spec, 'ruche.ingress.http-port'),
+    HttpsPort: labelValue(spec, 'ruche.ingress.https-port'),
+    TrustedProxies: labelValue(spec, 'ruche.ingress.trusted-proxies') ?? [],
+    ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
+  };
+}
+
+/** Whether a node runs the proxy and receives its private keys. Engine labels never count, because nodes choose them. */
+export function isIngressNode(spec: SwarmSpec | undefined, node: Node): boolean {
+  if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return false;
+  const selector = labelValue(spec, 'ruche.ingress.node-label');
+  return selector === undefined || node.Spec.Labels?.[selector.key] === selector.value;
+}
+
+/** Throws if the ingress labels of a swarm spec contradict each other. */
+export function checkProxySettings(spec: SwarmSpec): void {
+  const settings = proxySettings(spec);
+  if (settings === undefined) return;
+  if (settings.HttpPort === settings.HttpsPort)
+    throw modelError('spec-unusable', { reason: 'the ingress needs different ports for HTTP and HTTPS' });
+  if (settings.ProxyProtocol && settings.TrustedProxies.length === 0)
+    throw modelError('spec-unusable', {
+      reason: 'the PROXY protocol is accepted only from trusted proxies: name them with --trusted-proxies',
+    });
+}

@@ -1,0 +1,60 @@
+import type { AgentNetwork } from '../../agent/index.ts';
+import type { Clock } from '../../base/index.ts';
+import { IngressProxy, proxyDirectory, stopHaproxy } from '../../ingress/index.ts';
+import { hostAddressFor } from '../../network/index.ts';
+import type { EngineContext, NodeConfig } from '../context.ts';
+import { ownerName } from './embedded/embedded.ts';
+
+type Directories = Pick<NodeConfig, 'runDirectory' | 'stateDirectory'>;
+
+function directoryOf({ runDirectory, stateDirectory }: Directories): string {
+  return proxyDirectory(runDirectory, ownerName(stateDirectory));
+}
+
+/** Stops the proxy that an earlier daemon has left running, if there is one, and removes its files. */
+export function stopIngressProxy(directories: Directories, clock: Clock): Promise<void> {
+  return stopHaproxy(directoryOf(directories), clock);
+}
+
+/** Creates the node's HTTP proxy. It does nothing until the node's records make it an ingress node. */
+export function createIngressProxy(
+  { configuration, clock, log }: EngineContext,
+  { status }: AgentNetwork,
+  onReport: () => void,
+): IngressProxy {
+  return new IngressProxy({
+    directory: directoryOf(configuration),
+    publishAddresses: configuration.publishAddresses,
+    // The ingress sandbox translates this address, and no other, to the node's address on the ingress network.
+    sourceAddress: hostAddressFor(true),
+    supportsOverlay: status.supportsOverlay,
+    unreachableNodes: () => status.unreachablePeers()?.Nodes ?? [],
+    clock,
+    log,
+    onReport,
+  });
+}
+
+/**
+ * Makes the proxy a part of the node's data plane. The node then acknowledges the removal of an endpoint only when both
+ * the kernel and the proxy have stopped using it.
+ */
+export function withIngressProxy(network: AgentNetwork, proxy: IngressProxy): AgentNetwork {
+  const { dataPlane } = network;
+  if (dataPlane === undefined) return network;
+  return {
+    ...network,
+    dataPlane: {
+      update: (records, nodeId) => {
+        dataPlane.update(records, nodeId);
+        proxy.update(records, nodeId);
+      },
+      applied: async () => void (await Promise.all([dataPlane.applied(), proxy.applied()])),
+      leave: async () => void (await Promise.all([dataPlane.leave(), proxy.leave()])),
+      close: () => {
+        dataPlane.close();
+        proxy.close();
+      },
+    },
+  };
+}

@@ -1,0 +1,468 @@
+// The proxy of one node, with the real HAProxy. Servers on loopback addresses stand in for the tasks.
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { Agent } from 'node:http';
+import http2 from 'node:http2';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import tls from 'node:tls';
+import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import {
+  createRoot,
+  type KeyedCertificate,
+  newSigningRequest,
+  signEndpointCertificate,
+} from '../../../src/ca/index.ts';
+import { systemClock } from '../../../src/daemon/system.ts';
+import { IngressProxy } from '../../../src/ingress/index.ts';
+import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
+import { HEALTH_PATH, type ProxySettings } from '../../../src/model/index.ts';
+import { succeed } from '../../support/command.ts';
+import { createApp } from '../../support/ingress/app.ts';
+import { openWebSocket, send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
+import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
+
+let ca: KeyedCertificate;
+let parent: string;
+let directory: string;
+let ports: Pick<ProxySettings, 'HttpPort' | 'HttpsPort'>;
+/** The port of all tasks. */
+let port: number;
+let records: IngressRecords;
+let proxy: IngressProxy;
+let warnings: string[];
+
+const plain = (name: string, options: Partial<Target> = {}): Target => ({
+  name,
+  host: '127.0.0.1',
+  port: ports.HttpPort,
+  ...options,
+});
+const secure = (name: string, options: Partial<Target> = {}) =>
+  plain(name, { port: ports.HttpsPort, ca: ca.certificate, ...options });
+const serverOf = async (target: Target) => (await send(target)).echo?.name;
+const processes = async () => parseProcesses(await sendCommand(join(directory, 'sockets/master'), 'show proc'));
+const waitForStatus = (target: Target, status = 200) => expect.poll(() => statusOf(target)).toBe(status);
+
+async function listen<T extends Server>(server: T, at: number, address: string): Promise<T> {
+  await once(server.listen(at, address), 'listening');
+  return server;
+}
+
+/** Returns ports below the range of outgoing connections, which could otherwise take them. */
+async function freePorts(count: number): Promise<number[]> {
+  const found: number[] = [];
+  for (let candidate = 20_000 + (process.pid % 500) * 10; found.length < count; candidate++) {
+    const server = await listen(createServer(), candidate, '::').catch(() => undefined);
+    if (server === undefined) continue;
+    found.push((server.address() as AddressInfo).port);
+    await once(server.close(), 'close');
+  }
+  return found;
+}
+
+function newProxy(publishAddresses: readonly string[] = []): IngressProxy {
+  const log = {
+    info: () => undefined,
+    warn: (fields: object, text: string) => warnings.push(`${text} ${JSON.stringify(fields)}`),
+  };
+  const host = { publishAddresses, sourceAddress: '127.0.0.1', supportsOverlay: true, unreachableNodes: () => [] };
+  return new IngressProxy({ directory, ...host, clock: systemClock(), log, onReport: () => undefined });
+}
+
+function apply(): Promise<void> {
+  proxy.update(records.map, NODE_ID);
+  return proxy.applied();
+}
+
+/** Starts a task named `tNUMBER`. The returned function kills it as soon as the proxy has confirmed its removal. */
+async function startTask(service: string, number: number): Promise<() => Promise<void>> {
+  const [id, address] = [`t${number}`, `127.0.1.${number}`];
+  const server = await listen(createApp(id), port, address);
+  const kill = () => void server.close().closeAllConnections();
+  onTestFinished(kill);
+  records.putTask(id, service, address);
+  return async () => {
+    records.putTask(id, service, address, false);
+    await apply();
+    kill();
+  };
+}
+
+async function certificate(Host: string, hosts = [Host]) {
+  const { request, privateKey } = await newSigningRequest();
+  const chain = await signEndpointCertificate(
+    ca,
+    request,
+    { hosts },
+    { now: Date.now(), expiresAt: Date.now() + 3_600_000 },
+  );
+  return { Host, Pem: `${chain}\n${privateKey}` };
+}
+
+async function servedCertificate(servername: string): Promise<string> {
+  const socket = tls.connect({ host: '127.0.0.1', port: ports.HttpsPort, servername, ca: ca.certificate });
+  await once(socket, 'secureConnect');
+  const pem = String(socket.getPeerX509Certificate());
+  socket.destroy();
+  return pem.trim();
+}
+
+/** Adds a route, which reloads HAProxy. */
+async function reload(name: string): Promise<void> {
+  records.putService(name, { host: `${name}.test`, port, tls: 'off' });
+  await apply();
+  await waitForStatus(plain(`${name}.test`), 503);
+  // The master responds again only when the reload is complete.
+  await apply();
+}
+
+beforeAll(async () => {
+  ca = await createRoot(Date.now());
+});
+beforeEach(async () => {
+  parent = await mkdtemp(join(tmpdir(), 'ruche-proxy-'));
+  await chmod(parent, 0o755);
+  directory = join(parent, 'proxy');
+  const [HttpPort = 0, HttpsPort = 0, taskPort = 0] = await freePorts(3);
+  [ports, port, warnings] = [{ HttpPort, HttpsPort }, taskPort, []];
+  records = new IngressRecords(ports);
+  proxy = newProxy();
+});
+afterEach(async ({ task }) => {
+  if (task.result?.state === 'fail') console.error(warnings, proxy.report);
+  await proxy.leave();
+  proxy.close();
+  await rm(parent, { recursive: true });
+});
+
+test('routes by host name, wildcard and the longest path prefix', async () => {
+  records.putService('web', { host: 'shop.test,www.shop.test', port, tls: 'off' });
+  records.putService('api', { host: 'shop.test,api.test', path: '/api', port, tls: 'off' });
+  records.putService('v2', { host: 'shop.test', path: '/api/v2', port, tls: 'off' });
+  records.putService('wild', { host: '*.shop.test', port, tls: 'off' });
+  for (const [index, service] of ['web', 'api', 'v2', 'wild'].entries()) await startTask(service, index + 1);
+  await apply();
+  const expected = {
+    'shop.test/': 't1',
+    'SHOP.test.:8080/': 't1',
+    'shop.test/apiary': 't1',
+    'shop.test/api': 't2',
+    'shop.test/api/v22?x=/api/v2': 't2',
+    'shop.test/api/v2/x': 't3',
+    'www.shop.test/api': 't1',
+    'a.shop.test/': 't4',
+    'api.test/api/': 't2',
+    'api.test/': 404,
+    'a.b.shop.test/': 404,
+    'other.test/': 404,
+    'other.test, shop.test/': 404,
+    [`other.test${HEALTH_PATH}`]: 200,
+  };
+  const actual: Record<string, unknown> = {};
+  for (const url of Object.keys(expected)) {
+    const { status, echo } = await send(plain(url.slice(0, url.indexOf('/')), { path: url.slice(url.indexOf('/')) }));
+    actual[url] = echo?.name ?? status;
+  }
+  expect(actual).toEqual(expected);
+});
+
+test('no process of HAProxy is root, and it can only read its configuration', async () => {
+  await apply();
+  const { pid } = JSON.parse(await readFile(join(directory, 'master.json'), 'utf8'));
+  await reload('other');
+  for (const each of [pid, (await processes()).worker]) {
+    const status = await readFile(`/proc/${each}/status`, 'utf8');
+    expect(status).toMatch(/^Uid:(\s+[1-9]\d*){4}$/m);
+    // This bit is CAP_NET_BIND_SERVICE.
+    expect(status).toMatch(/^CapBnd:\s+0+400$/m);
+  }
+  expect(await succeed('stat', ['-c', '%U %a', directory, join(directory, 'haproxy.cfg')])).toBe('root 750\nroot 640');
+});
+
+test('a client cannot forge its address or evade an allowlist, but a trusted proxy can report an address', async () => {
+  records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32', '198.51.100.0/24'] });
+  const admin = { 'admin.host': 'a.test', 'admin.path': '/admin', 'admin.port': port, 'admin.tls': 'off' };
+  records.putService('web', { host: 'a.test', port, tls: 'off', ...admin, 'admin.allow': '192.0.2.0/24' });
+  await startTask('web', 1);
+  await apply();
+  const headers = {
+    'x-forwarded-for': '203.0.113.1, 192.0.2.7, 198.51.100.1',
+    x_forwarded_for: '192.0.2.7',
+    'x-real-ip': '192.0.2.7',
+    'x-forwarded-proto': 'https',
+    'x-forwarded-host': 'evil.test',
+    forwarded: 'for=192.0.2.7',
+  };
+  const seen = async (localAddress: string) => (await send(plain('a.test', { headers, localAddress }))).echo?.headers;
+  const reported = (client: string, scheme: string) => ({
+    host: 'a.test',
+    'x-forwarded-for': client,
+    'x-real-ip': client,
+    'x-forwarded-proto': scheme,
+    'x-forwarded-host': 'a.test',
+  });
+  expect(await seen('127.0.0.8')).toEqual(reported('127.0.0.8', 'http'));
+  expect(await seen('127.0.0.9')).toEqual(reported('192.0.2.7', 'https'));
+  expect(await statusOf(plain('a.test', { path: '/admin', headers, localAddress: '127.0.0.9' }))).toBe(200);
+  const paths = [
+    '/admin',
+    '//admin/',
+    '/%61dmin',
+    '/x/../admin',
+    '/x/%2e%2e/admin',
+    '/admin/%zz',
+    '/admin;x',
+    '/ADMIN',
+  ];
+  const statuses = await Promise.all(paths.map((path) => statusOf(plain('a.test', { path, headers }))));
+  // Paths are case-sensitive.
+  expect(statuses).toEqual([403, 403, 403, 400, 400, 400, 403, 200]);
+});
+
+test('only trusted proxies can use the PROXY protocol', async () => {
+  records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'], ProxyProtocol: true });
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  await startTask('web', 1);
+  await apply();
+  const withHeader = (localAddress: string) => {
+    const agent = new Agent();
+    agent.createConnection = () => {
+      const socket = connect({ host: '127.0.0.1', port: ports.HttpPort, localAddress });
+      socket.write('PROXY TCP4 192.0.2.7 127.0.0.1 1234 80\r\n');
+      return socket;
+    };
+    return send(plain('a.test', { agent }));
+  };
+  expect((await withHeader('127.0.0.9')).echo?.headers['x-forwarded-for']).toBe('192.0.2.7');
+  expect((await withHeader('127.0.0.8')).status).toBe(400);
+  expect(await statusOf(plain('a.test'))).toBe(200);
+});
+
+test('serves only the addresses at which the node publishes ports', async () => {
+  proxy = newProxy(['192.0.2.1']);
+  records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'], ProxyProtocol: true });
+  await apply();
+  expect(await statusOf(plain('a.test'))).toBe(404);
+  await succeed('ip', ['address', 'add', '192.0.2.2/32', 'dev', 'lo']);
+  onTestFinished(async () => void (await succeed('ip', ['address', 'del', '192.0.2.2/32', 'dev', 'lo'])));
+  expect(await statusOf(plain('a.test', { host: '192.0.2.2' }))).toBe(0);
+});
+
+test('adds, renews and removes certificates without a reload, and a bad one affects no other', async () => {
+  records.putService('web', { host: 'a.test,b.test,*.w.test', port });
+  await startTask('web', 1);
+  await apply();
+  const [first, wildcard] = [await certificate('a.test', ['a.test', 'b.test']), await certificate('*.w.test')];
+  const otherKey = (await newSigningRequest()).privateKey;
+  const mismatched = { Host: 'c.test', Pem: first.Pem.replace(/-----BEGIN PRIVATE.*/s, otherKey) };
+  proxy.updateCertificates({
+    put: [mismatched, { Host: 'd.test', Pem: 'x\n\nshutdown frontend ingress' }, first, wildcard],
+  });
+  await waitForStatus(secure('x.w.test'));
+  expect((await send(secure('a.test'))).echo?.headers['x-forwarded-proto']).toBe('https');
+  const redirect = await send(plain('a.test', { path: '/x?y=1' }));
+  expect([redirect.status, redirect.headers.location]).toEqual([308, `https://a.test:${ports.HttpsPort}/x?y=1`]);
+  // The certificate of a.test also lists this name.
+  expect(await statusOf(secure('b.test'))).toBe(0);
+  await expect.poll(() => proxy.report?.RejectedCertificates?.map(({ Host }) => Host)).toEqual(['c.test', 'd.test']);
+
+  const load = startLoad([secure('a.test')], 0);
+  const renewed = await certificate('a.test');
+  proxy.updateCertificates({ put: [renewed], hosts: ['a.test', '*.w.test'] });
+  await expect.poll(async () => renewed.Pem.includes(await servedCertificate('a.test'))).toBe(true);
+  proxy.updateCertificates({ put: [{ ...mismatched, Host: 'a.test' }], hosts: ['a.test'] });
+  await waitForStatus(secure('x.w.test'), 0);
+  await expect.poll(() => proxy.report?.RejectedCertificates?.map(({ Host }) => Host)).toEqual(['a.test']);
+  expect((await processes()).reloads).toBe(0);
+  await reload('other');
+  expect(renewed.Pem).toContain(await servedCertificate('a.test'));
+  expect((await load.stop()).failures).toEqual([]);
+
+  // HAProxy treats the first certificate of its list specially.
+  proxy.updateCertificates({ put: [], hosts: [] });
+  await waitForStatus(secure('a.test'), 0);
+  proxy.updateCertificates({ put: [first] });
+  await waitForStatus(secure('a.test'));
+  expect(await statusOf(secure('b.test'))).toBe(0);
+});
+
+test('no request fails while tasks are replaced and routes are added, and a WebSocket stays open', async () => {
+  records.putService('web', { host: 'a.test', port });
+  records.putService('chat', { host: 'chat.test', port });
+  await startTask('chat', 100);
+  let stopPrevious = await startTask('web', 1);
+  proxy.updateCertificates({ put: [await certificate('a.test'), await certificate('chat.test')] });
+  await apply();
+  const socket = await openWebSocket(secure('chat.test'));
+  const load = startLoad([secure('a.test'), secure('a.test')], 0);
+  for (let number = 2; number <= 8; number++) {
+    if (number % 2 === 0) await reload(`other${number}`);
+    const stop = await startTask('web', number);
+    await stopPrevious();
+    stopPrevious = stop;
+    await expect.poll(() => load.result.servers).toContain(`t${number}`);
+  }
+  expect((await load.stop()).failures).toEqual([]);
+  expect(await socket.echo('still open')).toBe('still open');
+  expect((await processes()).reloads).toBe(4);
+  socket.close();
+  await expect.poll(async () => (await processes()).oldWorkers).toEqual([]);
+  await expect
+    .poll(() => sendCommand(join(directory, 'sockets/worker'), 'show servers state web._'))
+    .not.toContain('t7');
+  expect(warnings).toEqual([]);
+});
+
+test('a connection from before a reload uses the current tasks, and its request in progress delays a stop', async () => {
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  const stopFirst = await startTask('web', 1);
+  await apply();
+  const [idle, idleForUpgrade] = [new Agent({ keepAlive: true }), new Agent({ keepAlive: true })];
+  for (const agent of [idle, idleForUpgrade]) await send(plain('a.test', { agent, localAddress: '127.0.0.8' }));
+  const slow = send(plain('a.test', { method: 'POST', path: '/?delay=3000' }));
+  await reload('other');
+  await startTask('web', 2);
+  await stopFirst();
+  expect((await slow).echo?.name).toBe('t1');
+  const { echo, headers } = await send(plain('a.test', { agent: idle, method: 'POST', localAddress: '127.0.0.8' }));
+  expect(echo).toMatchObject({ name: 't2', headers: { 'x-forwarded-for': '127.0.0.8', 'x-forwarded-proto': 'http' } });
+  // Only an old worker closes the connection.
+  expect(headers.connection).toBe('close');
+  const socket = await openWebSocket(plain('a.test', { agent: idleForUpgrade, localAddress: '127.0.0.8' }));
+  expect(await socket.echo('hello')).toBe('hello');
+  socket.close();
+});
+
+test('an open stream delays the stop of its task only for a limited time', async () => {
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  await startTask('web', 1);
+  await apply();
+  const socket = await openWebSocket(plain('a.test'));
+  records.putTask('t1', 'web', '127.0.1.1', false);
+  await apply();
+  expect(await socket.echo('still open')).toBe('still open');
+  expect(await statusOf(plain('a.test'))).toBe(503);
+  socket.close();
+});
+
+test('retries a failed connection on another task, and ends a silent response after the timeout', async () => {
+  records.putService('web', { host: 'a.test', port, tls: 'off', timeout: '1s' });
+  records.putTask('dead', 'web', '127.0.1.99');
+  await startTask('web', 1);
+  await apply();
+  for (let count = 0; count < 4; count++) expect(await serverOf(plain('a.test', { method: 'POST' }))).toBe('t1');
+  expect(await statusOf(plain('a.test', { path: '/?delay=5000' }))).toBe(504);
+});
+
+test('a cookie keeps a client on its task, across a reload, until that task stops', async () => {
+  records.putService('web', { host: 'a.test', port, tls: 'off', sticky: 'true' });
+  await startTask('web', 1);
+  await apply();
+  const stopSecond = await startTask('web', 2);
+  await apply();
+  const replies = [await send(plain('a.test')), await send(plain('a.test'))];
+  const cookie = replies.find(({ echo }) => echo?.name === 't2')?.headers['set-cookie']?.[0]?.split(';')[0] ?? '';
+  const servers = () => Promise.all([1, 2, 3].map(() => serverOf(plain('a.test', { headers: { cookie } }))));
+  expect(await servers()).toEqual(['t2', 't2', 't2']);
+  await reload('other');
+  expect(await servers()).toEqual(['t2', 't2', 't2']);
+  await stopSecond();
+  expect(await servers()).toEqual(['t1', 't1', 't1']);
+});
+
+test('carries a bidirectional HTTP/2 stream with trailers, as gRPC needs', async () => {
+  const server = http2.createServer().on('stream', (stream: http2.ServerHttp2Stream) => {
+    stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' })).pipe(stream);
+  });
+  await listen(server, port, '127.0.1.1');
+  onTestFinished(() => void server.close());
+  records.putService('rpc', { host: 'a.test', port, protocol: 'h2c' });
+  proxy.updateCertificates({ put: [await certificate('a.test')] });
+  await apply();
+  records.putTask('t1', 'rpc', '127.0.1.1');
+  await apply();
+  const client = http2.connect(`https://127.0.0.1:${ports.HttpsPort}`, { ca: ca.certificate, servername: 'a.test' });
+  const stream = client.request({ ':method': 'POST', ':authority': 'a.test', te: 'trailers' });
+  for (const message of ['one', 'two']) {
+    stream.write(message);
+    expect(String(await once(stream, 'data'))).toBe(message);
+    await reload(message);
+  }
+  expect(await once(stream.end(), 'trailers')).toMatchObject([
+    { 'grpc-status': '0' },
+    expect.anything(),
+    expect.anything(),
+  ]);
+  client.destroy();
+});
+
+test('a new daemon takes over the running HAProxy, with its servers and certificates', async () => {
+  records.putService('web', { host: 'a.test', port });
+  const stopFirst = await startTask('web', 1);
+  proxy.updateCertificates({ put: [await certificate('a.test')], hosts: ['a.test'] });
+  await apply();
+  const before = await processes();
+  proxy.close();
+  expect(await serverOf(secure('a.test'))).toBe('t1');
+  proxy = newProxy();
+  await startTask('web', 2);
+  await stopFirst();
+  expect(await serverOf(secure('a.test', { method: 'POST' }))).toBe('t2');
+  expect(await processes()).toEqual(before);
+  records.setRunsProxy(false);
+  await apply();
+  expect([await statusOf(plain('a.test')), existsSync(directory), proxy.report]).toEqual([0, false, undefined]);
+});
+
+test.each(['SIGKILL', 'SIGSTOP'] as const)('replaces HAProxy after its worker gets %s', async (signal) => {
+  records.putService('web', { host: 'a.test', port });
+  await startTask('web', 1);
+  proxy.updateCertificates({ put: [await certificate('a.test')] });
+  await apply();
+  const { worker = Number.NaN } = await processes();
+  process.kill(worker, signal);
+  const currentWorker = () =>
+    processes().then(
+      (listed) => listed.worker ?? worker,
+      () => worker,
+    );
+  await expect.poll(currentWorker, { timeout: 60_000 }).not.toBe(worker);
+  await waitForStatus(secure('a.test'));
+});
+
+test('reports a port that is in use without delaying acknowledgments, and keeps the last good configuration', async () => {
+  const blocker = await listen(createServer(), ports.HttpsPort, '0.0.0.0');
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  const stopFirst = await startTask('web', 1);
+  await apply();
+  expect(proxy.report).toEqual({ Ports: [], Problem: expect.stringContaining(`uses port ${ports.HttpsPort}`) });
+  blocker.close();
+  await expect.poll(() => proxy.report).toEqual({ Ports: [ports.HttpPort, ports.HttpsPort] });
+
+  records.configure({ ...ports, HttpPort: port });
+  await apply();
+  await expect.poll(() => proxy.report?.Problem).toContain(`uses port ${port}`);
+  records.configure(ports);
+  await writeFile(join(directory, 'certificates.list'), 'missing.pem\n');
+  records.putService('other', { host: 'other.test', port, tls: 'off' });
+  await apply();
+  await expect.poll(() => proxy.report?.Problem).toMatch(/failed to accept its configuration: .*missing\.pem/);
+  await startTask('web', 2);
+  await stopFirst();
+  expect(await serverOf(plain('a.test', { method: 'POST' }))).toBe('t2');
+});
+
+test('an invalid route and a stolen host name do not affect other stacks', async () => {
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  records.putService('bad', { host: 'bad.test', port }, 'evil', { Allow: ['0.0.0.0/0\n  nonsense'] });
+  records.putService('xthief', { host: 'a.test', path: '/login', port, tls: 'off' }, 'evil');
+  await startTask('web', 1);
+  await apply();
+  expect(await serverOf(plain('a.test', { path: '/login' }))).toBe('t1');
+  expect(await statusOf(plain('bad.test'))).toBe(404);
+  expect(warnings).toEqual([expect.stringContaining('["bad","xthief"]')]);
+});

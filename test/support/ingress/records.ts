@@ -1,0 +1,60 @@
+import {
+  type EndpointRecord,
+  endpointRecordKey,
+  type HttpRoute,
+  httpRoutes,
+  type NetworkId,
+  type NodeId,
+  type ProxySettings,
+  type ServiceId,
+  type TaskId,
+} from '../../../src/model/index.ts';
+
+const Network = 'ingress' as NetworkId;
+export const NODE_ID = 'node1' as NodeId;
+
+/** Returns labels for one route. The keys of `options` follow `ruche.http.`. */
+export function routeLabels(options: Readonly<Record<string, string | number>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(options).map(([name, value]) => [`ruche.http.${name}`, String(value)]));
+}
+
+/** The endpoint records of an ingress node, as its manager would send them. */
+export class IngressRecords {
+  readonly map = new Map<string, EndpointRecord>();
+
+  constructor(settings: Partial<ProxySettings> = {}) {
+    this.configure(settings);
+    this.setRunsProxy(true);
+  }
+
+  configure(settings: Partial<ProxySettings>): void {
+    const proxy = { HttpPort: 80, HttpsPort: 443, TrustedProxies: [], ProxyProtocol: false, ...settings };
+    const network = { Name: 'ingress', VxlanID: 4096, DataPathPort: 4789, Subnets: [], Internal: false, Ingress: true };
+    this.#put({ Kind: 'network', Network, ...network, Proxy: proxy });
+  }
+
+  setRunsProxy(RunsProxy: boolean): void {
+    this.#put({ Kind: 'node', Network, ID: NODE_ID, Addresses: [], DataPathAddr: '', ...(RunsProxy && { RunsProxy }) });
+  }
+
+  /** @param corruption Fields that replace those of each route, without validation. */
+  putService(
+    id: string,
+    options: Parameters<typeof routeLabels>[0],
+    Stack = 'shop',
+    corruption: Partial<HttpRoute> = {},
+  ) {
+    const Routes = httpRoutes(routeLabels(options)).map((route) => ({ ...route, ...corruption }));
+    const fields = { Names: [id], VirtualIPs: [], Balance: 'round-robin', Ports: [] } as const;
+    this.#put({ Kind: 'service', Network, ID: id as ServiceId, ...fields, Stack, Routes });
+  }
+
+  putTask(id: string, service: string, address: string, IsServing = true): void {
+    const ids = { ID: id as TaskId, NodeID: NODE_ID, ServiceID: service as ServiceId };
+    this.#put({ Kind: 'task', Network, ...ids, Addresses: [`${address}/8`], Interface: 0, Slot: 1, IsServing });
+  }
+
+  #put(record: EndpointRecord): void {
+    this.map.set(endpointRecordKey(record), record);
+  }
+}
