@@ -70,6 +70,7 @@ export {
   processName,
   readIfExists,
   sendSignal,
+  undefinedIfNotFound,
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
 export { parseSignal } from './signals.ts';

@@ -77,6 +77,26 @@ describe('exec without a terminal', () => {
     expect(await stream.exitCode).toBe(0);
   });
 
+  test('ends with all output and the exit code of the process, while a background child keeps writing', async () => {
+    const child = 'while ! test -e /tmp/ended; do sleep 0.3; echo tick >&2; done; seq 500000 && touch /tmp/survived';
+    const { id, stream } = await start({ ...attached, Cmd: ['sh', '-c', `(${child}) & seq 500000; exit 5`] });
+    const { stdout } = await collect(stream);
+    expect(stdout.split('\n')).toHaveLength(500_001);
+    expect(await stream.exitCode).toBe(5);
+    expect(engine.inspectExec(id as never)).toMatchObject({ Running: false, ExitCode: 5 });
+    const check = 'touch /tmp/ended; while ! test -e /tmp/survived; do sleep 0.1; done';
+    expect(await (await start({ Cmd: ['sh', '-c', check] })).stream.exitCode).toBe(0);
+  });
+
+  test('keeps the output of an exited process with a background child until the client reads it', async () => {
+    const script = 'sleep 777 & head -c 150000 /dev/zero';
+    const { stream } = await start({ ...attached, Cmd: ['sh', '-c', script] });
+    // This session ends only after the grace period, so the first one has been checked by then.
+    await collect((await start({ ...attached, Cmd: ['sh', '-c', 'sleep 777 & sleep 1'] })).stream);
+    expect((await collect(stream)).stdout).toHaveLength(150_000);
+    expect(await stream.exitCode).toBe(0);
+  });
+
   test('streams 10 MB of output without loss', async () => {
     const { stream } = await start({ ...attached, Cmd: ['head', '-c', '10485760', '/dev/zero'] });
     let size = 0;

@@ -11,14 +11,20 @@ export interface OutputSource {
  * Yields output from several pipes as it arrives. Unread output stays in the pipes and blocks the process.
  *
  * Listeners are attached immediately, because Node.js discards the output of a process that exits before it has any.
+ *
+ * @param discardRest Ends the output early. The pipes are then drained, so that their writers can continue.
  */
-export function mergeOutput(sources: readonly OutputSource[]): AsyncGenerator<OutputFrame> {
+export function mergeOutput(sources: readonly OutputSource[], discardRest?: AbortSignal): AsyncGenerator<OutputFrame> {
   const waker: Waker = {};
   const wake = (): void => waker.wake?.();
   for (const { readable } of sources) {
     for (const event of ['readable', 'end', 'close', 'error']) readable.on(event, wake);
   }
-  return readSources(sources, waker);
+  discardRest?.addEventListener('abort', () => {
+    for (const { readable } of sources) readable.off('readable', wake).on('data', () => undefined);
+    wake();
+  });
+  return readSources(sources, waker, discardRest);
 }
 
 /** Holds the callback that wakes the waiting consumer. */
@@ -26,8 +32,12 @@ interface Waker {
   wake?: () => void;
 }
 
-async function* readSources(sources: readonly OutputSource[], waker: Waker): AsyncGenerator<OutputFrame> {
-  for (;;) {
+async function* readSources(
+  sources: readonly OutputSource[],
+  waker: Waker,
+  discardRest?: AbortSignal,
+): AsyncGenerator<OutputFrame> {
+  while (!discardRest?.aborted) {
     let isIdle = true;
     for (const { stream, readable } of sources) {
       const bytes: Buffer | null = readable.read();

@@ -1,4 +1,5 @@
 import { type FSWatcher, watch } from 'node:fs';
+import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
 import {
@@ -15,6 +16,7 @@ import {
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { runcMessage } from '../runtime/runc.ts';
+import { watchForBackgroundChildren } from './background-children.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 
 const SIGNAL_BASE = 128;
@@ -53,8 +55,8 @@ export const START_FAILED_EXIT_CODE = 126;
  * It runs `runc exec` with pipes. For a terminal it runs runc under script(1), because Node.js cannot create a
  * pseudo-terminal.
  *
- * The session ends when its output does, so a background child that inherits the pipes delays the end. If the process
- * cannot start, the output contains only the reason.
+ * If a background child inherits the pipes, the session ends about two seconds after the process, and later output is
+ * discarded. If the process cannot start, the output contains only the reason.
  */
 export class ExecSession {
   /** Resolves with the process once it is running. Rejects with runc's message if it cannot start. */
@@ -66,6 +68,8 @@ export class ExecSession {
   readonly #output: AsyncIterable<OutputFrame>;
   #watcher: FSWatcher | undefined;
   #hasExited = false;
+  /** Aborts when the process has exited and only its background children keep runc running. */
+  readonly #leftInBackground = new AbortController();
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -84,6 +88,7 @@ export class ExecSession {
         { stream: 'stdout' as const, readable: this.#child.stdout },
         { stream: 'stderr' as const, readable: this.#child.stderr },
       ].flatMap(({ stream, readable }) => (readable === null ? [] : [{ stream, readable }])),
+      this.#leftInBackground.signal,
     );
     if (options.tty) {
       const split = splitFirstLine(frames);
@@ -92,6 +97,8 @@ export class ExecSession {
     } else {
       this.#terminal = Promise.resolve(undefined);
       this.#output = this.#outputOrFailure(frames);
+      // The wait is aborted when runc exits. If it fails for another reason, the session also lasts until then.
+      this.#endDespiteBackgroundChildren(exited.resolve).catch(() => undefined);
     }
   }
 
@@ -134,6 +141,24 @@ export class ExecSession {
     this.#child.stderr?.destroy();
   }
 
+  /** With a terminal, this is not needed, because runc does not wait for other processes that have it open. */
+  async #endDespiteBackgroundChildren(onExit: (exitCode: number) => void): Promise<void> {
+    const child = this.#child;
+    const runcExit = new AbortController();
+    child.once('exit', () => runcExit.abort());
+    const { pid } = await this.started;
+    const logPath = join(this.#options.directory, 'log');
+    await watchForBackgroundChildren(child, { pid, logPath, signal: runcExit.signal }, (exitCode) => {
+      this.#hasExited = true;
+      this.#leftInBackground.abort();
+      child.stdin?.destroy();
+      // runc keeps draining the pipes for the children, but it must not delay the daemon's exit.
+      child.unref();
+      for (const stream of [child.stdout, child.stderr]) if (stream instanceof Socket) stream.unref();
+      onExit(exitCode);
+    });
+  }
+
   async #killProcess(): Promise<void> {
     // Wait for runc to report the PID, because the process would survive if runc were killed first.
     const identity = await this.started.catch(() => undefined);
@@ -163,7 +188,11 @@ export class ExecSession {
     const { stdin, stdout, stderr, runcPath, outlivesDaemon = false } = this.#options;
     const pipe = (enabled: boolean): 'pipe' | 'ignore' => (enabled ? 'pipe' : 'ignore');
     const stdio = [pipe(stdin), pipe(stdout), pipe(stderr)];
-    return spawn(runcPath, this.#runcArguments(), { stdio, env: TOOL_ENVIRONMENT, detached: outlivesDaemon });
+    return spawn(runcPath, ['--debug', ...this.#runcArguments()], {
+      stdio,
+      env: TOOL_ENVIRONMENT,
+      detached: outlivesDaemon,
+    });
   }
 
   /**
