@@ -33,7 +33,7 @@ const UNSUPPORTED: ReadonlyArray<readonly [string, string]> = [
 /** Detects the compression format from the magic number. Throws an error that names the format if it is unsupported. */
 function detectCompression(start: Buffer): Compression {
   const magic = start.toString('latin1', 0, MAGIC_BYTES);
-  if (magic.startsWith('\x1f\x8b')) return 'gzip';
+  if (magic.startsWith('\x1f\x8b\x08')) return 'gzip';
   if (isZstd(start)) return 'zstd';
   if (magic.startsWith('\xfd7zXZ\0')) return 'xz';
   // A tar archive starts with a file name, so the magic number of the first block is checked too.

@@ -88,7 +88,7 @@ function isZero(block: Buffer): boolean {
 }
 
 /** The checksum sums all bytes, counting its own field as spaces. Some old implementations summed signed bytes. */
-function hasValidChecksum(block: Buffer): boolean {
+export function hasValidChecksum(block: Buffer): boolean {
   // In data that is not a tar archive, this field is usually not a number.
   if (!/^[0-7]+$/.test(readDigits(block, CHECKSUM_OFFSET, CHECKSUM_BYTES))) return false;
   const expected = readNumber(block, CHECKSUM_OFFSET, CHECKSUM_BYTES);

@@ -1,9 +1,14 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { pack } from 'tar-stream';
-import { describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { buildArchive, inChunks, readMembers } from '../../../test/support/images/archive.ts';
 import { BLOCK_BYTES } from './header.ts';
+import { startsWithTarHeader } from './reader.ts';
 
 const bytes = (max: number) => fc.stringMatching(new RegExp(`^[\\x01-\\xff]{1,${max}}$`));
 const header = fc.record({
@@ -73,6 +78,51 @@ test('skips a body that an old implementation stored for a directory', async () 
   ]);
 });
 
+test('reads an archive that ends right after its last body', async () => {
+  const archive = buildArchive([{ name: 'a', body: 'abc' }]).subarray(0, BLOCK_BYTES + 3);
+  expect(await readMembers(inChunks(archive))).toMatchObject([{ body: 'abc' }]);
+});
+
+describe('sparse files from GNU tar', () => {
+  let directory: string;
+  const archiveWith = (...flags: string[]) =>
+    execFileSync('tar', ['-C', directory, '--sparse', '--hole-detection=raw', ...flags, '-cf-', 'sparse', 'after']);
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-sparse-'));
+    await writeFile(join(directory, 'after'), 'after');
+    await using file = await open(join(directory, 'sparse'), 'w');
+    // The list of this many regions needs several blocks.
+    for (let region = 1; region <= 60; region++) await file.write(`region ${region}`, region * 20_000);
+    await file.truncate(2_000_001);
+  });
+  afterAll(() => rm(directory, { recursive: true }));
+
+  test.each(['0.1', '1.0'])('have their name and content in the format %s', async (version) => {
+    const archive = archiveWith('--format=posix', `--sparse-version=${version}`);
+    expect(archive.includes('GNU.sparse.')).toBe(true);
+    const [sparse, after] = await readMembers(inChunks(archive, 700));
+    expect(sparse?.header).toMatchObject({ name: 'sparse', sizeBytes: 2_000_001 });
+    expect(sparse?.body === (await readFile(join(directory, 'sparse'), 'latin1'))).toBe(true);
+    expect(after?.body).toBe('after');
+  });
+
+  test.each(['--format=gnu', '--sparse-version=0.0'])('are recognized but rejected with %s', async (flag) => {
+    const archive = archiveWith('--format=posix', flag);
+    expect(await startsWithTarHeader(inChunks(archive))).toBe(true);
+    await expect(readMembers(inChunks(archive))).rejects.toThrow('"sparse" is a sparse file in an old format');
+  });
+
+  test.each([
+    ['overlapping regions', '\n39936\n', '\n19968\n'],
+    ['more data than the body has', '\n512\n', '\n513\n'],
+    ['a region beyond the end', 'realsize=2', 'realsize=1'],
+  ])('are rejected with %s', async (_name, valid, invalid) => {
+    const text = archiveWith('--format=posix').toString('latin1').replace(valid, invalid);
+    await expect(readMembers(inChunks(Buffer.from(text, 'latin1')))).rejects.toThrow('invalid list of regions');
+  });
+});
+
 describe('rejects an invalid archive', () => {
   const good = buildArchive([{ name: 'a', body: 'x'.repeat(600) }]);
   const read = (archive: Buffer) => readMembers(inChunks(archive));
@@ -81,6 +131,10 @@ describe('rejects an invalid archive', () => {
     for (const length of [100, BLOCK_BYTES, BLOCK_BYTES + 599]) {
       await expect(read(good.subarray(0, length))).rejects.toThrow('invalid archive: unexpected EOF');
     }
+  });
+  test('with a header that was overwritten with zeros', async () => {
+    const damaged = buildArchive([{ name: 'a' }, { name: 'b' }, { name: 'c' }]).fill(0, BLOCK_BYTES, 2 * BLOCK_BYTES);
+    await expect(read(damaged)).rejects.toThrow('a header consists of zeros');
   });
   test('with a wrong checksum', async () => {
     const broken = Buffer.from(good);

@@ -6,11 +6,13 @@ import {
   BLOCK_BYTES,
   decodeHeader,
   decodePax,
+  hasValidChecksum,
   type RawHeader,
   type TarHeader,
   type TarKind,
   XATTR_PREFIX,
 } from './header.ts';
+import { fillHoles, readSparseFile, type SparseFile } from './sparse.ts';
 
 /** Size limit for the names and attributes of one entry. It fits many attributes of Linux's maximum size, 64 KiB. */
 const MAX_EXTENDED_HEADER_BYTES = 1024 * 1024;
@@ -45,8 +47,8 @@ const KINDS: Readonly<Record<string, TarKind>> = {
 };
 
 /**
- * Yields the entries of a tar archive in order. Supports ustar, pax, GNU, star and v7 headers, and rejects sparse
- * files.
+ * Yields the entries of a tar archive in order. Supports ustar, pax, GNU, star and v7 headers. The holes of sparse
+ * files in pax archives are read as zeros. Like Docker, it rejects sparse files in the GNU format.
  *
  * The source is read to its end, past the end-of-archive marker, so that a digest computed upstream covers all of it.
  */
@@ -54,12 +56,23 @@ export async function* readTar(source: AsyncIterable<Buffer>): AsyncGenerator<Ta
   const bytes = new ByteReader(source);
   try {
     for (let next = await nextMember(bytes); next !== undefined; next = await nextMember(bytes)) {
-      const { header, bodyBytes } = next;
+      const { header, bodyBytes, sparse } = next;
       const body = new Body(bytes, bodyBytes);
-      yield { header, body: () => body.read() };
+      yield { header, body: () => (sparse ? fillHoles(sparse, (size) => body.read(size)) : body.read()) };
       await body.skip();
     }
     await bytes.drain();
+  } finally {
+    await bytes.close();
+  }
+}
+
+/** Returns whether data starts with a tar header, even if `readTar` would reject that entry or a later one. */
+export async function startsWithTarHeader(source: AsyncIterable<Buffer>): Promise<boolean> {
+  const bytes = new ByteReader(source);
+  try {
+    const block = await bytes.read(BLOCK_BYTES);
+    return block.length === BLOCK_BYTES && hasValidChecksum(block);
   } finally {
     await bytes.close();
   }
@@ -76,9 +89,11 @@ class Body {
     this.#padding = (BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES;
   }
 
-  async *read(): AsyncGenerator<Buffer> {
-    while (this.#remainingBytes > 0) {
-      const chunk = await this.#bytes.readSome(Math.min(this.#remainingBytes, BODY_CHUNK_BYTES));
+  /** Yields the next `sizeBytes` of the body, which is all the rest by default. */
+  async *read(sizeBytes = this.#remainingBytes): AsyncGenerator<Buffer> {
+    const leftBytes = this.#remainingBytes - sizeBytes;
+    while (this.#remainingBytes > leftBytes) {
+      const chunk = await this.#bytes.readSome(Math.min(this.#remainingBytes - leftBytes, BODY_CHUNK_BYTES));
       if (chunk.length === 0) throw unexpectedEof();
       this.#remainingBytes -= chunk.length;
       yield chunk;
@@ -91,7 +106,9 @@ class Body {
       if (chunk.length === 0) throw unexpectedEof();
       this.#remainingBytes -= chunk.length;
     }
-    await readExactly(this.#bytes, this.#padding);
+    // Some archives end right after the last body, such as the docker CLI's context with a Dockerfile from elsewhere.
+    const { length } = await this.#bytes.read(this.#padding);
+    if (length > 0 && length < this.#padding) throw unexpectedEof();
     this.#padding = 0;
   }
 }
@@ -104,8 +121,9 @@ interface ExtendedHeaders {
 
 interface NextMember {
   readonly header: TarHeader;
-  /** Exceeds `header.sizeBytes` if an old tar stored a body for a directory that only a trailing slash identifies. */
+  /** The unread size of the body in the archive. Old tars stored one even for a directory that only a trailing slash identifies. */
   readonly bodyBytes: number;
+  readonly sparse?: SparseFile;
 }
 
 async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
@@ -115,13 +133,24 @@ async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
     if (block.length === 0 && count === 0) return undefined;
     if (block.length < BLOCK_BYTES) throw unexpectedEof();
     const raw = decodeHeader(block);
-    if (raw === undefined) return undefined;
+    if (raw === undefined) return await readEndOfArchive(bytes);
     if (await readExtendedHeader(bytes, raw, extended)) continue;
     const hasBody = KINDS[raw.type] === 'file';
     const bodyBytes = hasBody ? parseUnsigned(extended.records.get('size'), raw.sizeBytes) : 0;
-    return { header: combine(raw, bodyBytes, extended), bodyBytes };
+    const header = combine(raw, bodyBytes, extended);
+    const isSparse = [...extended.records.keys()].some((key) => key.startsWith('GNU.sparse.'));
+    if (!isSparse) return { header, bodyBytes };
+    const sparse = header.kind === 'file' ? await readSparseFile(bytes, extended.records, bodyBytes) : undefined;
+    if (sparse === undefined) throw unsupportedSparseFile(header.name);
+    return { header: { ...header, sizeBytes: sparse.sizeBytes }, bodyBytes: bodyBytes - sparse.mapBytes, sparse };
   }
   throw invalidArchive('too many extended headers before one entry');
+}
+
+/** Reads the second block of the end marker, if there is one. A single block of zeros before other data is a damaged header. */
+async function readEndOfArchive(bytes: ByteReader): Promise<undefined> {
+  const block = await bytes.read(BLOCK_BYTES);
+  if (block.some((byte) => byte !== 0)) throw invalidArchive('it is corrupt: a header consists of zeros');
 }
 
 /** Reads an extended header into `extended`. Returns false if the block is a regular header. */
@@ -140,13 +169,11 @@ async function readExtendedHeader(bytes: ByteReader, raw: RawHeader, extended: E
 }
 
 function combine(raw: RawHeader, bodyBytes: number, { records, longName, longLinkName }: ExtendedHeaders): TarHeader {
-  const name = records.get('path') || longName || raw.name;
+  const name = records.get('GNU.sparse.name') || records.get('path') || longName || raw.name;
   const kind = (raw.type === '0' || raw.type === '\0') && name.endsWith('/') ? 'directory' : KINDS[raw.type];
-  const isSparse = raw.type === 'S' || [...records.keys()].some((key) => key.startsWith('GNU.sparse.'));
-  if (kind === undefined || isSparse) {
-    const what = isSparse ? 'a sparse file' : `of unknown type ${JSON.stringify(raw.type)}`;
-    throw invalidArchive(`the entry ${JSON.stringify(name)} is ${what}`);
-  }
+  if (raw.type === 'S') throw unsupportedSparseFile(name);
+  if (kind === undefined)
+    throw invalidArchive(`the entry ${JSON.stringify(name)} is of unknown type ${JSON.stringify(raw.type)}`);
   if (raw.deviceMajor > MAX_DEVICE_MAJOR || raw.deviceMinor > MAX_DEVICE_MINOR) {
     throw invalidArchive(`the entry ${JSON.stringify(name)} has a device number that is too large`);
   }
@@ -195,6 +222,11 @@ async function readExactly(bytes: ByteReader, length: number): Promise<Buffer> {
   const buffer = await bytes.read(length);
   if (buffer.length < length) throw unexpectedEof();
   return buffer;
+}
+
+function unsupportedSparseFile(name: string): RucheError {
+  const advice = 'create the archive with --format=posix or without --sparse';
+  return invalidArchive(`the entry ${JSON.stringify(name)} is a sparse file in an old format; ${advice}`);
 }
 
 const unexpectedEof = (): RucheError => invalidArchive('unexpected EOF');

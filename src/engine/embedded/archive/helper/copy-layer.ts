@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path/posix';
 import { RucheError } from '../../../../base/index.ts';
 import { decompress } from '../../../../images/layers/index.ts';
 import type { TarHeader } from '../../../../images/tar/index.ts';
-import { END_OF_ARCHIVE, encodeHeader, padding, readTar, type TarEntry } from '../../../../images/tar/index.ts';
+import { END_OF_ARCHIVE, encodeHeader, padding, readTar, startsWithTarHeader } from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { descriptorPath, displayName, splitPath } from '../../rootfs/descriptors.ts';
@@ -126,7 +126,7 @@ class CopyLayer {
         });
       return join(directory, join('/', name));
     };
-    for await (const { header, body } of readArchive(archive)) {
+    for await (const { header, body } of readTar(readDecompressed(archive))) {
       reportProgress();
       // The destination directory itself is left unchanged.
       if (splitPath(join('/', header.name)).length === 0) continue;
@@ -150,17 +150,22 @@ class CopyLayer {
   }
 }
 
-function readArchive(file: Entry): AsyncGenerator<TarEntry> {
-  return readTar(decompress(createReadStream(descriptorPath(file.fd))));
+function readDecompressed(file: Entry): AsyncGenerator<Buffer> {
+  return decompress(createReadStream(descriptorPath(file.fd)));
 }
 
-/** As in Docker, a file is an archive if its first entry can be read. Its name does not matter. */
+/**
+ * As in Docker, a file is an archive if it starts with a tar header. Its name does not matter.
+ *
+ * Compressed data that cannot be decoded fails the step, because copying it would leave the image without the files of a damaged archive.
+ */
 async function isArchive(entry: Entry): Promise<boolean> {
   if (!entry.stats.isFile()) return false;
   try {
-    for await (const _first of readArchive(entry)) return true;
+    return await startsWithTarHeader(readDecompressed(entry));
   } catch (cause) {
     if (!(cause instanceof RucheError) || cause.code === 'image-decompressor-missing') throw cause;
+    if (cause.code === 'image-compression-unknown') return false;
+    throw invalid(`${displayName(basename(entry.path))}: ${cause.message}; use COPY to add the file as it is`);
   }
-  return false;
 }
