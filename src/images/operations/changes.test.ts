@@ -8,6 +8,9 @@ const apply = (...changes: string[]) => applyChanges({}, changes);
 describe('docker import -c instructions', () => {
   test.each<[string, object]>([
     ['CMD ["sh", "-c", "echo hi"]', { Cmd: ['sh', '-c', 'echo hi'] }],
+    ['CMD ["a] #b", "c\\""] # the "default" [command]', { Cmd: ['a] #b', 'c"'] }],
+    ['CMD [ "$A" ] && echo set # shell', { Cmd: ['/bin/sh', '-c', '[ "$A" ] && echo set # shell'] }],
+    ['VOLUME ["/a"] # data', { Volumes: { '/a': {} } }],
     ['cmd echo hi', { Cmd: ['/bin/sh', '-c', 'echo hi'] }],
     ['CMD [not json', { Cmd: ['/bin/sh', '-c', '[not json'] }],
     ['ENTRYPOINT ["/init"]', { Entrypoint: ['/init'] }],

@@ -148,12 +148,18 @@ class WordReader {
   }
 }
 
-/** Parses the exec form of an instruction. Returns `undefined` for anything but a JSON array, which is the shell form. */
+/** Matches an array that a comment follows. The group is the array, in which brackets can only be parts of strings. */
+const COMMENTED_LIST = /^(\[(?:"(?:[^"\\]|\\.)*"|[\s,])*\])\s*#/;
+
+/**
+ * Parses the exec form of an instruction. Returns `undefined` for anything but a JSON array, which is the shell form.
+ * A comment after the array is ignored, as by Docker's classic builder.
+ */
 export function parseJsonList(args: string): readonly string[] | undefined {
   if (!args.startsWith('[')) return undefined;
   let list: unknown[];
   try {
-    list = JSON.parse(args);
+    list = JSON.parse(COMMENTED_LIST.exec(args)?.[1] ?? args);
   } catch {
     return undefined;
   }

@@ -145,6 +145,17 @@ describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout
     expect(actual).toEqual(expected);
   });
 
+  // The CLI appends such a Dockerfile to the archive, and it omits the padding and the end marker.
+  test.for(['a file', 'standard input'])('reads a Dockerfile outside of the context from %s', async (source) => {
+    const dockerfile = 'FROM busybox\nCOPY . /all';
+    await writeDockerfile(dockerfile);
+    const [file, input] = source === 'a file' ? [join(context, 'Dockerfile'), undefined] : ['-', dockerfile];
+    const [actual, expected] = await onBoth(async (engine) =>
+      engine.observe(await engine.succeed(['build', '-q', '--file', file, join(context, 'tree')], input)),
+    );
+    expect(actual).toEqual(expected);
+  });
+
   describe('the cache', () => {
     /** The random values that each engine has produced, in the order of their first appearance. */
     const stamps = new Map<Engine, string[]>();

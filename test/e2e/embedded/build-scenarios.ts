@@ -23,6 +23,9 @@ chown -R 3:4 packed; chmod 4755 packed/inner/p; chmod 711 packed
 for suffix in tar tar.gz tar.xz tar.bz2; do tar -C packed -caf archives/p.$suffix .; done
 tar -C tree -cf archives/bare lib/l; gzip -c a > archives/a.gz; echo text > archives/not.tar; : > archives/empty.tar
 printf 'PK\003\004zip' > archives/a.zip; rm -r packed
+mkdir odd; echo start > sparse; truncate -s 1M sparse; echo end >> sparse
+tar --sparse --format=posix -cf odd/sparse.tar sparse; tar --sparse --format=gnu -cf odd/old-sparse.tar sparse; rm sparse
+seq 20000 > numbers; tar -cz numbers | head -c 20000 > odd/cut.tar.gz; rm numbers
 `;
 
 /** Where the test serves the files of the context. */
@@ -139,6 +142,7 @@ ADD archives/p.tar.gz /tmp/
 ADD archives/p.tar.xz /xz/
 ADD archives/*.bz2 archives/a.* archives/not.tar archives/empty.tar /mixed/
 ADD archives/bare /
+ADD odd/sparse.tar /
 ADD archives /directory
 COPY archives/p.tar /copied/
 ADD http://${SERVER}/archives/p.tar.gz?query /url/
@@ -202,6 +206,12 @@ ONBUILD RUN echo §TRIGGERED > seen`,
     'FROM busybox\nCOPY a /\nFROM triggers AS child\nENTRYPOINT ["echo"]\nHEALTHCHECK NONE\nLABEL own=§WORD\nEXPOSE 2\nONBUILD LABEL again=1\nFROM child',
     '--build-arg=WORD=given',
   ),
+  scenario('comments', 'FROM busybox\nCOPY ["a", "/b"] # a\nVOLUME ["/v"] # b\nCMD ["cat", "/b"] # c'),
+  scenario('escaped-escape', 'FROM busybox\nENV DIRECTORY=c:\\\\\nENV NEXT=1\nCMD echo §DIRECTORY §NEXT'),
+  scenario(
+    'relative-volume',
+    'FROM busybox\nWORKDIR /tmp\nVOLUME data [/typo]\nCMD grep -o " /[^ ]*data " /proc/mounts',
+  ),
   scenario('own-command', 'FROM busybox\nCMD own\nENTRYPOINT ["echo"]'),
   scenario('trigger-with-image', 'FROM busybox\nONBUILD COPY --from=busybox /bin/busybox /tool'),
   scenario('copied-by-trigger', 'FROM trigger-with-image'),
@@ -237,6 +247,8 @@ export const FAILURES: readonly string[] = [
     'HEALTHCHECK --interval=soon CMD true',
     'ONBUILD FROM busybox',
     'USER stranger\nRUN true',
+    'ADD odd/old-sparse.tar /',
+    'ADD odd/cut.tar.gz /',
     'COPY a',
     'COPY missing /',
     'COPY missing* /',

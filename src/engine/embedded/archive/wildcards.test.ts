@@ -24,6 +24,7 @@ test.each([
   ['!Dockerfile\r\n/Docker*\r\n', 'Dockerfile', true],
   ['#Dockerfile', '#Dockerfile', false],
   ['Dockerfile', 'app/Dockerfile', false],
+  ['a/../app', 'app/Dockerfile', true],
   ['./app/', 'app/Dockerfile', true],
   ['**/Dockerfile', 'a/b/Dockerfile', true],
 ])('the ignore file %j excludes %s: %s', (ignoreFile, path, expected) => {

@@ -1,5 +1,6 @@
 // The wildcards of `COPY` and .dockerignore, which follow Go's path.Match. Untrusted patterns never become regular
 // expressions, because those can take exponential time.
+import { normalize } from 'node:path/posix';
 
 /** Matches any sequence, or one item. */
 type Token = 'any' | ((item: string) => boolean);
@@ -27,7 +28,10 @@ export function nameMatcher(pattern: string): (name: string) => boolean {
 
 /** Returns whether the text of a .dockerignore file excludes a relative path. The last pattern that matches it or a parent decides. */
 export function isIgnored(ignoreFile: string, path: string): boolean {
-  const namesOf = (text: string) => text.split('/').filter((name) => name !== '' && name !== '.');
+  const namesOf = (text: string) =>
+    normalize(text)
+      .split('/')
+      .filter((name) => name !== '' && name !== '.');
   let result = false;
   for (const line of ignoreFile.split('\n')) {
     const isException = line.trim().startsWith('!');

@@ -95,16 +95,20 @@ export function argsWithHeredocs({ args, heredocs }: Instruction): string {
   return [args, ...heredocs.map(({ source }) => source)].join('\n');
 }
 
-/** Hides here-documents from the library, which also finds them inside quotes and then swallows the rest of the file. */
+/**
+ * Hides two things from the library. It finds here-documents inside quotes and then swallows the rest of the file, and it continues a
+ * line that ends in an escaped escape character.
+ */
 function parseLines(lines: readonly string[]) {
-  return DockerfileParser.parse(lines.join('\n').replaceAll('<<', '__'));
+  return DockerfileParser.parse(lines.join('\n').replaceAll(/<<|\\\\|``/g, '__'));
 }
 
 /** Joins continued lines. The library's own result keeps comments that are between quotes, which Docker removes. */
 function joinLines(lines: readonly string[], escapeCharacter: string): string {
   const withoutEscape = (line: string) => {
     const trimmed = line.trimEnd();
-    return trimmed.endsWith(escapeCharacter) ? trimmed.slice(0, -1) : line;
+    const isContinued = trimmed.replaceAll(escapeCharacter.repeat(2), '__').endsWith(escapeCharacter);
+    return isContinued ? trimmed.slice(0, -1) : line;
   };
   const isCode = (line: string) => line.trim() !== '' && !line.trimStart().startsWith('#');
   return lines.filter(isCode).map(withoutEscape).join('').trim();

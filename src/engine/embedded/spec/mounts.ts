@@ -182,7 +182,9 @@ export function mountRequests(
     if (!targets.has(request.target)) requests.push(request);
     targets.add(request.target);
   }
-  for (const declared of [...Object.keys(create.Volumes ?? {}), ...imageVolumes]) {
+  // As in Docker, an image can declare a relative path, such as `VOLUME data`. It starts at the root.
+  const imageTargets = imageVolumes.map((path) => posix.resolve('/', path));
+  for (const declared of [...Object.keys(create.Volumes ?? {}), ...imageTargets]) {
     const target = cleanTarget('volume', declared);
     if (!targets.has(target))
       requests.push(withDriver({ kind: 'volume', target, readOnly: false, copy: true, labels: {}, options: {} }));
