@@ -111,7 +111,7 @@ export class NodeNetworks {
   async prepare(
     taskId: TaskId,
     networks: readonly NetworkId[],
-    requestedPorts: readonly PortConfig[],
+    requestedPorts: readonly HostPortConfig[],
     signal: AbortSignal,
   ): Promise<TaskSandbox> {
     const { hostLock, isNftMissing, log } = this.#options;

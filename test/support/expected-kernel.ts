@@ -60,7 +60,7 @@ const PREDICTABLE_PATTERNS = [
 
 /**
  * Returns the lines that `expectedKernelState` predicts, without the unpredictable parts: key-derived tunnel addresses
- * and the chain names of host ports.
+ * and the destinations of host ports.
  */
 export function predictableLines(kernelState: readonly string[]): readonly string[] {
   return kernelState

@@ -80,7 +80,7 @@ export interface LocalAllocations {
   readonly hostPorts: ReadonlyMap<TaskId, readonly HostPortConfig[]>;
 }
 
-/** A host-mode port. Only standalone containers use the additional fields. */
+/** A host-mode port. Only standalone containers use `Range`. */
 export interface HostPortConfig extends PortConfig {
   /** The IPv4 address of the host on which the port is published. Defaults to all addresses. */
   readonly HostIp?: string;

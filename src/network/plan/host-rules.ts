@@ -39,7 +39,11 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
   const published = (mesh?.published ?? []).map(keyOf);
   const set = (type: string, elements: readonly string[]): NftSet => ({ kind: 'set', type, elements });
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
-  const toHostPorts = hostPorts.map((port) => `${keyOf(port)} : goto ${hostPortChainName(port)}`);
+  // Each port is one element of a map, so a packet costs one lookup however many ports there are.
+  const toHostPorts = hostPorts.map((port) => `${keyOf(port)} : ${port.address} . ${port.target}`);
+  const toAddressPorts = desired.hostPorts.flatMap((port) =>
+    port.hostAddress === undefined ? [] : `${port.hostAddress} . ${keyOf(port)} : ${port.address} . ${port.target}`,
+  );
   return {
     family: 'inet',
     sets: new Map([
@@ -53,7 +57,8 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
       ['dns_clients', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
-      ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
+      ['host_ports', map('inet_proto . inet_service : ipv4_addr . inet_service', toHostPorts)],
+      ['address_ports', map('ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service', toAddressPorts)],
     ]),
     chains: new Map([
       ...chains,
@@ -117,8 +122,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
         'dns_responses',
         ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`),
       ],
-      ...publishedChains(mesh, publishAddresses, dataPath, desired.hostPorts),
-      ...hostPorts.map((port) => [hostPortChainName(port), hostPortRules(port)] as const),
+      ...publishedChains(mesh, publishAddresses, dataPath),
     ]),
   };
 }
@@ -159,12 +163,15 @@ const defaultBridgeFilter = [
   `ip daddr ${NAME_SERVER} update @dns_clients { ip saddr ${DNS_RATE_LIMIT} } drop`,
 ];
 
+const PORT_KEY = 'meta l4proto . th dport';
+/** nft translates a port only after a match on the protocol. */
+const HAS_PORTS = 'meta l4proto { tcp, udp, sctp }';
+
 /** Returns the chains that forward connections to published ports, from both remote and local clients. */
 function publishedChains(
   mesh: DesiredNetwork | undefined,
   addresses: readonly string[],
   { address, publicAddress }: DesiredNetworks['dataPath'],
-  hostPorts: readonly HostPort[],
 ): ReadonlyArray<readonly [string, readonly string[]]> {
   const publishRanges = ['127.0.0.0/8', ...addresses.filter(isIpv4)].join(', ');
   const addressMatch = addresses.length === 0 ? '' : `ip daddr { ${publishRanges} } `;
@@ -174,12 +181,12 @@ function publishedChains(
     addresses.length === 0 || addresses.some((range) => range === address || subnetContains(range, address));
   if (publicAddress !== undefined && isPublished) destinations.push(`ip daddr ${publicAddress} `);
   const rules = destinations
-    .map((destination) => `${destination}meta l4proto . th dport`)
     .flatMap((match) => [
-      ...(mesh === undefined ? [] : [`${match} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
-      `${match} vmap @host_ports`,
+      ...(mesh === undefined ? [] : [`${match}${PORT_KEY} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
+      `${match}${HAS_PORTS} dnat ip to ${PORT_KEY} map @host_ports`,
     ])
-    .concat(hostPorts.flatMap(singleAddressRules));
+    // The address of such a port overrides `publishAddresses`.
+    .concat(`${HAS_PORTS} dnat ip to ip daddr . ${PORT_KEY} map @address_ports`);
   return [
     ['published_prerouting', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
     ['published_output', ['type nat hook output priority -100;', ...rules]],
@@ -203,21 +210,6 @@ const externalClientGuards = [
 
 function keyOf({ protocol, published }: Pick<HostPort, 'protocol' | 'published'>): string {
   return `${protocol} . ${published}`;
-}
-
-function hostPortChainName({ protocol, published }: HostPort): string {
-  return `host_${protocol}_${published}`;
-}
-
-/** Returns the rule for a port that is published on one address. That address overrides `publishAddresses`. */
-function singleAddressRules({ hostAddress, protocol, published, address, target }: HostPort): readonly string[] {
-  return hostAddress === undefined
-    ? []
-    : [`ip daddr ${hostAddress} ${protocol} dport ${published} dnat ip to ${address}:${target}`];
-}
-
-function hostPortRules({ protocol, address, target }: HostPort): readonly string[] {
-  return [`meta l4proto ${protocol} dnat ip to ${address}:${target}`];
 }
 
 /**

@@ -19,10 +19,11 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting ipv6/neigh/default/gc_thresh2 = 32768",
         "setting ipv6/neigh/default/gc_thresh3 = 65536",
         "table inet ruche_networks {
+      map address_ports { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
-      map host_ports { type inet_proto . inet_service : verdict; }
+      map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; }
       set isolated_links { type ifname; }
       set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
@@ -128,7 +129,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       }
       chain published_output {
         type nat hook output priority -100;
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+        meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports
+        meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
@@ -138,7 +140,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook prerouting priority dstnat;
         ip daddr 169.254.255.53 drop
         ip daddr 127.0.0.0/8 accept
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+        meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports
+        meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports
       }
       chain raw_output {
         type filter hook output priority raw;
@@ -319,10 +322,11 @@ test('forwards a host port to a task without networks', () => {
         "setting ipv6/neigh/default/gc_thresh2 = 32768",
         "setting ipv6/neigh/default/gc_thresh3 = 65536",
         "table inet ruche_networks {
+      map address_ports { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
-      map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
+      map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; elements = { tcp . 8080 : 169.254.0.1 . 80 }; }
       set isolated_links { type ifname; }
       set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; }
@@ -369,9 +373,6 @@ test('forwards a host port to a task without networks', () => {
         ip daddr 169.254.255.53 goto dns_queries
         ip daddr 127.0.0.0/8 drop
       }
-      chain host_tcp_8080 {
-        meta l4proto tcp dnat ip to 169.254.0.1:80
-      }
       chain pin_connections {
         type nat hook prerouting priority -150;
         meta nfproto ipv4 fib saddr oifname "ruche.*" iifname != "ruche.*" iifname != "lo" fib daddr type local ct mark set ct mark | 0x8000000
@@ -398,7 +399,8 @@ test('forwards a host port to a task without networks', () => {
       }
       chain published_output {
         type nat hook output priority -100;
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+        meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports
+        meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
@@ -408,7 +410,8 @@ test('forwards a host port to a task without networks', () => {
         type nat hook prerouting priority dstnat;
         ip daddr 169.254.255.53 drop
         ip daddr 127.0.0.0/8 accept
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+        meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports
+        meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports
       }
       chain raw_output {
         type filter hook output priority raw;
@@ -457,8 +460,8 @@ test('publishes ports only on the configured addresses and loopback', () => {
   const hostPorts = [{ protocol: 'tcp', published: 8080, address: '10.0.1.3', target: 80 }] as const;
   const publishAddresses = ['192.0.2.1', '10.0.0.0/8', '2001:db8::1'];
   const { machine } = textsOf(planNode({ ...demoDesiredState(demoNetwork()), hostPorts, publishAddresses }));
-  const where = 'fib daddr type local ip daddr { 127.0.0.0/8, 192.0.2.1, 10.0.0.0/8 } meta l4proto . th dport';
-  expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
+  const where = 'fib daddr type local ip daddr { 127.0.0.0/8, 192.0.2.1, 10.0.0.0/8 } meta l4proto { tcp, udp, sctp }';
+  expect(machine?.join('\n')).toContain(`${where} dnat ip to meta l4proto . th dport map @host_ports`);
 });
 
 test('uses tproxy for an ingress task only if the kernel supports it', () => {
@@ -483,6 +486,10 @@ test('forwards a published SCTP port like TCP and UDP ports', () => {
     [
       "set published { type inet_proto . inet_service; elements = { sctp . 9899 }; }",
       "set relayed { type inet_proto . inet_service; elements = { sctp . 9899 }; }",
+      "meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports",
+      "meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports",
+      "meta nfproto ipv4 fib daddr type local meta l4proto { tcp, udp, sctp } dnat ip to meta l4proto . th dport map @host_ports",
+      "meta l4proto { tcp, udp, sctp } dnat ip to ip daddr . meta l4proto . th dport map @address_ports",
       "map published { type inet_proto . inet_service : verdict; elements = { sctp . 9899 : goto port_sctp_9899 }; }",
       "chain port_sctp_9899 {",
       "meta l4proto sctp dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }:99",

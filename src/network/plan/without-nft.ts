@@ -50,7 +50,9 @@ function isolationSysctls({ id }: DefaultBridgeTask): readonly Item[] {
 export function relayWithHostPorts({ relay, hostPorts }: DesiredNetworks): RelayConfig | undefined {
   if (relay === undefined) return undefined;
   const ports = { ...relay.ports };
-  for (const { protocol, published, address: host, target: port } of hostPorts)
-    ports[`${protocol}/${published}`] = { local: [{ host, port }], remote: [] };
+  for (const { protocol, published, hostAddress, address: host, target: port } of hostPorts) {
+    const suffix = hostAddress === undefined ? '' : `@${hostAddress}`;
+    ports[`${protocol}/${published}${suffix}`] = { local: [{ host, port }], remote: [] };
+  }
   return { ...relay, ports };
 }
