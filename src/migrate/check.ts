@@ -93,6 +93,13 @@ function* checkService({ spec, isUpdating, hasFinished }: SourceService): Genera
   if (isJob(spec)) yield ['note', 'A job runs when it is created, so it is imported only with --run-jobs.'];
   else if (hasFinished) yield ['note', 'It has finished and would run again, so it is imported only with --run-jobs.'];
   const { ContainerSpec, LogDriver, Placement } = spec.TaskTemplate ?? {};
+  // Swarm ignores these labels, so nobody has authorized what they do in Ruche.
+  const options = Object.keys(ContainerSpec?.Labels ?? {}).filter((label) => label.startsWith('ruche.container.'));
+  if (options.length > 0)
+    yield [
+      'error',
+      `Its container labels ${options.join(', ')} have no effect in Swarm, but would change its containers here. Remove them, and add them again after the import if you need them.`,
+    ];
   if (LogDriver?.Name && !/^(json-file|local|none|syslog|gelf|fluentd|journald)$/.test(LogDriver.Name))
     yield ['note', `The log driver ${LogDriver.Name} needs nodes that use the Docker Engine.`];
   if (JSON.stringify(Placement ?? {}).includes('engine.labels.'))

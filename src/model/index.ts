@@ -138,8 +138,21 @@ export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
 export { labelPrivileges } from './labels/check.ts';
-export { acceptContainerLabels, classifyContainerLabels, containerLabelValue } from './labels/container.ts';
+export {
+  acceptContainerLabels,
+  classifyContainerLabels,
+  containerLabelValue,
+  publishAddressesOf,
+} from './labels/container.ts';
 export { labelGroups, labelInGroup, labelValue } from './labels/lookup.ts';
+export {
+  CDI_KIND,
+  CDI_NAME,
+  formatGpuRequest,
+  isDevicePath,
+  parseDeviceCgroupRule,
+  parseSize,
+} from './labels/option-types.ts';
 export { type LabelRule, type LabelScope, labelRegistry } from './labels/registry.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
@@ -239,8 +252,22 @@ export {
 } from './node/conditions.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { dataPathAddressOf, MIN_DATA_PATH_MTU, tunnelKeyPrefix, unicastAddress } from './node/data-path.ts';
-export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
-export type { DiskPressure, ManagerProbe, UnreachablePeers } from './node/node.ts';
+export {
+  type HostNeeds,
+  hostNeedsOf,
+  isReportedDevice,
+  MAX_CDI_NAMES,
+  MAX_REPORTED_DEVICES,
+  selectGpus,
+  unmetNeeds,
+} from './node/devices.ts';
+export {
+  CDI_RESOURCE_PREFIX,
+  cdiDeviceNames,
+  genericResourceEnv,
+  parseGenericResources,
+} from './node/generic-resources.ts';
+export type { CdiAlias, DiskPressure, ManagerProbe, UnreachablePeers } from './node/node.ts';
 export {
   type DataPath,
   type Node,

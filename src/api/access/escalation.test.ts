@@ -182,6 +182,23 @@ describe('an operator', () => {
     expect(JSON.stringify((await api.root('GET', '/services/shop_agent')).PreviousSpec)).toContain('bind');
   });
 
+  test('cannot enter a task that runs in privileged mode, even after the service has lost that option', async () => {
+    await api.deploy(stackService('shop_root', { Labels: { 'ruche.container.privileged': 'true' } }));
+    for (const { method, path, verb } of api.state.routes)
+      if (verb === 'exec' && path.includes('/containers/'))
+        await expectDenied(
+          '(privileged)',
+          method,
+          path.replace('{id}', 'shop_root.1'),
+          method === 'POST' ? {} : undefined,
+        );
+    await api.root('POST', await updatePath('/services/shop_root'), {
+      ...stackService('shop_root', {}, { Placement: { Constraints: ['node.hostname==none'] } }),
+      UpdateConfig: { Order: 'start-first' },
+    });
+    await expectDenied('the task requires', 'POST', '/containers/shop_root.1/exec', {});
+  });
+
   test('can use automatic rollbacks after the secret of the previous spec has been removed', async () => {
     const { ID } = await api.root('POST', '/secrets/create', {
       Name: 'shop_old',

@@ -9,6 +9,9 @@ const valuedPrivileges = [
   'capability',
   'config',
   'host',
+  'host-address',
+  'host-device',
+  'host-namespace',
   'label',
   'log-driver',
   'network',
@@ -19,6 +22,7 @@ const valuedPrivileges = [
 const plainPrivileges = [
   'devices',
   'network-options',
+  'privileged',
   'security-options',
   'volume-options',
   'containers',

@@ -1,7 +1,8 @@
 import type { ContainerSpec } from '../service/container-spec.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
+import type { PortConfig, ServiceSpec } from '../service/service-spec.ts';
 import { checkLabels } from './check.ts';
 import { findLabel, isReservedLabel, type LabelName, type Labels, type LabelValue, parseLabel } from './lookup.ts';
+import { checkContainerOptions, coversPort } from './option-checks.ts';
 
 /*
  * Ruche 0.2 stores any `ruche.` container label, and ignores it. Such a label was neither validated nor authorized for
@@ -21,6 +22,12 @@ export function containerLabelValue<Name extends LabelName<'container'>>(
   return parseLabel(enabledLabels(container), name, group);
 }
 
+/** Returns a function that gives the host addresses of a port. An empty list stands for all addresses. */
+export function publishAddressesOf(container: ContainerSpec | undefined): (port: PortConfig) => readonly string[] {
+  const entries = containerLabelValue(container, 'ruche.container.publish-addresses') ?? [];
+  return (port) => [...new Set(entries.filter((entry) => coversPort(entry, port)).map(({ address }) => address))];
+}
+
 /** Returns the container labels that take effect. */
 export function enabledLabels(container: ContainerSpec | undefined): Labels | undefined {
   const { Labels = {}, EnabledLabels } = container ?? {};
@@ -31,13 +38,14 @@ export function enabledLabels(container: ContainerSpec | undefined): Labels | un
  * Validates the `ruche.` container labels of a spec from a client, and returns the spec with those labels enabled.
  *
  * @param stored The current spec, if the service exists. The labels that it ignores are exempt while they are unchanged.
- * @throws If a label is unknown, belongs to another scope, or has an invalid value.
+ * @throws If a label is unknown, belongs to another scope, has an invalid value, or contradicts the spec.
  */
 export function acceptContainerLabels(spec: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
   const { effective } = classifyContainerLabels(spec, stored);
   checkLabels(effective, 'container');
   const EnabledLabels = Object.keys(effective).sort();
   if (EnabledLabels.length === 0) return spec;
+  checkContainerOptions(spec, effective);
   const ContainerSpec = { ...spec.TaskTemplate?.ContainerSpec, EnabledLabels };
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
 }

@@ -1,6 +1,7 @@
 import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
 import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
+import { containerOptionLabels } from './container-options.ts';
 import {
   balancingAlgorithms,
   booleanType,
@@ -144,6 +145,7 @@ export const labelRegistry = {
     description:
       'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
   },
+  ...containerOptionLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

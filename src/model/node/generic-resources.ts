@@ -2,6 +2,16 @@ import type { GenericResource } from '../service/service-spec.ts';
 
 const INTEGER_PATTERN = /^\d{1,15}$/;
 
+/** A CDI device is a named resource whose kind starts with this, such as `cdi/nvidia.com/gpu`. */
+export const CDI_RESOURCE_PREFIX = 'cdi/';
+
+/** Returns the qualified names of the CDI devices among these resources, such as `nvidia.com/gpu=0`. */
+export function cdiDeviceNames(resources: readonly GenericResource[]): readonly string[] {
+  return resources.flatMap(({ NamedResourceSpec: { Kind = '', Value = '' } = {} }) =>
+    Kind.startsWith(CDI_RESOURCE_PREFIX) ? [`${Kind.slice(CDI_RESOURCE_PREFIX.length)}=${Value}`] : [],
+  );
+}
+
 /**
  * Parses Docker's `node-generic-resources` syntax: `gpu=UUID1` and `gpu=UUID2` for named resources, and `ssd=4` for a
  * count. Returns `undefined` if an entry is malformed, if a kind is both named and counted, or if it has two counts.
@@ -29,6 +39,7 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
 export function genericResourceEnv(resources: readonly GenericResource[]): readonly string[] {
   const values = new Map<string, string[]>();
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources) {
+    if (named?.Kind?.startsWith(CDI_RESOURCE_PREFIX)) continue;
     const kind = (named?.Kind ?? discrete?.Kind ?? '').toUpperCase();
     values.set(kind, [...(values.get(kind) ?? []), String(named?.Value ?? discrete?.Value ?? '')]);
   }

@@ -66,8 +66,18 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly UnreachablePeers?: UnreachablePeers;
     /** Set on an ingress node. A broken proxy is not a condition, because it does not affect the node's tasks. */
     readonly Proxy?: ProxyReport;
+    /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
+    readonly Devices?: readonly string[];
+    readonly CdiAliases?: readonly CdiAlias[];
   };
 };
+
+/** A second name of a CDI device, such as the UUID of a GPU. `Kind` and `Value` identify its generic resource. */
+export interface CdiAlias {
+  readonly Kind: string;
+  readonly Value: string;
+  readonly Alias: string;
+}
 
 /** The nodes that do not respond to a node's probes on the data path. The report never counts against those nodes. */
 export interface UnreachablePeers {

@@ -1,5 +1,6 @@
 import { modelError } from '../errors.ts';
 import { parseAddress } from '../network/address.ts';
+import { CDI_RESOURCE_PREFIX } from '../node/generic-resources.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
@@ -94,6 +95,8 @@ function checkResources({ Limits = {}, Reservations = {} }: ResourceRequirements
     if (NamedResourceSpec !== undefined)
       rejectSpec('TaskSpec: generic resources must be reserved by count, not by name');
     if ((DiscreteResourceSpec?.Kind ?? '') === '') rejectSpec('TaskSpec: a generic resource needs a Kind');
+    if (DiscreteResourceSpec?.Kind?.startsWith(CDI_RESOURCE_PREFIX))
+      rejectSpec('TaskSpec: reserve CDI devices with the container label ruche.container.gpus');
     if ((DiscreteResourceSpec?.Value ?? 0) < 0) rejectSpec('TaskSpec: a generic resource cannot be negative');
   }
 }

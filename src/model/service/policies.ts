@@ -1,4 +1,5 @@
 import { msToNanos, nanosToMs } from '../duration.ts';
+import { containerLabelValue } from '../labels/container.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
@@ -223,8 +224,10 @@ export function grantsNetAdmin(config: {
   );
 }
 
-/** Whether a container gets the NET_ADMIN capability, by name or as part of `ALL`. */
-export function hasNetAdmin({ CapabilityAdd = [], CapabilityDrop = [] }: ContainerSpec = {}): boolean {
+/** Whether a container gets the NET_ADMIN capability, by name, as part of `ALL`, or because it is privileged. */
+export function hasNetAdmin(container: ContainerSpec = {}): boolean {
+  if (containerLabelValue(container, 'ruche.container.privileged')) return true;
+  const { CapabilityAdd = [], CapabilityDrop = [] } = container;
   const isNetAdmin = (name: string) => /^(CAP_)?NET_ADMIN$/i.test(name);
   const addsAll = CapabilityAdd.some((name) => name.toUpperCase() === 'ALL');
   return addsAll ? !CapabilityDrop.some(isNetAdmin) : CapabilityAdd.some(isNetAdmin);

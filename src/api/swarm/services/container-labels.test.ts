@@ -1,18 +1,20 @@
 import type { RequestOptions } from 'node:https';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../../test/support/access.ts';
-import { registerLabel } from '../../../../test/support/labels.ts';
 import { containerLabelValue, type Service } from '../../../model/index.ts';
 
-const LABEL = 'ruche.test.root';
-const defineLabel = () => registerLabel(LABEL, { scope: 'container', privilege: 'security-options', default: 'false' });
+const LABEL = 'ruche.container.privileged';
 
 let api: AccessApi;
 let operator: RequestOptions;
 let admin: RequestOptions;
 beforeAll(async () => {
   api = await startAccessApi();
-  operator = await api.user('olivia', { Role: 'operator', Stack: 'shop', Allow: ['label'] });
+  operator = await api.user('olivia', {
+    Role: 'operator',
+    Stack: 'shop',
+    Allow: ['label', 'devices', 'host-device:/dev/fuse'],
+  });
   admin = await api.user('adam', { Role: 'admin' });
 });
 afterAll(() => api.stop());
@@ -24,7 +26,7 @@ const stored = (name: string): Service =>
 /** Returns the value of the label in the template that agents receive. */
 function effectiveValue(name: string): unknown {
   const { ID, Internal } = stored(name);
-  return containerLabelValue(manager().view().template(ID, Internal.SpecVersion)?.Spec.ContainerSpec, LABEL as never);
+  return containerLabelValue(manager().view().template(ID, Internal.SpecVersion)?.Spec.ContainerSpec, LABEL);
 }
 
 function update(client: RequestOptions, spec: { readonly Name: string }, query = '') {
@@ -70,9 +72,8 @@ test('accepts a service label on the container only as a copy', async () => {
 });
 
 test('a container label needs its privilege, takes effect, and survives an update', async () => {
-  defineLabel();
   const spec = stackService('shop_root', { Labels: { [LABEL]: 'true' } });
-  const denial = { reason: expect.stringContaining('(security-options)') };
+  const denial = { reason: expect.stringContaining('(privileged)') };
   expect(await api.send(operator, 'POST', '/services/create', spec)).toMatchObject({ denial });
   expect((await api.send(admin, 'POST', '/services/create', spec)).status).toBe(201);
   expect(effectiveValue(spec.Name)).toBe(true);
@@ -80,6 +81,38 @@ test('a container label needs its privilege, takes effect, and survives an updat
   expect(effectiveValue(spec.Name)).toBe(true);
   expect(await api.send(operator, 'DELETE', '/services/shop_root')).toMatchObject({ denial });
   expect(JSON.stringify(await api.root('GET', '/services/shop_root'))).not.toContain('EnabledLabels');
+});
+
+test.each([
+  ['privileged', 'true', 'privileged'],
+  ['device-cgroup-rules', 'b *:* rwm', 'privileged'],
+  ['devices', '/dev/fuse,/dev/sda:/dev/fuse', 'host-device:/dev/sda'],
+  ['pid', 'host', 'host-namespace:pid'],
+  ['ipc', 'host', 'host-namespace:ipc'],
+  ['security-opt', 'systempaths=unconfined', 'security-options'],
+])('without its privilege, an operator can neither set %s nor take over a service with it', async (name, value, needed) => {
+  const harmless = stackService(`shop_${name}`);
+  const powerful = withContainer(harmless, { Labels: { [`ruche.container.${name}`]: value } });
+  const denied = { denial: { reason: expect.stringContaining(`(${needed})`) } };
+  expect(await api.send(operator, 'POST', '/services/create', powerful)).toMatchObject(denied);
+  expect(await update(operator, { ...powerful, Name: 'shop_web' })).toMatchObject(denied);
+
+  expect((await api.send(admin, 'POST', '/services/create', powerful)).status).toBe(201);
+  expect(await update(operator, withContainer(powerful, { Image: 'evil' }))).toMatchObject(denied);
+  expect(await update(operator, harmless)).toMatchObject(denied);
+
+  // The administrator removes the option, but it remains in the previous spec.
+  expect((await update(admin, harmless)).status).toBe(200);
+  expect(await update(operator, harmless, '&rollback=previous')).toMatchObject(denied);
+  const failing = { ...withContainer(harmless, { Args: ['false'] }), UpdateConfig: { FailureAction: 'rollback' } };
+  expect(await update(operator, failing)).toMatchObject(denied);
+});
+
+test('an operator can use the device that was granted, and the options that affect only the container', async () => {
+  const Labels = { 'ruche.container.devices': '/dev/fuse', 'ruche.container.shm-size': '1g' };
+  expect((await api.send(operator, 'POST', '/services/create', stackService('shop_fuse', { Labels }))).status).toBe(
+    201,
+  );
 });
 
 describe('a container label that Ruche 0.2 stored', () => {
@@ -95,7 +128,6 @@ describe('a container label that Ruche 0.2 stored', () => {
   });
 
   test("stays without effect through an administrator's update and rollback, and cannot be enabled by a client", async () => {
-    defineLabel();
     const spec = await plant('shop_planted', { [LABEL]: 'true' });
     expect(effectiveValue(spec.Name)).toBe(false);
     const forged = withContainer(spec, { Env: ['A=1'], EnabledLabels: [LABEL] });
@@ -111,7 +143,6 @@ describe('a container label that Ruche 0.2 stored', () => {
   });
 
   test('takes effect once a user with the privilege changes it or adds it again', async () => {
-    defineLabel();
     const spec = await plant('shop_again', { [LABEL]: 'true' });
     expect((await update(operator, withContainer(spec, { Labels: { [LABEL]: 'false' } }))).status).toBe(403);
     expect((await update(operator, withContainer(spec, { Labels: {} }))).status).toBe(200);
