@@ -1,5 +1,6 @@
 import {
   endedOnItsOwn,
+  hostNeedsOf,
   isJob,
   isTerminal,
   matchesConstraints,
@@ -8,6 +9,7 @@ import {
   type Service,
   type Task,
   type TaskStatus,
+  unmetNeeds,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
@@ -168,10 +170,12 @@ function startDelayedTask(view: View, service: Service, task: Task, { now }: Loo
   return { transactions: [withPrecondition(start, unchanged('node', downNode))] };
 }
 
-/** Returns whether a node is up, is not drained and meets a global service's constraints. It may be paused. */
+/** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
 export function isEligibleForGlobal(service: Service, node: Node): boolean {
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
-  return matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node);
+  const { TaskTemplate } = service.Spec;
+  if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec), node).length > 0) return false;
+  return matchesConstraints(constraintsOf(TaskTemplate), node);
 }
 
 /**

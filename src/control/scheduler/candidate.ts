@@ -1,7 +1,8 @@
 import type { Instant } from '../../base/index.ts';
-import type { GenericResource, Node, TaskId } from '../../model/index.ts';
+import { type GenericResource, type Node, selectGpus, type TaskId } from '../../model/index.ts';
 import { GenericPool } from './generic-pool.ts';
 import type { Request } from './request.ts';
+import type { Requirements } from './requirements.ts';
 
 /** How long a task failure counts against a node, in milliseconds. Matches SwarmKit. */
 export const FAILURE_WINDOW_MS = 5 * 60_000;
@@ -60,6 +61,17 @@ export class Candidate {
       for (const reserved of this.#reservedGeneric ?? []) this.#generic.reserve(reserved);
     }
     return this.#generic;
+  }
+
+  /** Selects the GPUs for one task without reserving them. Returns `undefined` if they are not free. */
+  chooseGpus({ hostNeeds }: Requirements): readonly GenericResource[] | undefined {
+    return selectGpus(hostNeeds?.gpus ?? [], this.node, ({ Kind, Value }) => this.generic.isFree(Kind, Value));
+  }
+
+  /** Selects the generic resources and GPUs for a task for which the node has capacity, without reserving them. */
+  chooseGeneric(requirements: Requirements): readonly GenericResource[] {
+    const counted = requirements.generic.flatMap(({ kind, amount }) => this.generic.choose(kind, amount) ?? []);
+    return [...counted, ...(this.chooseGpus(requirements) ?? [])];
   }
 
   /** Updates the node object and keeps the existing reservations. */

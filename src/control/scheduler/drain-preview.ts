@@ -58,9 +58,7 @@ function move(
   for (const candidate of preferred) {
     const reasons = rejectionReasons(candidate, lastResort);
     if (reasons.length === 0) {
-      const generic = request.requirements.generic.flatMap(
-        ({ kind, amount }) => candidate.generic.choose(kind, amount) ?? [],
-      );
+      const generic = candidate.chooseGeneric(request.requirements);
       candidate.reserve({ request, active: true, generic });
       return hasData
         ? { outcome: 'moves-without-data', reason: 'the volumes stay on this node' }

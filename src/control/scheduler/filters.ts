@@ -1,5 +1,5 @@
 import { formatList } from '../../base/index.ts';
-import { conditionTraits, matchesConstraints } from '../../model/index.ts';
+import { conditionTraits, matchesConstraints, unmetNeeds } from '../../model/index.ts';
 import { blockingConditions } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
@@ -9,6 +9,7 @@ import { canonicalArchitecture } from './requirements.ts';
 export type FilterName =
   | 'ready'
   | 'condition'
+  | 'device'
   | 'resource'
   | 'plugin'
   | 'encryption'
@@ -62,6 +63,16 @@ export const filters: readonly Filter[] = [
       const conditions = rejected.flatMap(({ node }) => blockingConditions(node, requirements));
       const labels = new Set(conditions.map(({ Type }) => conditionTraits[Type].label));
       return onNodes([...labels].sort().join(' or '))(nodes);
+    },
+  },
+  {
+    name: 'device',
+    dependsOnTasks: false,
+    passes: ({ node }, { requirements: { hostNeeds } }) =>
+      hostNeeds === undefined || unmetNeeds(hostNeeds, node).length === 0,
+    explain: (nodes, rejected, { requirements: { hostNeeds } }) => {
+      const missing = new Set(rejected.flatMap(({ node }) => unmetNeeds(hostNeeds, node)));
+      return onNodes(`missing ${[...missing].sort().join(' or ')}`)(nodes);
     },
   },
   { name: 'resource', dependsOnTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
@@ -142,7 +153,7 @@ function hasResources(candidate: Candidate, { requirements }: Request): boolean 
   if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus) return false;
   if (requirements.memoryBytes > 0 && requirements.memoryBytes > candidate.freeMemoryBytes) return false;
   for (const { kind, amount } of requirements.generic) if (!candidate.generic.has(kind, amount)) return false;
-  return true;
+  return requirements.hostNeeds === undefined || candidate.chooseGpus(requirements) !== undefined;
 }
 
 function hasPorts(candidate: Candidate, { requirements }: Request): boolean {

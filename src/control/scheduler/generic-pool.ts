@@ -31,6 +31,10 @@ export class GenericPool {
     return this.free(kind) >= amount;
   }
 
+  isFree(kind: string, name: string): boolean {
+    return this.#named.get(kind)?.has(name) === true;
+  }
+
   free(kind: string): number {
     return this.#named.get(kind)?.size ?? this.#discrete.get(kind) ?? 0;
   }

@@ -4,6 +4,7 @@ import { taskUnchanged } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import type { TaskEntry } from './node-set.ts';
 import type { Request } from './request.ts';
+import { reservesGeneric } from './requirements.ts';
 
 interface Release {
   readonly entry: TaskEntry;
@@ -54,7 +55,7 @@ function freesCapacityFor({ entry, freesResources }: Release, request: Request):
   return (
     (requirements.nanoCpus > 0 && reserved.nanoCpus > 0) ||
     (requirements.memoryBytes > 0 && reserved.memoryBytes > 0) ||
-    (requirements.generic.length > 0 && entry.generic.length > 0) ||
+    (reservesGeneric(requirements) && entry.generic.length > 0) ||
     requirements.hostPorts.some((port) => reserved.hostPorts.includes(port))
   );
 }

@@ -13,6 +13,7 @@ import { NodeQueue } from './node-queue.ts';
 import type { NodeSet } from './node-set.ts';
 import type { PendingReleases } from './pending-releases.ts';
 import { type Request, requestKey, withTolerated } from './request.ts';
+import { reservesGeneric } from './requirements.ts';
 
 export const PLACED_MESSAGE = 'scheduler assigned task to node';
 const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node';
@@ -54,7 +55,7 @@ function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decis
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
     const conditions = pendingReleases.preconditions(candidate, request);
-    if (request.requirements.generic.length === 0 && conditions.length === 0)
+    if (!reservesGeneric(request.requirements) && conditions.length === 0)
       assignBatched(pass, task, candidate, request, PLACED_MESSAGE);
     else others.push(assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, conditions));
     chooser.placed();
@@ -83,7 +84,7 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   if (isEligible(candidate, lastResort) && hasCapacity(candidate, request)) {
     group.dequeue();
     const conditions = pendingReleases.preconditions(candidate, request);
-    if (request.requirements.generic.length > 0 || conditions.length > 0)
+    if (reservesGeneric(request.requirements) || conditions.length > 0)
       return { transactions: [assignIndividually(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
     assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
     return settled;
@@ -183,9 +184,7 @@ export function assignIndividually(
   message: string,
   conditions: readonly Precondition[],
 ): Transaction {
-  const generic = request.requirements.generic.flatMap(
-    ({ kind, amount }) => candidate.generic.choose(kind, amount) ?? [],
-  );
+  const generic = candidate.chooseGeneric(request.requirements);
   nodeSet.assign(task.ID, candidate, request, generic);
   const assigned: Task = {
     ...withObservedStatus(task, { State: 'assigned', Message: message }, context),

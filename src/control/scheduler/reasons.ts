@@ -1,5 +1,5 @@
 import { formatBytes } from '../../base/index.ts';
-import { describeConditions, fixConditions, matchesConstraints } from '../../model/index.ts';
+import { describeConditions, fixConditions, matchesConstraints, selectGpus, unmetNeeds } from '../../model/index.ts';
 import { blockingConditions } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
@@ -29,6 +29,8 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     const conditions = blockingConditions(node, requirements);
     return `${describeConditions(conditions)}. ${fixConditions(conditions)}`;
   },
+  device: ({ node }, { requirements: { hostNeeds } }) =>
+    `the node does not have the ${unmetNeeds(hostNeeds, node).join(' and the ')}`,
   resource: (candidate, { requirements }) => {
     const shortages: string[] = [];
     if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus)
@@ -40,6 +42,10 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     for (const { kind, amount } of requirements.generic)
       if (!candidate.generic.has(kind, amount))
         shortages.push(`${amount} ${kind} requested, ${candidate.generic.free(kind)} available`);
+    if (candidate.chooseGpus(requirements) === undefined) {
+      const exist = selectGpus(requirements.hostNeeds?.gpus ?? [], candidate.node, () => true) !== undefined;
+      shortages.push(exist ? 'other tasks have reserved the requested GPUs' : 'too few GPUs in its CDI specifications');
+    }
     return shortages.join('; ');
   },
   plugin: (candidate, request) => `the node does not have ${missingPlugins(candidate, request).join(' and ')}`,

@@ -2,7 +2,9 @@ import {
   type ConditionType,
   type Constraint,
   equalCanonical,
+  type HostNeeds,
   hasHttpRoutes,
+  hostNeedsOf,
   INGRESS,
   isEncrypted,
   joinsIngress,
@@ -27,6 +29,8 @@ export interface Requirements extends ConditionNeeds {
   readonly memoryBytes: number;
   /** Generic resource amounts by kind. */
   readonly generic: ReadonlyArray<{ readonly kind: string; readonly amount: number }>;
+  /** The devices and addresses that the node must have. Its GPUs must also be free. */
+  readonly hostNeeds: HostNeeds | undefined;
   readonly constraints: readonly Constraint[];
   readonly platforms: ReadonlyArray<{ readonly architecture: string; readonly os: string }>;
   readonly volumeDrivers: readonly string[];
@@ -53,6 +57,7 @@ interface PlacementInputs {
   readonly volumeDrivers: readonly string[];
   readonly hasLocalVolumes: boolean;
   readonly hostPorts: readonly string[];
+  readonly hostNeeds: HostNeeds | undefined;
   readonly networkNeeds: NetworkRequirements;
 }
 
@@ -90,6 +95,7 @@ function isSame(a: PlacementInputs, b: PlacementInputs): boolean {
     equalCanonical(a.volumeDrivers, b.volumeDrivers) &&
     a.hasLocalVolumes === b.hasLocalVolumes &&
     equalCanonical(a.hostPorts, b.hostPorts) &&
+    equalCanonical(a.hostNeeds, b.hostNeeds) &&
     equalCanonical(a.networkNeeds, b.networkNeeds)
   );
 }
@@ -100,6 +106,7 @@ export const ANY_NODE: Requirements = {
   nanoCpus: 0,
   memoryBytes: 0,
   generic: none,
+  hostNeeds: undefined,
   constraints: none,
   platforms: none,
   volumeDrivers: none,
@@ -122,7 +129,8 @@ function flatMapShared<T, R>(items: readonly T[] | undefined, transform: (item: 
 function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequirements): PlacementInputs | undefined {
   const { Spec, EndpointSpec } = template;
   const { Resources, Placement, LogDriver, ContainerSpec } = Spec;
-  const specified = Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
+  const hostNeeds = hostNeedsOf(ContainerSpec);
+  const specified = hostNeeds ?? Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
   if (specified === undefined && networkNeeds === noNetworks) return undefined;
   return {
     spec: Spec,
@@ -131,12 +139,13 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
     hostPorts: flatMapShared(EndpointSpec?.Ports, ({ Protocol, PublishMode, PublishedPort = 0 }) =>
       PublishMode === 'host' && PublishedPort > 0 ? [`${Protocol ?? 'tcp'}/${PublishedPort}`] : none,
     ),
+    hostNeeds,
     networkNeeds,
   };
 }
 
 function parseRequirements(inputs: PlacementInputs): Requirements {
-  const { spec, volumeDrivers, hasLocalVolumes, hostPorts, networkNeeds } = inputs;
+  const { spec, volumeDrivers, hasLocalVolumes, hostPorts, hostNeeds, networkNeeds } = inputs;
   const { Placement } = spec;
   const reserved = reservations(spec);
   const staticRequirements: StaticRequirements = {
@@ -145,6 +154,7 @@ function parseRequirements(inputs: PlacementInputs): Requirements {
       { architecture: canonicalArchitecture(Architecture ?? ''), os: OS ?? '' },
     ]),
     volumeDrivers,
+    hostNeeds,
     ...networkNeeds,
     logDriver: spec.LogDriver?.Name,
   };
@@ -164,15 +174,21 @@ function parseRequirements(inputs: PlacementInputs): Requirements {
 }
 
 type StaticRequirements = NetworkRequirements &
-  Pick<Requirements, 'constraints' | 'platforms' | 'volumeDrivers' | 'logDriver'>;
+  Pick<Requirements, 'constraints' | 'platforms' | 'volumeDrivers' | 'logDriver' | 'hostNeeds'>;
 
 function nodeKeyOf(requirements: StaticRequirements): string {
-  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver } = requirements;
+  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver, hostNeeds } = requirements;
   const { encryption, swarmNetworks, usesDataPath } = requirements;
   const specified = constraints.length + platforms.length + volumeDrivers.length + networkDrivers.length;
-  if (specified === 0 && logDriver === undefined && !encryption && !swarmNetworks && !usesDataPath) return '';
+  const hasNetworkNeeds = encryption || swarmNetworks || usesDataPath;
+  if (specified === 0 && logDriver === undefined && hostNeeds === undefined && !hasNetworkNeeds) return '';
   const networks = [networkDrivers, encryption, swarmNetworks, usesDataPath];
-  return JSON.stringify([constraints, platforms, volumeDrivers, logDriver, networks]);
+  return JSON.stringify([constraints, platforms, volumeDrivers, logDriver, networks, hostNeeds]);
+}
+
+/** Reports whether each task is assigned generic resources or GPUs of its own. */
+export function reservesGeneric({ generic, hostNeeds }: Requirements): boolean {
+  return generic.length > 0 || (hostNeeds !== undefined && hostNeeds.gpus.length > 0);
 }
 
 /** Returns requirements that also accept the nodes with these conditions. */

@@ -1,15 +1,28 @@
-import { equalCanonical, type ServiceSpec } from '../../model/index.ts';
+import { equalCanonical, hostNeedsOf, type ServiceSpec, unmetNeeds } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/** Warns about log and volume driver settings that the nodes will not be able to apply. */
+/** Warns about devices, and log and volume driver settings, that the nodes will not be able to apply. */
 export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
-  const warnings = volumeChangeWarnings(previous ?? {}, spec);
+  const warnings = [...volumeChangeWarnings(previous ?? {}, spec), ...deviceWarnings(view, spec)];
   const driver = spec.TaskTemplate?.LogDriver?.Name;
   if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
     warnings.push(
       `no node has the log driver ${driver}, so the tasks will stay pending: use a driver that docker info lists, or add a node whose Docker Engine has this driver`,
     );
   return warnings;
+}
+
+/** Without this warning, a global service with a misspelled device would have no task that could show an error. */
+function deviceWarnings(view: View, spec: ServiceSpec): string[] {
+  const needs = hostNeedsOf(spec.TaskTemplate?.ContainerSpec);
+  if (needs === undefined) return [];
+  const missing = new Set<string>();
+  for (const node of view.list('node')) {
+    const unmet = unmetNeeds(needs, node);
+    if (unmet.length === 0) return [];
+    for (const each of unmet) missing.add(each);
+  }
+  return [`no node has the ${[...missing].join(' and the ')}, so no task will run until a node does`];
 }
 
 /** As in the scheduler, a node that lists no log drivers is assumed to have all of them. */
