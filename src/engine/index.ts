@@ -26,6 +26,7 @@ export type {
   EngineImage,
   EngineVolume,
   JoinedNetwork,
+  OciHooks,
   PullOptions,
   ResolveBindSource,
 } from './interface/engine.ts';

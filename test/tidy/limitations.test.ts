@@ -77,7 +77,7 @@ function containerOptions(): string[] {
   ];
   return fields.map((field) => {
     const name = field.replace('HostConfig.', '');
-    const accepted = ['private', 'shareable', 'host', 'runc', 'default', 'process'].filter(
+    const accepted = ['private', 'shareable', 'host', 'none', 'runc', 'default', 'process'].filter(
       (value) => rejected.includes(name) && !isRejected(name, value),
     );
     const exception = accepted.length > 0 ? `, except with ${accepted.join(' or ')}` : '';

@@ -17,6 +17,7 @@ export interface FieldRule {
 export const containerCreateFields: readonly FieldRule[] = [
   { path: 'HostConfig.CgroupnsMode', minApiMinor: 41 },
   { path: 'HostConfig.Annotations', minApiMinor: 43 },
+  { path: 'HostConfig.DeviceRequests[].Driver', minApiMinor: 44, values: ['cdi'] },
   { path: 'HostConfig.Mounts[].Type', minApiMinor: 42, values: ['cluster'] },
   { path: 'HostConfig.Mounts[].Type', minApiMinor: 48, values: ['image'] },
   { path: 'HostConfig.Mounts[].BindOptions.CreateMountpoint', minApiMinor: 42 },

@@ -83,6 +83,14 @@ export interface HostConfig {
     readonly PathInContainer?: string;
     readonly CgroupPermissions?: string;
   }>;
+  /** Each rule has the form `c 189:* rwm`. */
+  readonly DeviceCgroupRules?: readonly string[];
+  /** Only a Docker Engine supports these. */
+  readonly DeviceRequests?: ReadonlyArray<{ readonly Driver?: string; readonly DeviceIDs?: readonly string[] }>;
+  /** These replace the default lists. Clients send null for the defaults. */
+  readonly MaskedPaths?: readonly string[] | null;
+  readonly ReadonlyPaths?: readonly string[] | null;
+  readonly IpcMode?: string;
   /** `host` or `container:NAME`. */
   readonly PidMode?: string;
   readonly UTSMode?: string;
@@ -119,7 +127,9 @@ export interface ContainerInspect {
   readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged'>;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
-    readonly Ports?: Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }> | null>> | null;
+    readonly Ports?: Readonly<
+      Record<string, ReadonlyArray<{ readonly HostIp?: string; readonly HostPort?: string }> | null>
+    > | null;
   };
 }
 

@@ -71,8 +71,23 @@ export interface CreateOptions {
    * the network namespace themselves.
    */
   readonly endpoints?: readonly ContainerEndpoint[];
+  /** They run as root on the host, so they must never come from a request. Only the embedded engine supports them. */
+  readonly hooks?: OciHooks;
   readonly signal: AbortSignal;
 }
+
+/** The programs that the OCI runtime runs, by stage, such as `createContainer`. A `timeout` is in seconds. */
+export type OciHooks = Readonly<
+  Record<
+    string,
+    ReadonlyArray<{
+      readonly path: string;
+      readonly args?: readonly string[];
+      readonly env?: readonly string[];
+      readonly timeout?: number;
+    }>
+  >
+>;
 
 export interface ContainerEndpoint {
   /** The name of the network on the engine. */

@@ -136,6 +136,7 @@ async function createBundle(
     ...(options.networkNamespace === undefined ? {} : { networkNamespace: options.networkNamespace }),
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
     ...(options.networks === undefined ? {} : { networks: options.networks }),
+    ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
     state: { kind: 'created' },
   };
   await context.files.perform([

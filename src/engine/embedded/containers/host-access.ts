@@ -40,6 +40,11 @@ export function checkHostAccess(context: EngineContext, create: ContainerCreate)
   return { ...create, HostConfig: { ...create.HostConfig, PidMode: CONTAINER_PREFIX + id } };
 }
 
+/** Reports whether a container uses one of the options that `resolveHostAccess` applies. */
+export function hasHostAccess({ Privileged, Devices = [], PidMode, UTSMode }: HostConfig): boolean {
+  return Privileged === true || Devices.length > 0 || Boolean(PidMode) || Boolean(UTSMode);
+}
+
 /**
  * Looks up the devices and namespaces for one run of a container. They can differ at each start.
  *

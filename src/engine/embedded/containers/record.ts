@@ -2,7 +2,7 @@ import type { ImageRunConfig } from '../../../images/index.ts';
 import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
-import type { JoinedNetwork } from '../../interface/engine.ts';
+import type { JoinedNetwork, OciHooks } from '../../interface/engine.ts';
 import type { EndpointRequest, Sandbox } from '../../interface/networking.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { LogSettings } from '../logs/settings.ts';
@@ -33,6 +33,8 @@ export interface ContainerRecord {
   readonly stopSignal: string;
   readonly mounts: readonly ResolvedMount[];
   readonly networkNamespace?: string;
+  /** The hooks of the container's CDI devices. */
+  readonly hooks?: OciHooks;
   /** The addresses that the container's hostname resolves to. */
   readonly addresses?: readonly string[];
   /** The networks that the container's network namespace is attached to. */

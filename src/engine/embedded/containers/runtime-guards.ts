@@ -37,7 +37,8 @@ export async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> 
  * @param pid The host PID of the container's init process.
  */
 export async function checkProcMounts(pid: number, { create, mounts }: ContainerRecord): Promise<void> {
-  const { Privileged, PidMode } = create.HostConfig ?? {};
+  const { Privileged, PidMode, MaskedPaths, ReadonlyPaths } = create.HostConfig ?? {};
+  if (Array.isArray(MaskedPaths) || Array.isArray(ReadonlyPaths)) return;
   const hasChosenProc = mounts.some(({ kind, target }) => kind === 'bind' && target === '/proc');
   if (Privileged || PidMode || hasChosenProc || !mounts.some(({ kind }) => kind === 'volume')) return;
   const { exposed, uncovered } = inspectProcMounts(await readFile(`/proc/${pid}/mountinfo`, 'utf8'));

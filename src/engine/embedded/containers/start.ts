@@ -13,6 +13,7 @@ import { isHelperProcess } from '../runtime/runc.ts';
 import { checkSourcePropagation } from '../spec/propagation.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import type { Container } from './container.ts';
+import { hasHostAccess } from './host-access.ts';
 import { foreignSources, requireResponsiveMounts } from './mounts.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
@@ -146,8 +147,9 @@ async function run(
 ): Promise<RunningPhase> {
   // A sysctl may refer to a network interface, so the interfaces must exist first.
   if (Object.keys(container.record.create.HostConfig?.Sysctls ?? {}).length > 0) await linked;
-  // The limits, devices and shared namespaces of a standalone container can change between its runs.
-  if (!isTaskContainer(container.record)) await context.files.perform(await bundleFileSteps(context, container.record));
+  // The limits of a standalone container can change between its runs. Devices and namespaces are looked up at each start.
+  if (!isTaskContainer(container.record) || hasHostAccess(container.record.create.HostConfig ?? {}))
+    await context.files.perform(await bundleFileSteps(context, container.record));
   await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
   await requireResponsiveMounts(context, container.record.mounts);

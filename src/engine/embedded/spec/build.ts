@@ -1,3 +1,4 @@
+import type { OciHooks } from '../../interface/engine.ts';
 import type { Capability } from '../security/capabilities.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -46,6 +47,12 @@ export interface ContainerPlan {
   readonly cgroupsPath: string;
   readonly network: Namespace;
   readonly hostAccess?: HostAccess;
+  /** `host` shares the host's IPC namespace and /dev/shm. With `none`, the container has no /dev/shm. */
+  readonly ipcMode?: string | undefined;
+  /** These replace the default lists. */
+  readonly maskedPaths?: readonly string[] | undefined;
+  readonly readonlyPaths?: readonly string[] | undefined;
+  readonly hooks?: OciHooks | undefined;
   /** The size of /dev/shm. Zero selects the default. */
   readonly shmBytes?: number;
   readonly sysctls: Readonly<Record<string, string>>;
@@ -60,7 +67,7 @@ const INIT_TARGET = '/sbin/docker-init';
 /** Docker's default size for /dev/shm. */
 const SHM_BYTES = 67_108_864;
 
-const systemMounts = (kernelAccess: 'ro' | 'rw', shmBytes: number): readonly OciMount[] => [
+const systemMounts = (kernelAccess: 'ro' | 'rw', plan: ContainerPlan): readonly OciMount[] => [
   { destination: '/proc', type: 'proc', source: 'proc', options: ['nosuid', 'noexec', 'nodev'] },
   {
     destination: '/dev',
@@ -82,13 +89,16 @@ const systemMounts = (kernelAccess: 'ro' | 'rw', shmBytes: number): readonly Oci
     options: [kernelAccess, 'nosuid', 'noexec', 'nodev'],
   },
   { destination: '/dev/mqueue', type: 'mqueue', source: 'mqueue', options: ['nosuid', 'noexec', 'nodev'] },
-  {
-    destination: '/dev/shm',
-    type: 'tmpfs',
-    source: 'shm',
-    options: ['nosuid', 'noexec', 'nodev', 'mode=1777', `size=${shmBytes}`],
-  },
+  ...shmMounts(plan),
 ];
+
+function shmMounts({ ipcMode, shmBytes }: ContainerPlan): readonly OciMount[] {
+  const destination = '/dev/shm';
+  if (ipcMode === 'none') return [];
+  if (ipcMode === 'host') return [{ destination, type: 'bind', source: destination, options: ['rbind', 'rprivate'] }];
+  const options = ['nosuid', 'noexec', 'nodev', 'mode=1777', `size=${shmBytes || SHM_BYTES}`];
+  return [{ destination, type: 'tmpfs', source: 'shm', options }];
+}
 
 /** Returns the bind mounts that cover image files with files from the engine. */
 const fileMounts = (plan: ContainerPlan): OciMount[] => [
@@ -162,7 +172,8 @@ export function buildProcess(
 export function buildConfig(plan: ContainerPlan): OciConfig {
   const { isPrivileged, devices, pid, uts } = plan.hostAccess ?? ISOLATED;
   const cgroup: Namespace = plan.cgroupVersion === 2 ? OWN : { kind: 'host' };
-  const namespaces = Object.entries({ pid, ipc: OWN, uts, mount: OWN, cgroup, network: plan.network })
+  const ipc: Namespace = plan.ipcMode === 'host' ? { kind: 'host' } : OWN;
+  const namespaces = Object.entries({ pid, ipc, uts, mount: OWN, cgroup, network: plan.network })
     .filter(([, { kind }]) => kind !== 'host')
     .map(([type, namespace]) => ({ type, ...(namespace.kind === 'joined' && { path: namespace.path }) }));
   const deviceRules = isPrivileged
@@ -185,7 +196,8 @@ export function buildConfig(plan: ContainerPlan): OciConfig {
     process: buildProcess({ ...plan, args }),
     root: { path: plan.rootPath, readonly: plan.readOnlyRoot },
     hostname: uts.kind === 'own' ? plan.hostname : '',
-    mounts: [...withoutOverridden(systemMounts(isPrivileged ? 'rw' : 'ro', plan.shmBytes || SHM_BYTES)), ...mounts],
+    mounts: [...withoutOverridden(systemMounts(isPrivileged ? 'rw' : 'ro', plan)), ...mounts],
+    ...(plan.hooks !== undefined && { hooks: plan.hooks }),
     linux: {
       resources: { ...plan.resources, devices: deviceRules },
       ...(devices.length > 0 && { devices: devices.map(({ access: _access, ...device }) => device) }),
@@ -195,8 +207,8 @@ export function buildConfig(plan: ContainerPlan): OciConfig {
       sysctl: plan.sysctls,
       // By default, runc turns all mounts into slaves before it binds the sources.
       ...(plan.mounts.some(isSharedMount) && { rootfsPropagation: 'shared' }),
-      maskedPaths: isPrivileged ? [] : maskedPaths,
-      readonlyPaths: isPrivileged ? [] : readonlyPaths,
+      maskedPaths: isPrivileged ? [] : (plan.maskedPaths ?? maskedPaths),
+      readonlyPaths: isPrivileged ? [] : (plan.readonlyPaths ?? readonlyPaths),
     },
   };
 }

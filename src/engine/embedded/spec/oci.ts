@@ -1,3 +1,5 @@
+import type { OciHooks } from '../../interface/engine.ts';
+
 /** The subset of the OCI runtime specification 1.0 that the engine writes. Serialize it with `encodeOci`. */
 export interface OciConfig {
   readonly ociVersion: string;
@@ -5,6 +7,7 @@ export interface OciConfig {
   readonly root: { readonly path: string; readonly readonly: boolean };
   readonly hostname: string;
   readonly mounts: readonly OciMount[];
+  readonly hooks?: OciHooks;
   readonly linux: {
     readonly resources: OciResources;
     readonly devices?: readonly OciDevice[];

@@ -1,4 +1,4 @@
-import { isNamespacedSysctl } from '../../../model/index.ts';
+import { isNamespacedSysctl, parseDeviceCgroupRule } from '../../../model/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import { deviceRules } from '../security/paths.ts';
@@ -58,6 +58,11 @@ function resolveCpu(config: HostConfig, host: ResourceHost): NonNullable<OciReso
   };
 }
 
+function allowDevices(text: string): object {
+  const rule = parseDeviceCgroupRule(text) ?? reject(`invalid device cgroup rule format: '${text}'`);
+  return { allow: true, ...rule };
+}
+
 /** Converts resource limits to the OCI format. As in Docker, the default swap allowance equals the memory limit. */
 export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
   const limit = Number(config.Memory ?? 0);
@@ -83,7 +88,7 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
     ...(swappiness >= 0 && host.cgroupVersion === 1 ? { swappiness } : {}),
   };
   return {
-    devices: deviceRules,
+    devices: [...deviceRules, ...(config.DeviceCgroupRules ?? []).map(allowDevices)],
     ...(Object.keys(memory).length > 0 ? { memory } : {}),
     ...(Object.keys(cpu).length > 0 ? { cpu } : {}),
     ...(pids > 0 ? { pids: { limit: pids } } : {}),

@@ -352,9 +352,7 @@ test('rejects unsupported fields by name unless they have zero values', () => {
   for (const [field, value] of Object.entries({
     OomKillDisable: true,
     BlkioWeight: 50,
-    // The CLI sends these for `--security-opt systempaths=unconfined`.
-    MaskedPaths: [],
-    ReadonlyPaths: [],
+    IpcMode: 'container:other',
   }))
     expect(() => rejectUnsupported({ Image: 'i', HostConfig: { [field]: value } }), field).toThrow(
       `(HostConfig.${field})`,

@@ -38,6 +38,9 @@ const supportedFields = new Set([
   'MemoryReservation',
   'ShmSize',
   'Devices',
+  'DeviceCgroupRules',
+  'MaskedPaths',
+  'ReadonlyPaths',
   'Privileged',
   'PidMode',
   'UTSMode',
@@ -49,9 +52,9 @@ const supportedFields = new Set([
   'ContainerIDFile',
 ]);
 
-/** Values of unsupported fields that are accepted because they match what the engine does anyway. */
-const noopValues: Readonly<Record<string, readonly unknown[]>> = {
-  IpcMode: ['private', 'shareable'],
+/** The accepted values of the other fields. Most of them match what the engine does anyway. */
+const acceptedValues: Readonly<Record<string, readonly unknown[]>> = {
+  IpcMode: ['private', 'shareable', 'host', 'none'],
   CgroupnsMode: ['host', 'private'],
   Runtime: ['runc'],
   Isolation: ['default', 'process'],
@@ -70,16 +73,13 @@ export const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.CgroupnsMode': '--cgroupns',
   'HostConfig.CpuRealtimePeriod': '--cpu-rt-period',
   'HostConfig.CpuRealtimeRuntime': '--cpu-rt-runtime',
-  'HostConfig.DeviceCgroupRules': '--device-cgroup-rule',
   'HostConfig.DeviceRequests': '--gpus',
   'HostConfig.IpcMode': '--ipc',
   'HostConfig.Isolation': '--isolation',
   'HostConfig.Links': '--link',
   'HostConfig.LogConfig.Type': '--log-driver',
-  'HostConfig.MaskedPaths': '--security-opt systempaths',
   'HostConfig.NetworkMode': '--network',
   'HostConfig.OomKillDisable': '--oom-kill-disable',
-  'HostConfig.ReadonlyPaths': '--security-opt systempaths',
   'HostConfig.Runtime': '--runtime',
   'HostConfig.StorageOpt': '--storage-opt',
   'HostConfig.UsernsMode': '--userns',
@@ -87,9 +87,6 @@ export const cliFlags: Readonly<Record<string, string>> = {
   'NetworkingConfig.LinkLocalIPs': '--link-local-ip',
   'NetworkingConfig.Links': '--link',
 };
-
-/** For these fields, an empty list removes Docker's defaults, as with `--security-opt systempaths=unconfined`. */
-const pathListFields: readonly string[] = ['MaskedPaths', 'ReadonlyPaths'];
 
 /** Reports whether a request field is missing or has Go's zero value, which clients send for unset options. */
 export function isZeroValue(value: unknown): boolean {
@@ -110,10 +107,7 @@ export function rejectField(field: string, value: unknown): never {
 /** Rejects every setting that the engine would otherwise silently ignore, and names it in the error. */
 export function rejectUnsupported({ HostConfig: config = {} }: ContainerCreate): void {
   for (const [field, requested] of Object.entries(config)) {
-    const isUnset = pathListFields.includes(field)
-      ? requested === null || requested === undefined
-      : isZeroValue(requested);
-    if (supportedFields.has(field) || isUnset || noopValues[field]?.includes(requested)) continue;
+    if (supportedFields.has(field) || isZeroValue(requested) || acceptedValues[field]?.includes(requested)) continue;
     rejectField(`HostConfig.${field}`, requested);
   }
   const driver = config.LogConfig?.Type ?? '';
