@@ -17,7 +17,14 @@ import {
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineWatcher } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
-import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
+import {
+  type AddDevices,
+  type AgentLog,
+  type AgentNetwork,
+  type AgentStateStorage,
+  noNetwork,
+  type TaskFiles,
+} from './dependencies.ts';
 import { agentError } from './errors.ts';
 import { type FetchImage, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
@@ -54,6 +61,7 @@ export interface AgentOptions {
   readonly network?: AgentNetwork;
   /** Returns fields that the engine does not know, such as TLSInfo. They override the engine's node description. */
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
+  readonly addDevices?: AddDevices;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
@@ -157,6 +165,7 @@ class NodeAgent implements Agent {
       images: this.#images,
       network: network.tasks,
       describe: async (signal) => this.#description ?? this.#describe(signal),
+      addDevices: options.addDevices,
       hostPathExists: options.hostPathExists,
     });
     this.#taskManager = new TaskManager({

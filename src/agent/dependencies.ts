@@ -1,4 +1,4 @@
-import type { ContainerEndpoint, JoinedNetwork } from '../engine/index.ts';
+import type { ContainerCreate, ContainerEndpoint, JoinedNetwork, OciHooks } from '../engine/index.ts';
 import type {
   EndpointRecord,
   NetworkId,
@@ -21,11 +21,24 @@ export interface AgentLog {
   error(fields: Readonly<Record<string, unknown>>, event: string): void;
 }
 
+/** A host-mode port on one address of the node, or on all of them. */
+export interface HostPortBinding extends PortConfig {
+  readonly HostIp?: string;
+}
+
+export interface ContainerWithDevices {
+  readonly create: ContainerCreate;
+  readonly hooks?: OciHooks;
+}
+
+/** Adds the CDI devices with these names, such as `nvidia.com/gpu=0`, to a container. Throws if one is missing. */
+export type AddDevices = (create: ContainerCreate, names: readonly string[]) => ContainerWithDevices;
+
 /** A task's network sandbox and its published host ports, with their assigned port numbers. */
 export interface TaskSandbox {
   /** The path of the network namespace. Omitted if the engine creates the namespace itself. */
   readonly path?: string;
-  readonly ports: readonly PortConfig[];
+  readonly ports: readonly HostPortBinding[];
   /** The task's own IP addresses. */
   readonly addresses?: readonly string[];
   /** The address at which the task reaches its node. Omitted if the engine knows it. */
@@ -62,7 +75,7 @@ export interface TaskNetwork {
   prepare(
     taskId: TaskId,
     networks: readonly NetworkId[],
-    ports: readonly PortConfig[],
+    ports: readonly HostPortBinding[],
     signal: AbortSignal,
   ): Promise<TaskSandbox | undefined>;
   /** The endpoints that the engine must connect the container to. Empty if it joins a prepared namespace instead. */

@@ -104,6 +104,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     expected: 'a list such as "gpu=UUID1", "gpu=UUID2" or "ssd=4", with either names or a single count for each kind',
     accepts: (value) => isStringList(value) && parseGenericResources(value as readonly string[]) !== undefined,
   },
+  cdiDirectories: {
+    default: ['/etc/cdi', '/var/run/cdi'],
+    expected: 'a list of absolute paths',
+    accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' && each.startsWith('/')),
+  },
   engine: oneOf('embedded', 'embedded', 'docker'),
   dockerSocket: path('/var/run/docker.sock'),
   dockerSocketMount: oneOf('ruche', 'ruche', 'host'),

@@ -21,6 +21,8 @@ export interface NodeConfig {
    * If empty, the engine's values are used.
    */
   readonly nodeGenericResources: readonly string[];
+  /** The directories with CDI specifications, in ascending order of priority. */
+  readonly cdiDirectories: readonly string[];
   readonly engine: 'embedded' | 'docker';
   readonly dockerSocket: string;
   /** What a container gets when it mounts `/var/run/docker.sock`: Ruche's API, or the host's file at that path. */

@@ -2,6 +2,15 @@ import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const nodeError = defineErrors({
   'api-starting': { kind: 'unavailable', retryable: true, message: () => 'its daemon is still starting' },
+  'cdi-spec-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `invalid or unsupported CDI specification: ${reason}`,
+  },
+  'cdi-device-missing': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `the CDI device ${name} is no longer on this node: generate its specification again`,
+  },
   'port-forward-failed': {
     kind: 'conflict',
     message: ({ container, port, reason }: { container: string; port: number; reason: string }) =>

@@ -8,7 +8,10 @@ import { serviceState } from '../data/states.ts';
 import type { ClusterUsage, ServiceSummary } from '../data/types.ts';
 
 export const portsOf = ({ Ports }: ServiceSummary) =>
-  Ports.map((port) => `${port.PublishedPort || '*'}:${port.TargetPort}/${port.Protocol}`).join(', ');
+  Ports.flatMap(({ Addresses, PublishedPort, TargetPort, Protocol }) => {
+    const mapping = `${PublishedPort || '*'}:${TargetPort}/${Protocol}`;
+    return Addresses?.map((address) => `${address}:${mapping}`) ?? mapping;
+  }).join(', ');
 
 export function StackLink({ name }: { name: string }) {
   return (

@@ -11,6 +11,7 @@ import {
   type TaskTemplate,
 } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
+import { withContainerOptions } from './container-options.ts';
 import { nonEmpty, nonZero, optionalField } from './optional-fields.ts';
 
 type TaskSpec = TaskTemplate['Spec'];
@@ -24,7 +25,7 @@ const NETWORK_MODES: readonly string[] = ['host', 'none', 'bridge'];
  */
 export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
   const mounts = containerMounts(spec.Mounts ?? []);
-  return {
+  const config: HostConfig = {
     ...limits(task.Resources),
     ...optionalField('NetworkMode', networkMode(task)),
     ...optionalField('Ulimits', nonEmpty(spec.Ulimits)),
@@ -44,6 +45,7 @@ export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
     ...optionalField('Isolation', spec.Isolation === 'default' ? undefined : spec.Isolation),
     ...optionalField('LogConfig', logConfig(task.LogDriver ?? {})),
   };
+  return withContainerOptions(config, spec);
 }
 
 /** Options without a driver name apply to the engine's default driver. */

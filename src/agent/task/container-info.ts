@@ -6,7 +6,7 @@ import {
   type Timestamp,
   zeroTimestamp,
 } from '../../model/index.ts';
-import { publishedPorts } from '../container/host-ports.ts';
+import { reportedPorts } from '../container/host-ports.ts';
 import { type HealthInfo, toHealthInfo } from './health.ts';
 
 /** The container state that the agent needs, taken from one inspect result. */
@@ -26,7 +26,7 @@ export interface ContainerInfo extends HealthInfo {
 
 export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const { State } = inspect;
-  const ports = publishedPorts(inspect);
+  const ports = reportedPorts(inspect);
   return {
     id: inspect.Id,
     phase: phaseOf(inspect),

@@ -1,11 +1,11 @@
-import { isRetryable, messageOf, RucheError } from '../../base/index.ts';
+import { assert, isRetryable, messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   type ContainerId,
+  cdiDeviceNames,
   type Mount,
   type NetworkId,
   type NodeDescription,
-  type PortConfig,
   payloadFiles,
   TASK_ID_LABEL,
   type TaskId,
@@ -25,7 +25,7 @@ import {
   volumeSlotTimeoutMs,
 } from '../container/volume-config.ts';
 import { withDeadline } from '../deadline.ts';
-import type { TaskNetwork, TaskSandbox } from '../dependencies.ts';
+import type { AddDevices, ContainerWithDevices, HostPortBinding, TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { ImagePuller } from '../images/image-puller.ts';
 import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
@@ -48,6 +48,8 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly network: TaskNetwork;
   /** Returns the node description used to expand templates. */
   readonly describe: (signal: AbortSignal) => Promise<NodeDescription>;
+  /** Undefined if the node has no CDI devices. */
+  readonly addDevices?: AddDevices | undefined;
   /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
 }
@@ -61,7 +63,7 @@ export interface StepTarget {
   readonly isToBeRemoved: boolean;
 }
 
-type SandboxRequest = readonly [networks: readonly NetworkId[], ports: readonly PortConfig[], signal: AbortSignal];
+type SandboxRequest = readonly [networks: readonly NetworkId[], ports: readonly HostPortBinding[], signal: AbortSignal];
 
 /**
  * Runs the state machine's steps against the engine and the network. Every step finishes, times out or is canceled by
@@ -182,16 +184,22 @@ export class StepRunner {
       const mounted =
         plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
       const sandbox = await this.#prepareNetwork(target, signal);
-      const bound = withPorts(
-        withHostGateway(mounted, sandbox?.hostAddress),
-        sandbox?.ports ?? hostPorts(template.EndpointSpec),
-      );
+      const bound = withPorts(withHostGateway(mounted, sandbox?.hostAddress), sandbox?.ports ?? hostPorts(template));
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
-      const container = await this.#createInSandbox(target, plan.name, create, sandbox, signal);
+      const withDevices = this.#withDevices(target.task, create);
+      const container = await this.#createInSandbox(target, plan.name, withDevices, sandbox, signal);
       await this.#checkNewVolumes(container, newVolumes, signal);
       return container;
     });
+  }
+
+  #withDevices({ GenericResources = [] }: AssignedTask, create: ContainerCreate): ContainerWithDevices {
+    const { addDevices } = this.#options;
+    const names = cdiDeviceNames(GenericResources);
+    if (names.length === 0) return { create };
+    assert(addDevices !== undefined, 'a node that reports CDI devices can add them');
+    return addDevices(create, names);
   }
 
   /** Removes a new container and throws if a task of another stack has created one of its volumes in the meantime. */
@@ -209,7 +217,7 @@ export class StepRunner {
   async #createInSandbox(
     target: StepTarget,
     name: string,
-    create: ContainerCreate,
+    { create, hooks }: ContainerWithDevices,
     sandbox: TaskSandbox | undefined,
     signal: AbortSignal,
   ): Promise<ContainerInfo> {
@@ -220,6 +228,7 @@ export class StepRunner {
       ...(sandbox?.addresses !== undefined && { addresses: sandbox.addresses }),
       ...(sandbox?.networks !== undefined && { networks: sandbox.networks }),
       ...(endpoints.length > 0 && { endpoints }),
+      ...(hooks !== undefined && { hooks }),
     };
     const deadline = { what: `creating container ${name}`, timeoutMs: CREATE_TIMEOUT_MS, signal };
     try {
@@ -334,7 +343,7 @@ export class StepRunner {
     if (mode === 'host' || mode === 'none') return undefined;
     const deadline = { what: `preparing the network of task ${taskId}`, timeoutMs: NETWORK_TIMEOUT_MS, signal };
     // A restarted container must keep the ports that it was created with.
-    const ports = Status.PortStatus?.Ports ?? hostPorts(template?.EndpointSpec);
+    const ports = hostPorts(template, Status.PortStatus?.Ports);
     const sandbox = await withDeadline(clock, deadline, (inner) =>
       this.#trackPreparation(taskId, networksOf(task), ports, inner),
     );

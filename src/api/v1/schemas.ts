@@ -77,7 +77,13 @@ const serviceSummary = named('ServiceSummary', {
   DesiredTasks: integer(),
   CompletedTasks: integer(),
   Ports: list(
-    named('Port', { Protocol: text(), TargetPort: integer(), PublishedPort: integer(), PublishMode: text() }),
+    named('Port', {
+      Protocol: text(),
+      TargetPort: integer(),
+      PublishedPort: integer(),
+      PublishMode: text(),
+      Addresses: optional(list(text())),
+    }),
   ),
   Rollout: optional(rollout),
 });

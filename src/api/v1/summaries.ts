@@ -9,6 +9,7 @@ import {
   NO_SERVICE,
   type Node,
   nameOf,
+  publishAddressesOf,
   reservations,
   type Service,
   serviceModeKind,
@@ -67,6 +68,7 @@ export function summarizeNode(node: Node): NodeSummary {
 /** Summarizes a service. Its tasks are read only if it is global, is a job or has an unfinished rollout. */
 export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
+  const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
   return {
     Kind: 'service',
@@ -83,6 +85,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
       TargetPort: Number(port.TargetPort ?? 0),
       PublishedPort: Number(port.PublishedPort ?? 0),
       PublishMode: port.PublishMode ?? 'ingress',
+      ...(addressesOf(port).length > 0 && { Addresses: [...addressesOf(port)] }),
     })),
     ...(UpdateStatus && {
       Rollout: {

@@ -168,6 +168,7 @@ export class ActiveMember {
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
       const disk = await active.#monitors.watchDisk((references) => active.#images.isNeeded(references));
       const proxy = createIngressProxy(context, context.node.network, () => active.#agent?.checkDescription());
+      await active.#monitors.watchDevices();
       const agent = createAgent({
         ...agentOptions,
         network: withIngressProxy(context.node.network, proxy),
@@ -188,8 +189,10 @@ export class ActiveMember {
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
+            devices: active.#monitors.devices.report,
           });
         },
+        addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
         fetchImage: (reference, signal) => active.#images.fetch(reference, signal),
         onSession: () => {

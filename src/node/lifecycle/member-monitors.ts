@@ -5,6 +5,7 @@ import { diskCheck } from '../conditions/disk-check.ts';
 import { ConditionMonitor } from '../conditions/monitor.ts';
 import { PeerReport } from '../conditions/peer-report.ts';
 import type { MemberContext } from '../context.ts';
+import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
 import { UsageExchange } from '../usage/exchange.ts';
@@ -19,9 +20,10 @@ export interface MemberMonitorsOptions {
   readonly agent: () => Agent | undefined;
 }
 
-/** Watches a member's own node: its disks, its conditions, the peers that it cannot reach and its resource usage. */
+/** Watches a member's own node: its disks, devices and conditions, the peers that it cannot reach and its resource usage. */
 export class MemberMonitors {
   readonly usage: UsageExchange;
+  readonly devices: NodeDevices;
   readonly #options: MemberMonitorsOptions;
   readonly #sampler: UsageSampler;
   readonly #conditions: ConditionMonitor;
@@ -45,6 +47,7 @@ export class MemberMonitors {
       manager: () => connections.manager,
     });
     this.#conditions = new ConditionMonitor({ ...context, onChange: () => agent()?.checkDescription() });
+    this.devices = new NodeDevices({ ...context, onChange: () => agent()?.checkDescription() });
     this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
   }
 
@@ -71,6 +74,11 @@ export class MemberMonitors {
     return this.#disk;
   }
 
+  /** Call this before the agent starts. An engine that stores nothing runs no real containers, so it has no devices. */
+  async watchDevices(): Promise<void> {
+    if (this.#options.context.node.storage !== undefined) await this.devices.start();
+  }
+
   watchConditions(agent: Agent): void {
     const { node, configuration } = this.#options.context;
     const own = [configuration.stateDirectory, configuration.runDirectory];
@@ -92,6 +100,7 @@ export class MemberMonitors {
     this.#sampler.stop();
     this.#conditions.stop();
     this.#peerReport.stop();
+    this.devices.stop();
   }
 
   async stopWatchingDisk(): Promise<void> {

@@ -12,6 +12,7 @@ import {
 } from '../../model/index.ts';
 import { hostRanges, MAX_RANGES, mtuAt, privateAddressFor } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
+import type { DeviceReport } from '../devices/node-devices.ts';
 
 const NANO = 1_000_000_000;
 
@@ -26,6 +27,7 @@ export interface InternalDetails {
   readonly conditions?: readonly NodeCondition[];
   readonly unreachablePeers?: UnreachablePeers | undefined;
   readonly proxy?: ProxyReport | undefined;
+  readonly devices?: DeviceReport;
 }
 
 /** Limits the reported port conflicts. A longer list usually means that a port range was published by mistake. */
@@ -43,8 +45,11 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
   const { conditions: Conditions = [], unreachablePeers: UnreachablePeers } = details;
   const TunnelKeys = network.status.tunnelKeys();
   const ConflictingPorts = network.status.portConflicts().slice(0, MAX_REPORTED_CONFLICTS);
+  const { paths: Devices = [], resources = [], aliases: CdiAliases = [] } = details.devices ?? {};
+  const GenericResources = [...(described.Resources?.GenericResources ?? []), ...resources];
   return {
     ...described,
+    ...(resources.length > 0 && { Resources: { ...described.Resources, GenericResources } }),
     Internal: {
       Ranges: [...hostRanges(), ...(network.status.localRanges?.() ?? [])].slice(0, MAX_RANGES),
       ...(ManagerAddr !== undefined && { ManagerAddr }),
@@ -57,6 +62,8 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(Conditions.length > 0 && { Conditions }),
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),
       ...(details.proxy !== undefined && { Proxy: details.proxy }),
+      ...(Devices.length > 0 && { Devices }),
+      ...(CdiAliases.length > 0 && { CdiAliases }),
     },
   };
 }
