@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { formatBytes } from '../base/index.ts';
-import { type PortConfig, serviceModeKind } from '../model/index.ts';
+import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import {
   formatDiagnostic,
   loadProject,
@@ -91,18 +91,26 @@ function serviceRow({ spec, build, dependsOn }: StackService): string[] {
   const { Replicated, ReplicatedJob } = spec.Mode ?? {};
   const replicas = Replicated?.Replicas ?? ReplicatedJob?.TotalCompletions ?? 1;
   const ports = spec.EndpointSpec?.Ports ?? [];
+  const addressesOf = publishAddressesOf(acceptContainerLabels(spec).TaskTemplate?.ContainerSpec);
   const morePorts = ports.length > MAX_LISTED_PORTS ? ` and ${ports.length - MAX_LISTED_PORTS} more` : '';
   return [
     spec.Name ?? '',
     `${serviceModeKind(spec)}${Replicated || ReplicatedJob ? ` (${replicas})` : ''}`,
     `${spec.TaskTemplate?.ContainerSpec?.Image}${build === undefined ? '' : ' (build)'}`,
-    ports.slice(0, MAX_LISTED_PORTS).map(formatPort).join(', ') + morePorts,
+    ports
+      .slice(0, MAX_LISTED_PORTS)
+      .map((port) => formatPort(port, addressesOf(port)))
+      .join(', ') + morePorts,
     dependsOn.map(({ service, condition }) => `${service} (${condition})`).join(', '),
   ];
 }
 
-function formatPort({ PublishedPort, TargetPort, Protocol, PublishMode }: PortConfig): string {
-  return `${PublishMode === 'host' ? 'host' : '*'}:${PublishedPort ?? 'auto'}->${TargetPort}/${Protocol}`;
+function formatPort(
+  { PublishedPort, TargetPort, Protocol, PublishMode }: PortConfig,
+  addresses: readonly string[],
+): string {
+  const everywhere = PublishMode === 'host' ? 'host' : '*';
+  return `${addresses.join('+') || everywhere}:${PublishedPort ?? 'auto'}->${TargetPort}/${Protocol}`;
 }
 
 function describePayload(payload: StackPayload): string {

@@ -1,4 +1,4 @@
-import { formatDuration, parseDuration } from '../../model/index.ts';
+import { formatDuration, parseDuration, parseSize } from '../../model/index.ts';
 import { fail, quote, suggestion } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import { type Field, failType } from './fields.ts';
@@ -92,15 +92,6 @@ export const number = quantity(
   (text) => (/^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d{1,2})?$/i.test(text) ? Number(text) : undefined),
   0,
 );
-
-/** Parses a size such as `512m` or `1.5GiB` into bytes. All units are powers of 1,024, and -1 means no limit. */
-export function parseSize(text: string): number | undefined {
-  if (text === '-1') return -1;
-  const [, amount, unit = ''] = /^(\d+(?:\.\d*)?|\.\d+) ?(?:([kmgtp])(?:i?b)?|b)?$/i.exec(text) ?? [];
-  const power = unit === '' ? 0 : 'kmgtp'.indexOf(unit.toLowerCase()) + 1;
-  const bytes = Math.floor(Number(amount) * 1024 ** power);
-  return Number.isSafeInteger(bytes) ? bytes : undefined;
-}
 
 /** A number of bytes, as a decimal string. */
 export const size = quantity('a size such as 512m or 2g', (text) => parseSize(text)?.toString(), '0');

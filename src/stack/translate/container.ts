@@ -5,8 +5,8 @@ import type { ComposeService } from '../load/schema.ts';
 import { itemsOf, textOf } from '../load/tree.ts';
 import { compact, compareText, cut, unlessEmpty } from '../records.ts';
 import type { Place } from './context.ts';
+import { type ContainerOptions, translateOptions } from './options.ts';
 import { readContent } from './payloads.ts';
-import { rejectPending } from './pending.ts';
 import { templateField } from './templates.ts';
 
 type Privileges = NonNullable<ContainerSpec['Privileges']>;
@@ -24,8 +24,8 @@ export function nanoseconds(duration: string | undefined): number | undefined {
   return duration === undefined ? undefined : parseDuration(duration);
 }
 
-/** Translates the keys that describe the container, except for its image and its files. */
-export function translateContainer(service: ComposeService, place: Place): ContainerSpec {
+/** Translates the keys that describe the container, except for its image and its files. It completes `options`. */
+export function translateContainer(service: ComposeService, options: ContainerOptions, place: Place): ContainerSpec {
   const { hostname, dns, dns_search, dns_opt } = service;
   const environment = Object.entries(service.environment ?? {}).map(([name, value]) =>
     value === null ? name : `${name}=${templateField(value, place.key('environment', name))}`,
@@ -35,15 +35,17 @@ export function translateContainer(service: ComposeService, place: Place): Conta
     .map(([Name, limit]) =>
       typeof limit === 'number' ? { Name, Soft: limit, Hard: limit } : { Name, Soft: limit.soft, Hard: limit.hard },
     );
+  const Privileges = translateSecurityOptions(service.security_opt ?? [], options, place.key('security_opt'));
+  translateOptions(service, options, place);
   return compact<ContainerSpec>({
-    Labels: place.translation.labels(service.labels),
+    Labels: place.translation.labels({ ...service.labels, ...options.labels() }),
     ...translateCommand(service, place),
     Hostname: hostname && templateField(hostname, place.key('hostname')),
     Env: unlessEmpty(environment.sort()),
     Dir: service.working_dir,
     User: service.user,
     Groups: service.group_add && [...service.group_add],
-    Privileges: translateSecurityOptions(service.security_opt ?? [], place.key('security_opt')),
+    Privileges,
     Init: service.init,
     StopSignal: service.stop_signal,
     TTY: service.tty,
@@ -119,9 +121,9 @@ function translateCapabilities({ cap_add = [], cap_drop = [] }: ComposeService):
   });
 }
 
-function translateSecurityOptions(options: readonly string[], list: Place): Privileges {
+function translateSecurityOptions(written: readonly string[], options: ContainerOptions, list: Place): Privileges {
   let privileges: Privileges = {};
-  for (const [index, option] of options.entries()) {
+  for (const [index, option] of written.entries()) {
     const place = list.key(index);
     const [name, value] = cut(option, option.includes('=') ? '=' : ':');
     const [labelName, labelValue] = cut(value ?? '', ':');
@@ -135,8 +137,10 @@ function translateSecurityOptions(options: readonly string[], list: Place): Priv
     else if (name === 'apparmor' && value === 'docker-default') added = { AppArmor: { Mode: 'default' } };
     else if (name === 'label' && value === 'disable') added = withLabel({ Disable: true });
     else if (name === 'label' && labelField && labelValue) added = withLabel({ [labelField]: labelValue });
-    else if (['apparmor', 'label', 'systempaths', 'writable-cgroups'].includes(name))
-      rejectPending(place, 'security-opt');
+    else if (name === 'apparmor' || name === 'systempaths')
+      options.add('ruche.container.security-opt', `${name}=${value ?? ''}`, place);
+    else if (name === 'label') place.reject('unsupported', 'a label must be disable, or set user, role, type or level');
+    else if (name === 'writable-cgroups') place.reject('unsupported', 'services have no such option; use privileged');
     else place.reject('invalid', `unknown security option ${quote(option)}`);
     privileges = { ...privileges, ...added };
   }

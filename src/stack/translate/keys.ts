@@ -1,6 +1,5 @@
 import type { ComposeService } from '../load/schema.ts';
 import type { Place } from './context.ts';
-import { type PendingFeature, rejectPending } from './pending.ts';
 
 type Handling<T> =
   /** Another file of this folder handles the key. */
@@ -8,21 +7,12 @@ type Handling<T> =
   | { readonly note: string }
   | { readonly warning: string }
   | { readonly error: string }
-  | { readonly pending: PendingFeature }
   | ((value: T) => Handling<T>);
 
 const windowsOnly = { note: 'This key has no effect, because it applies only to Windows.' };
 const isDefault = { note: 'This is how tasks run by default.' };
 const noRealTime = { error: 'services cannot reserve real-time CPU; limit the CPU time with cpus' };
 const noHooks = { error: 'services have no lifecycle hooks; run the command in the entrypoint, or in a job' };
-const sharedNamespace = {
-  error: 'tasks cannot share a namespace, because they start and move on their own; run both programs in one container',
-};
-
-const namespaceMode = (feature: PendingFeature) => (mode: string) => {
-  if (/^(service|container):/.test(mode)) return sharedNamespace;
-  return mode === 'private' ? isDefault : { pending: feature };
-};
 
 /** What happens to each key of a service. The type makes a key that is added to the schema an error until it is here. */
 const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNullable<ComposeService[K]>> } = {
@@ -48,13 +38,13 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   cpu_rt_runtime: noRealTime,
   cpu_shares: { warning: 'Services have no CPU weights, so this has no effect. Use deploy.resources.' },
   cpus: 'translated',
-  cpuset: { pending: 'cpuset' },
+  cpuset: 'translated',
   credential_spec: { error: 'credential specs exist only on Windows; use a secret' },
   depends_on: 'translated',
   deploy: 'translated',
   develop: { note: 'This key has no effect, because only "docker compose watch" uses it.' },
-  device_cgroup_rules: { pending: 'device-cgroup-rules' },
-  devices: { pending: 'devices' },
+  device_cgroup_rules: 'translated',
+  devices: 'translated',
   dns: 'translated',
   dns_opt: 'translated',
   dns_search: 'translated',
@@ -68,13 +58,13 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
       ? { error: 'a stack cannot add an alias to something outside of it; share an external network, and use its name' }
       : { warning: 'This key has no effect. To reach a service of another stack, share an external network with it.' },
   extra_hosts: 'translated',
-  gpus: { pending: 'gpus' },
+  gpus: 'translated',
   group_add: 'translated',
   healthcheck: 'translated',
   hostname: 'translated',
   image: 'translated',
   init: 'translated',
-  ipc: namespaceMode('ipc'),
+  ipc: 'translated',
   isolation: (mode) => (mode === 'default' ? isDefault : { error: 'this applies only to Windows; remove the key' }),
   label_file: 'translated',
   labels: 'translated',
@@ -83,21 +73,21 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   mac_address: { error: "a task's MAC address follows from its IP address; remove the key" },
   mem_limit: 'translated',
   mem_reservation: 'translated',
-  mem_swappiness: { pending: 'swap' },
-  memswap_limit: { pending: 'swap' },
+  mem_swappiness: 'translated',
+  memswap_limit: 'translated',
   models: { error: 'models need Docker Model Runner; run the model server as a service' },
   network_mode: 'translated',
   networks: 'translated',
   oom_kill_disable: { warning: 'This key has no effect on services. To make a kill less likely, use oom_score_adj.' },
   oom_score_adj: 'translated',
-  pid: namespaceMode('pid'),
+  pid: 'translated',
   pids_limit: 'translated',
   platform: 'translated',
   ports: 'translated',
   post_start: noHooks,
   pre_start: { error: 'services have no init containers; make this a service, and wait for it with depends_on' },
   pre_stop: noHooks,
-  privileged: { pending: 'privileged' },
+  privileged: 'translated',
   profiles: 'translated',
   provider: { error: 'providers are plugins of Docker Compose; create the resource yourself, and pass its address' },
   pull_policy: 'translated',
@@ -105,13 +95,13 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   read_only: 'translated',
   restart: 'translated',
   runtime(name) {
-    if (name === 'nvidia') return { pending: 'gpus' };
+    if (name === 'nvidia') return 'translated';
     return name === 'runc' ? isDefault : { error: "services use the node's default runtime; remove the key" };
   },
   scale: 'translated',
   secrets: 'translated',
   security_opt: 'translated',
-  shm_size: { pending: 'shm-size' },
+  shm_size: 'translated',
   stdin_open: 'translated',
   stop_grace_period: 'translated',
   stop_signal: 'translated',
@@ -135,12 +125,10 @@ export function reportUntranslatedKeys(service: ComposeService, place: Place): v
   for (const [key, rule] of Object.entries(serviceHandling)) {
     const value = service[key as keyof ComposeService];
     const at = place.key(key);
-    // The model leaves out these two, although `mem_swappiness: 0` has a meaning.
-    const isHidden = (key === 'pull_refresh_after' || key === 'mem_swappiness') && at.written !== undefined;
+    // The model leaves out this key.
+    const isHidden = key === 'pull_refresh_after' && at.written !== undefined;
     if (value !== undefined || isHidden) report(rule as Handling<unknown>, value, at);
   }
-  const { reservations } = service.deploy?.resources ?? {};
-  if (reservations?.devices) rejectPending(place.key('deploy', 'resources', 'reservations', 'devices'), 'gpus');
 }
 
 function report(handling: Handling<unknown>, value: unknown, place: Place): void {
@@ -148,6 +136,5 @@ function report(handling: Handling<unknown>, value: unknown, place: Place): void
   if (typeof handling === 'function') report(handling(value), value, place);
   else if ('note' in handling) place.note(handling.note);
   else if ('warning' in handling) place.warn(handling.warning);
-  else if ('error' in handling) place.reject('unsupported', handling.error);
-  else rejectPending(place, handling.pending);
+  else place.reject('unsupported', handling.error);
 }

@@ -1,6 +1,5 @@
-import { localVolumeMounts, type Mount } from '../../model/index.ts';
+import { localVolumeMounts, type Mount, parseSize } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
-import { parseSize } from '../load/scalars.ts';
 import type { ComposeMount, ComposeService } from '../load/schema.ts';
 import { textOf } from '../load/tree.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';

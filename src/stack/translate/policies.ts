@@ -83,6 +83,7 @@ interface RolloutFacts {
   readonly mounts: readonly Mount[];
   readonly ports: readonly PortConfig[];
   readonly usesHostNetwork: boolean;
+  readonly usesDevices: boolean;
 }
 
 export function translateRollouts(service: ComposeService, facts: RolloutFacts, place: Place): ServiceSpec {
@@ -108,15 +109,17 @@ function translateRollout(rollout: ComposeRollout): UpdateConfig {
   });
 }
 
-/** An update starts the new task first, unless two tasks would compete for the same files or the same port. */
-function defaultUpdate({ mounts, ports, usesHostNetwork }: RolloutFacts, place: Place): UpdateConfig | undefined {
+/** An update starts the new task first, unless two tasks would compete for the same files, port or device. */
+function defaultUpdate(facts: RolloutFacts, place: Place): UpdateConfig | undefined {
+  const { mounts, ports, usesHostNetwork, usesDevices } = facts;
   const writable = mounts.find(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);
-  if (writable === undefined && !hasHostPort && !usesHostNetwork) {
+  if (writable === undefined && !hasHostPort && !usesHostNetwork && !usesDevices) {
     place.note('An update starts the new task before it stops the old one.');
     return { Parallelism: 1, Order: 'start-first' };
   }
-  const reason = writable === undefined ? 'uses a port of its node' : `can write to ${writable.Target}`;
+  const shared = usesDevices ? 'device' : 'port';
+  const reason = writable === undefined ? `uses a ${shared} of its node` : `can write to ${writable.Target}`;
   place.note(`An update stops the old task first, because the service ${reason}.`);
   return undefined;
 }

@@ -1,15 +1,15 @@
-import { type PortConfig, parseAddress } from '../../model/index.ts';
+import { formatAddress, isLoopbackAddress, type PortConfig, parseAddress } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { parsePortRange } from '../load/short-forms.ts';
 import { compact, compareText } from '../records.ts';
 import type { Place } from './context.ts';
-import { rejectPending } from './pending.ts';
+import type { ContainerOptions } from './options.ts';
 
 type ComposePort = NonNullable<ComposeService['ports']>[number];
 
 /** Translates the key `ports`, in the order of `docker stack deploy`. */
-export function translatePorts(service: ComposeService, list: Place): PortConfig[] {
+export function translatePorts(service: ComposeService, options: ContainerOptions, list: Place): PortConfig[] {
   if (service.ports === undefined) return [];
   if (service.network_mode === 'host') {
     list.warn("The service uses the node's network, so it listens there directly, and these ports have no effect.");
@@ -17,8 +17,8 @@ export function translatePorts(service: ComposeService, list: Place): PortConfig
   }
   // A file may publish a port once for IPv4 and once for IPv6. One port of a service covers both.
   const ports = new Map<string, PortConfig>();
-  for (const [index, port] of service.ports.entries()) {
-    for (const config of translatePort(port, list.key(index)))
+  for (const { port, place } of translateAddresses(service.ports, options, list)) {
+    for (const config of translatePort(port, place))
       ports.set(`${config.PublishedPort} ${config.TargetPort} ${config.Protocol} ${config.PublishMode}`, config);
   }
   const unnumbered = service.ports.findIndex(({ published = '0' }) => published === '0');
@@ -32,15 +32,83 @@ export function translatePorts(service: ComposeService, list: Place): PortConfig
   );
 }
 
+interface PlacedPort {
+  readonly port: ComposePort;
+  readonly place: Place;
+}
+
+/** Consecutive published ports on one address. Port 0 stands for the ports without a number. */
+interface AddressRange {
+  readonly address: string;
+  readonly protocol: string;
+  readonly first: number;
+  last: number;
+  readonly place: Place;
+}
+
+/**
+ * Turns each port on one address into a host-mode port, and adds its address to `options`. Returns the ports to publish.
+ * No port is ever published more widely than the file says.
+ */
+function translateAddresses(written: readonly ComposePort[], options: ContainerOptions, list: Place): PlacedPort[] {
+  const targetOf = ({ published, target, protocol }: ComposePort) => `${published} ${target} ${protocol}`;
+  const isIpv6 = (port: ComposePort) => singleAddress(port)?.includes(':') === true;
+  const onIpv4 = new Set(written.filter((port) => !isIpv6(port)).map(targetOf));
+  const ranges: AddressRange[] = [];
+  const placed = written.flatMap((port, index): PlacedPort[] => {
+    const [address, place] = [singleAddress(port), list.key(index)];
+    if (address === undefined) return [{ port, place }];
+    if (isIpv6(port)) {
+      if (onIpv4.has(targetOf(port)))
+        place.warn('Tasks cannot publish a port on one IPv6 address, so this is left out.');
+      else place.reject('unsupported', 'tasks cannot publish a port on one IPv6 address; use an IPv4 address');
+      return [];
+    }
+    const { first, count } = parsePortRange(port.published ?? '0') ?? { first: 0, count: 1 };
+    const protocol = port.protocol.toLowerCase();
+    const previous = ranges.at(-1);
+    const continuesRange =
+      previous?.address === address && previous.protocol === protocol && previous.last + 1 === first;
+    if (continuesRange && previous.first !== 0) previous.last += count;
+    else ranges.push({ address, protocol, first, last: first + count - 1, place });
+    return [{ port: { ...port, mode: port.mode === 'ingress' ? 'host' : port.mode }, place }];
+  });
+  for (const { address, protocol, first, last, place } of ranges) {
+    // One entry covers all ports without a number, so they must agree on the address.
+    const differs = ({ port }: PlacedPort) =>
+      (port.published ?? '0') === '0' && port.protocol.toLowerCase() === protocol && singleAddress(port) !== address;
+    if (first === 0 && placed.some(differs)) {
+      place.reject(
+        'unsupported',
+        'ports without a published number must all have the same address; give this one a number',
+      );
+      continue;
+    }
+    const numbers = first === last ? first : `${first}-${last}`;
+    options.add('ruche.container.publish-addresses', `${address}:${numbers}/${protocol}`, place);
+    place.note(
+      isLoopbackAddress(address)
+        ? "This is a host-mode port that only the task's node can reach."
+        : `This is a host-mode port, and the task runs only on a node with the address ${address}.`,
+    );
+  }
+  return placed;
+}
+
+/** Returns `undefined` if the port is published on all addresses. The loader has checked the address. */
+function singleAddress({ host_ip }: ComposePort): string | undefined {
+  const address = host_ip === undefined ? undefined : parseAddress(host_ip);
+  return address === undefined || address.value === 0n ? undefined : formatAddress(address);
+}
+
 function translatePort(port: ComposePort, place: Place): PortConfig[] {
-  const { host_ip, published = '0' } = port;
+  const { published = '0' } = port;
   const Protocol = (['tcp', 'udp', 'sctp'] as const).find((name) => name === port.protocol.toLowerCase());
   const PublishMode = (['ingress', 'host'] as const).find((name) => name === port.mode);
   const range = parsePortRange(published);
   if (Protocol === undefined) place.key('protocol').reject('invalid', 'use tcp, udp or sctp');
   if (PublishMode === undefined) place.key('mode').reject('invalid', 'use ingress or host');
   if (range === undefined) place.key('published').reject('invalid', `${quote(published)} is not a port or a range`);
-  if (host_ip !== undefined && parseAddress(host_ip)?.value !== 0n) rejectPending(place, 'host-address');
   if (port.app_protocol !== undefined) place.key('app_protocol').note('This key is only documentation.');
   if (range === undefined) return [];
   if (range.count > 1) place.warn(`All ${range.count} ports of the range lead to port ${port.target}.`);

@@ -7,6 +7,7 @@ import type { Place } from './context.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
 import { type LinkAliases, translateAttachments } from './networks.ts';
+import { ContainerOptions } from './options.ts';
 import { type Payloads, payloadReferences } from './payloads.ts';
 import {
   translateMode,
@@ -58,12 +59,13 @@ export function translateService(
   const { mounts, files } = translateMounts(service, payloads, place);
   const Mounts = mounts.map(({ mount }) => mount);
   const Networks = translateAttachments(key, service, linkAliases, place);
-  const ports = translatePorts(service, place.key('ports'));
+  const options = new ContainerOptions(service.labels);
+  const ports = translatePorts(service, options, place.key('ports'));
   const Mode = translateMode(service, awaited.has(key), place);
   const TaskTemplate = compact<TaskSpec>({
     ContainerSpec: {
       Image: withDefaultTag(image),
-      ...translateContainer(service, place),
+      ...translateContainer(service, options, place),
       ...(Mounts.length > 0 && { Mounts }),
       ...payloadReferences([...payloads.usedBy(service, place), ...files]),
     },
@@ -79,6 +81,7 @@ export function translateService(
     mounts: Mounts,
     ports,
     usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
+    usesDevices: options.has('ruche.container.devices') || options.has('ruche.container.gpus'),
   };
   const spec: ServiceSpec = {
     Name: `${stackName}_${key}`,

@@ -203,14 +203,14 @@ configs: {c: {content: "$KEY!"}}`,
 
 describe('problems', () => {
   test('never publishes a port more widely than the file says', () => {
-    expect(problems(serviceCase('ports: ["127.0.0.1:80-90:80-90"]'))).toMatchObject([{ cause: 'not-supported-yet' }]);
+    expect(problems(serviceCase('ports: ["[::1]:80-90:80-90"]'))[0]).toMatchObject({ cause: 'unsupported' });
     expect(specOf('ports: ["0.0.0.0:80:80", "[::]:80:80"]').EndpointSpec?.Ports).toHaveLength(1);
   });
 
   test('reports all problems, each at its key', () => {
-    const found = problems(serviceCase('privileged: true\nvolumes_from: [other]\ncap_add: [FLY]'));
+    const found = problems(serviceCase('uts: host\nvolumes_from: [other]\ncap_add: [FLY]'));
     expect(found.map(({ cause, line, key }) => `${line} ${key} ${cause}`)).toEqual([
-      '4 services.app.privileged not-supported-yet',
+      '4 services.app.uts unsupported',
       '5 services.app.volumes_from unsupported',
       '6 services.app.cap_add invalid',
     ]);
