@@ -28,7 +28,6 @@ export async function importPostgres(socket: string, name: string): Promise<void
     const changes = [
       `ENV PATH=/bin:${BIN} PGDATA=/data/pg PGHOST=/tmp`,
       'USER postgres',
-      'STOPSIGNAL SIGINT',
       'CMD ["/bin/entrypoint"]',
     ].flatMap((change) => ['--change', change]);
     await succeed('docker', ['-H', `unix://${socket}`, 'import', ...changes, join(directory, 'root.tar'), name], {

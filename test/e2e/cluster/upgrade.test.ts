@@ -15,15 +15,14 @@ import { Traffic, waitForConvergence } from '../../support/traffic/traffic.ts';
 
 const REPLICAS = 4;
 const SERVICE_LABEL = 'ruche.test.policy';
-const CONTAINER_LABEL = 'ruche.test.option';
+const CONTAINER_LABEL = 'ruche.container.privileged';
 
-/** The new features of this test. Two entries in the registry are all that the new version gets. */
+/** A new service label. An entry in the registry is all that the new version gets for it. */
 const newLabels: SourceChange = {
   file: /\/labels\/registry\.ts$/,
   from: 'export const labelRegistry = {',
   to: `export const labelRegistry = {
-    '${SERVICE_LABEL}': { scope: 'service', type: booleanType, level: 2, privilege: 'none' },
-    '${CONTAINER_LABEL}': { scope: 'container', type: booleanType, level: 2, privilege: 'security-options' },`,
+    '${SERVICE_LABEL}': { scope: 'service', type: booleanType, level: 2, privilege: 'none' },`,
 };
 
 interface Release {
@@ -154,6 +153,15 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     const servedTasks = (await dockerOk('node1', 'service ps -q --no-trunc served client')).split('\n');
     expect(servedTasks).toHaveLength(REPLICAS + 1);
     for (const tasks of [initialTasks, finalTasks]) expect(tasks).toEqual(expect.arrayContaining(servedTasks));
+
+    // The label that Ruche 0.2 stored has no effect even on a task that the new version starts.
+    await dockerOk('node1', 'service update -q --force --update-monitor 1s --stop-grace-period 0s old');
+    const isPrivileged = async (service: string) => {
+      const task = await dockerOk('node1', `service ps -q --no-trunc --filter desired-state=running ${service}`);
+      const container = await dockerOk('node1', `inspect -f {{.Status.ContainerStatus.ContainerID}} ${task}`);
+      return dockerOk('node1', `container inspect -f {{.HostConfig.Privileged}} ${container}`);
+    };
+    expect([await isPrivileged('old'), await isPrivileged('new')]).toEqual(['false', 'true']);
     const calls = await stopTraffic();
     for (const { all, failures } of [calls.keepAlive, calls.new, calls.lookups]) {
       expect(failures).toEqual([]);

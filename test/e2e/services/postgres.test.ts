@@ -70,7 +70,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     await docker(...words('swarm update --dispatcher-heartbeat 2s'));
     await createSecret('password-1');
     await docker(
-      ...words('service create --detach --no-resolve-image --name db --constraint node.role==worker'),
+      ...words('service create --detach --no-resolve-image --name db --stop-signal INT --constraint node.role==worker'),
       ...words('--mount type=volume,source=pgdata,target=/data --secret source=password-1,target=password'),
       ...words('--health-cmd pg_isready --health-interval 1s --health-start-period 2m --restart-delay 1s postgres:15'),
     );
