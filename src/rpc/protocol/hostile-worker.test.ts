@@ -20,6 +20,7 @@ interface Schema {
 
 /** Each field gets the first of these values that its schema accepts. */
 const VALID_VALUES = [
+  '/dev/fuse',
   'abcd',
   '192.0.2.1',
   '192.0.2.1:2377',
