@@ -20,7 +20,6 @@ interface Schema {
 
 /** Each field gets the first of these values that its schema accepts. */
 const VALID_VALUES = [
-  '/dev/fuse',
   'abcd',
   '192.0.2.1',
   '192.0.2.1:2377',
@@ -32,6 +31,7 @@ const VALID_VALUES = [
   1,
   true,
   new Uint8Array(1),
+  '/dev/fuse',
 ];
 
 const ATTACKS = [
