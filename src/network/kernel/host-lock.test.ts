@@ -87,11 +87,14 @@ test.each([
   for (const name of ['all', 'default', 'lo', 'eth0', 'ruche.demo'])
     await mkdir(join(directory, 'ipv6', name), { recursive: true });
   const sysctl = join(directory, 'ipv6/all/forwarding');
+  const acceptRa = join(directory, 'ipv6/eth0/accept_ra');
   await writeFile(sysctl, before);
+  await writeFile(acceptRa, '1');
   const lock = createLock();
   await lock.acquire();
   await lock.recordIpv6Forwarding();
   await writeFile(sysctl, '1');
+  if (links.length > 0) await writeFile(acceptRa, '2');
   lock.release();
   const next = createLock();
   await next.acquire();
@@ -100,4 +103,5 @@ test.each([
   await next.restoreForwarding();
   next.release();
   expect([await readFile(sysctl, 'latin1'), next.ownsForwarding]).toEqual([before, false]);
+  expect(await readFile(acceptRa, 'latin1')).toBe('1');
 });

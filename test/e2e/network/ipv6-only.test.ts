@@ -1,5 +1,5 @@
 // A cluster of hosts that have no IPv4 address. The tests build on each other.
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { cliOf, fetchOn, SERVE_HTTP, shellOn } from '../../support/local-networks.ts';
@@ -57,8 +57,9 @@ test('ruche network doctor checks the other node and the path MTU', async () => 
   const doctor = () => shellOn(namespace(0), `${process.execPath} dist/ruche.mjs network doctor || :`);
   await expect.poll(doctor).toContain('reachable directly and over the overlay network');
   await shellOn(namespace(0), 'ip link set eth0 mtu 1490');
-  expect(await doctor()).toContain('packets of 1500 bytes are dropped');
-  await shellOn(namespace(0), 'ip link set eth0 mtu 1500');
+  onTestFinished(async () => void (await shellOn(namespace(0), 'ip link set eth0 mtu 1500')));
+  // The doctor waits only a second for each reply.
+  await expect.poll(doctor).toContain('packets of 1500 bytes are dropped');
 });
 
 test('a node that joined without an advertise address can be promoted', async () => {
