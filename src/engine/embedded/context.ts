@@ -15,6 +15,7 @@ import type { LogShipping } from './logs/shipping/log-shipping.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
 import type { Runc } from './runtime/runc.ts';
+import type { StartProbe } from './runtime/start-probe.ts';
 import type { AccountFiles } from './spec/user.ts';
 import type { Volumes } from './volumes/volumes.ts';
 
@@ -48,6 +49,7 @@ export interface EngineContext {
   readonly logDefaults: LogDefaults | undefined;
   readonly logShipping: LogShipping;
   readonly startLimiter: Semaphore;
+  readonly startProbe: StartProbe;
   /** See `EmbeddedEngineOptions`. */
   readonly secretsDirectory?: string | undefined;
   readonly autoRemover: AutoRemover;

@@ -18,6 +18,7 @@ import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';
 import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
 import { Runc } from './runtime/runc.ts';
+import { StartProbe } from './runtime/start-probe.ts';
 import { Volumes } from './volumes/volumes.ts';
 
 /**
@@ -107,6 +108,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     logDefaults,
     logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log: options.log }),
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
+    startProbe: new StartProbe(join(stateDirectory, 'start-probe')),
     autoRemover: new AutoRemover(),
     restarter: new Restarter(),
     accounts: new Map(),

@@ -84,7 +84,10 @@ export interface EmbeddedEngine extends LocalEngine {
     timeoutMs: number,
     options?: { readonly input?: string; readonly maxOutputBytes?: number },
   ): Promise<ProgramResult>;
-  /** Rejects if runc or conmon cannot be run, or does not exit within the timeout. */
+  /**
+   * Rejects if runc or conmon cannot be run, or does not exit within the timeout. After a failed start, it also rejects if
+   * they cannot create an empty container, which may take longer. Calls must not overlap.
+   */
   checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
   openBuilder(images: Images, directory: string): Promise<Builder>;
@@ -394,6 +397,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
       const { code, stderr } = await launcher.run(tool, ['--version'], timeoutMs);
       if (code !== 0) throw osError('engine-tool-failed', { tool, reason: stderr.trim() || `exit code ${code}` });
     }
+    await this.#context.startProbe.check(this.#context);
   }
 
   async openBuilder(images: Images, directory: string): Promise<Builder> {

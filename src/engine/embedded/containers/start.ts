@@ -191,6 +191,7 @@ async function rollBackStart(
   container.logRotator?.stop();
   container.logRotator = undefined;
   container.hasFailedToStart = true;
+  context.startProbe.recordFailure();
   try {
     await cleanUpRun(context, container, true);
     // The agent retries a task's start after other errors, so they must not look like the container's result.
@@ -232,6 +233,7 @@ async function startLocked(
     const { linked } = await network;
     const phase = await run(context, container, bootId, linked);
     container.hasFailedToStart = false;
+    context.startProbe.recordSuccess();
     container.wasKilled = false;
     await container.transition(phase, () => context.events.emit(container.record, 'start'));
   } catch (cause) {

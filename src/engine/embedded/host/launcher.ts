@@ -92,9 +92,13 @@ export class Launcher {
     return this.#call(file, timeoutMs, { kind: 'run', file, args, options: { timeoutMs, ...options } });
   }
 
-  /** Starts a long-running program and returns its status line, or `''` if it exits without one. Rejects like `run`. */
-  async supervise(program: SupervisedProgram, timeoutMs: number): Promise<string> {
-    return (await this.#call(program.file, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
+  /**
+   * Starts a long-running program and returns its status line, or `''` if it exits without one. Rejects like `run`.
+   *
+   * @param what Names the operation in errors.
+   */
+  async supervise(program: SupervisedProgram, timeoutMs: number, what = program.file): Promise<string> {
+    return (await this.#call(what, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }
 
   /** Runs a health check command in a container. Rejects with a retryable `RucheError` if the launcher fails. */

@@ -122,7 +122,7 @@ export async function startMonitor(options: MonitorOptions, launcher: Launcher):
     env: { _OCI_SYNCPIPE: '3' },
     errorPath,
   };
-  const line = await launcher.supervise(monitor, CREATE_TIMEOUT_MS);
+  const line = await launcher.supervise(monitor, CREATE_TIMEOUT_MS, 'creating the container and its mounts');
   const outcome = line === '' ? undefined : parseSync(line);
   if (outcome?.kind === 'pid') {
     const monitorPid = Number(await readFile(join(options.bundle, 'conmon.pid'), 'utf8'));
