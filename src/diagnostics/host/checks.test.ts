@@ -1,7 +1,15 @@
 import { expect, test } from 'vitest';
 import { parseConfiguration } from '../../daemon/configuration.ts';
 import { formatFindings } from '../findings.ts';
-import { checkHost, engineRestartFinding, groupFinding, programFinding, programs, runCheck } from './checks.ts';
+import {
+  checkHost,
+  checkProgram,
+  engineRestartFinding,
+  groupFinding,
+  programFinding,
+  programs,
+  runCheck,
+} from './checks.ts';
 
 const configuration = parseConfiguration('{}', 'test');
 
@@ -25,6 +33,16 @@ test('reports a missing nft as a note that lists the consequences', () => {
     state: 'note',
     detail: expect.stringMatching(/overlay networks are unavailable.*client addresses.*outside this node/),
     fix: 'apt-get install nftables',
+  });
+});
+
+test.each(['runc', 'conmon', 'ip', 'nft'])('reports an installed %s that does not work', async (name) => {
+  const program = programs.find((candidate) => candidate.name === name) ?? expect.unreachable();
+  expect(await checkProgram(program, '/usr/bin/it', async () => 'version 1')).toMatchObject({ state: 'ok' });
+  expect(await checkProgram(program, '/usr/bin/it', () => Promise.reject(new Error('it timed out')))).toMatchObject({
+    state: 'missing',
+    detail: 'it timed out',
+    fix: expect.stringContaining(`--reinstall ${program.packageName}`),
   });
 });
 

@@ -3,6 +3,7 @@ import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
 import type { Finding } from '../findings.ts';
+import { type Run, runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
 import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
 
@@ -23,6 +24,8 @@ interface Program {
   readonly purpose: string;
   /** True if the daemon can run without it. */
   readonly isOptional?: boolean;
+  /** Set for the programs whose failure gives the node a condition. The check runs them with this option. */
+  readonly versionOption?: string;
 }
 
 /** The check warns below this much free space, because images and logs will soon fill the disk. */
@@ -35,8 +38,20 @@ const binaryPaths = (name: string) =>
 
 /** The programs and files that the embedded engine and the data plane need. */
 export const programs: readonly Program[] = [
-  { name: 'runc', files: binaryPaths('runc'), packageName: 'runc', purpose: 'required to run containers' },
-  { name: 'conmon', files: binaryPaths('conmon'), packageName: 'conmon', purpose: 'required to monitor containers' },
+  {
+    name: 'runc',
+    files: binaryPaths('runc'),
+    packageName: 'runc',
+    purpose: 'required to run containers',
+    versionOption: '--version',
+  },
+  {
+    name: 'conmon',
+    files: binaryPaths('conmon'),
+    packageName: 'conmon',
+    purpose: 'required to monitor containers',
+    versionOption: '--version',
+  },
   {
     name: 'seccomp profile',
     files: ['/usr/share/containers/seccomp.json'],
@@ -60,6 +75,7 @@ export const programs: readonly Program[] = [
     files: [...binaryPaths('ip'), '/sbin/ip'],
     packageName: 'iproute2',
     purpose: 'required to create network namespaces',
+    versionOption: '-V',
   },
   {
     name: 'nft',
@@ -67,6 +83,7 @@ export const programs: readonly Program[] = [
     packageName: 'nftables',
     purpose:
       'without it, overlay networks are unavailable, published ports do not preserve client addresses, and tasks cannot reach anything outside this node',
+    versionOption: '--version',
     isOptional: true,
   },
   {
@@ -106,8 +123,20 @@ const root: Check = async ({ engine }) => {
 
 const program =
   (required: Program): Check =>
-  async () =>
-    programFinding(required, firstExisting(required.files));
+  () =>
+    checkProgram(required, firstExisting(required.files), runOnHost);
+
+/** Like `programFinding`, but it also reports a program that is installed and fails or hangs. */
+export async function checkProgram(required: Program, found: string | undefined, run: Run): Promise<Finding> {
+  const { name, packageName, versionOption } = required;
+  try {
+    if (found !== undefined && versionOption !== undefined) await run([found, versionOption]);
+  } catch (error) {
+    const fix = `check the kernel log, and reinstall the program: apt-get install --reinstall ${packageName}`;
+    return { name, state: 'missing', detail: messageOf(error), fix };
+  }
+  return programFinding(required, found);
+}
 
 /** Returns the finding for a program. `found` is its path, or `undefined` if it is not installed. */
 export function programFinding(

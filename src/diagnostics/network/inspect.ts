@@ -4,7 +4,11 @@ import { execOutput } from '../../os/index.ts';
 /** Runs a program in this process's network namespace and returns its output. Rejects if the program fails. */
 export type Run = (command: readonly string[], input?: string) => Promise<string>;
 
-export const runOnHost: Run = ([program = '', ...args], input) => execOutput(program, args, { input });
+/** The commands take milliseconds. The doctor must finish on a node where one of them hangs. */
+const COMMAND_TIMEOUT_MS = 10_000;
+
+export const runOnHost: Run = ([program = '', ...args], input) =>
+  execOutput(program, args, { input, timeoutMs: COMMAND_TIMEOUT_MS, processGroup: true });
 
 /** The state of one network on this node, as read from the kernel. */
 export interface ObservedNetwork {
