@@ -23,14 +23,16 @@ test('reports an error and the last known state when there is no leader', async 
   expect(await swarmInfo('b')).toMatchObject({ Swarm: { ControlAvailable: true, Error: '' } });
 });
 
-test('warns for as long as eviction is paused', () => {
+test('warns for as long as eviction is paused and a node has not returned', () => {
+  const [ready, down] = [{ Status: { State: 'ready' } }, { Status: { State: 'down' } }] as const;
   const cluster = clusterObject();
   const Internal = { ...cluster.Internal, EvictionPause: { Since: 1_000, Until: 31_000, Lost: 4, Total: 9 } };
-  expect(evictionPauseWarnings({ ...cluster, Internal }, 2_500)).toEqual([
+  expect(evictionPauseWarnings({ ...cluster, Internal }, [ready, down], 2_500)).toEqual([
     'WARNING: 4 of 9 nodes went down at the same time. Their tasks will be replaced in 29 s unless the nodes recover.',
   ]);
-  expect(evictionPauseWarnings({ ...cluster, Internal }, 31_000)).toEqual([]);
-  expect(evictionPauseWarnings(cluster, 2_500)).toEqual([]);
+  expect(evictionPauseWarnings({ ...cluster, Internal }, [down], 31_000)).toEqual([]);
+  expect(evictionPauseWarnings({ ...cluster, Internal }, [ready], 2_500)).toEqual([]);
+  expect(evictionPauseWarnings(cluster, [down], 2_500)).toEqual([]);
 });
 
 test.each([

@@ -1,6 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import { addressWarning } from '../../control/index.ts';
-import type { Cluster } from '../../model/index.ts';
+import type { Cluster, Node } from '../../model/index.ts';
 import { present } from '../../model/index.ts';
 import { storeError, type View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -35,7 +35,10 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const swarmWarnings =
     manager === undefined
       ? []
-      : [...evictionPauseWarnings(manager.view().cluster(), manager.storeNow()), ...addressWarnings(manager.view())];
+      : [
+          ...evictionPauseWarnings(manager.view().cluster(), manager.view().list('node'), manager.storeNow()),
+          ...addressWarnings(manager.view()),
+        ];
   const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagersWarning] : []), ...swarmWarnings];
   return json({
     ...engine,
@@ -98,9 +101,15 @@ function activeInfo(
 }
 
 /** Returns a warning while eviction is paused, to explain why tasks on down nodes are not being replaced. */
-export function evictionPauseWarnings(cluster: Cluster | undefined, now: Instant): readonly string[] {
+export function evictionPauseWarnings(
+  cluster: Cluster | undefined,
+  nodes: Iterable<Pick<Node, 'Status'>>,
+  now: Instant,
+): readonly string[] {
   const pause = cluster?.Internal.EvictionPause;
   if (pause === undefined || now >= pause.Until) return [];
+  // The pause lasts for its whole time, even if the nodes have returned.
+  if ([...nodes].every(({ Status }) => Status.State === 'ready')) return [];
   const seconds = Math.ceil((pause.Until - now) / 1_000);
   return [
     `WARNING: ${pause.Lost} of ${pause.Total} nodes went down at the same time. Their tasks will be replaced in ${seconds} s unless the nodes recover.`,

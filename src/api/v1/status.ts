@@ -176,7 +176,7 @@ function unconverged(
 
 function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {
   const cluster = view.cluster();
-  const messages = evictionPauseWarnings(cluster, now).map((text) => text.replace('WARNING: ', ''));
+  const messages = evictionPauseWarnings(cluster, view.list('node'), now).map((text) => text.replace('WARNING: ', ''));
   if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
   if (cluster?.RootRotationInProgress)
     messages.push('a root CA rotation is waiting for nodes to renew their certificates');
