@@ -49,7 +49,8 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
   ];
 }
 
-function conditionMetrics(view: View): Metric[] {
+/** Returns the conditions and the unreachable peers of the ready nodes. */
+export function conditionMetrics(view: View): Metric[] {
   const conditions = [...view.find('node', 'has', 'conditions')].flatMap((node) =>
     conditionsOf(node).map(({ Type }) => ({
       labels: { node_id: node.ID, node: nameOf('node', node), condition: Type },

@@ -29,6 +29,11 @@ const traits = {
     fix: 'Run "docker system df" on the node, and remove what you do not need.',
     mayStartTasks: true,
   },
+  'limit-reached': {
+    label: 'no file descriptors or PIDs',
+    fix: 'Find the process on the node that uses them up, or raise LimitNOFILE, TasksMax, fs.file-max or kernel.pid_max.',
+    mayStartTasks: false,
+  },
   'engine-unresponsive': {
     label: 'unresponsive engine',
     fix: 'Restart the Docker Engine of the node. With the embedded engine, check that runc and conmon work.',

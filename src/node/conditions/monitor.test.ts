@@ -62,3 +62,14 @@ test('turns an error into one short line without control characters', async () =
   expect(message).toMatch(/^nft: no rule x+$/);
   expect(message.length).toBeLessThanOrEqual(MAX_CONDITION_MESSAGE);
 });
+
+test.each([
+  ['cannot write to /var/lib/ruche (EMFILE: too many open files)', 'limit-reached'],
+  ['sh failed: spawn sh EAGAIN', 'limit-reached'],
+  ['uv_interface_addresses returned Unknown system error 24 (Unknown system error 24)', 'limit-reached'],
+  ['read EAGAIN', 'network-failing'],
+])('reports "%s" as %s', async (Message, Type) => {
+  const { monitor, pass } = start({ type: 'network-failing', run: () => Message, isConfirmed: true });
+  await pass();
+  expect(monitor.conditions).toEqual([{ Type, Message }]);
+});

@@ -11,6 +11,9 @@ import type { Log } from '../context.ts';
 /** The pause between two runs of a check. A problem must outlast it, so that a quick restart is not reported. */
 export const CHECK_INTERVAL_MS = 4_000;
 
+/** Any check fails with one of these errors when the node is out of file descriptors or PIDs, and its own fix would not help. */
+const LIMIT_ERROR = /\b(EMFILE|ENFILE|spawn \S+ EAGAIN|uv_interface_addresses returned Unknown system error 2[34])\b/;
+
 /** Looks for one type of condition. See docs/checklists/new-node-condition.md. */
 export interface ConditionCheck {
   readonly type: ConditionType;
@@ -102,7 +105,8 @@ export class ConditionMonitor {
     cancelTimer?.();
     this.#stopping.signal.removeEventListener('abort', stop);
     if (timedOut.signal.aborted) return 'timeout';
-    return cause === undefined ? undefined : { Type: type, Message: cause };
+    if (cause === undefined) return undefined;
+    return { Type: LIMIT_ERROR.test(cause) ? 'limit-reached' : type, Message: cause };
   }
 
   /** A condition keeps its first message, because errors often vary and each change is a Raft write. */

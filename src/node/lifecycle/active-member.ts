@@ -4,6 +4,7 @@ import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
+import { hostRanges } from '../../network/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
@@ -24,7 +25,7 @@ import { MemberConnections } from './member-connections.ts';
 import type { Member } from './member-file.ts';
 import { MemberImages } from './member-images.ts';
 import { MemberMonitors } from './member-monitors.ts';
-import { applyConfiguration, dataPathOf, withInternal } from './node-description.ts';
+import { applyConfiguration, dataPathOf, withInternal, withLastResult } from './node-description.ts';
 import { RoleReconciler } from './role-reconciler.ts';
 import { resign, resignViaPeers } from './role-requests.ts';
 import { registerManagerHandlers } from './rpc-handlers.ts';
@@ -169,6 +170,11 @@ export class ActiveMember {
       const disk = await active.#monitors.watchDisk((references) => active.#images.isNeeded(references));
       const proxy = createIngressProxy(context, context.node.network, () => active.#agent?.checkDescription());
       await active.#monitors.watchDevices();
+      // These settings can change, so they are read again for each description.
+      const readHostNetwork = withLastResult(
+        () => ({ ranges: hostRanges(), dataPath: dataPathOf(member.advertiseHost, member.dataPathHost) }),
+        (error) => context.log.warn({ reason: messageOf(error) }, "failed to read the host's network settings"),
+      );
       const agent = createAgent({
         ...agentOptions,
         network: withIngressProxy(context.node.network, proxy),
@@ -179,11 +185,11 @@ export class ActiveMember {
         extendDescription: (described) => {
           const { tlsInfo: TLSInfo } = active.#identity;
           const description = { ...applyConfiguration(context.configuration, described), ...(TLSInfo && { TLSInfo }) };
-          const { advertiseHost, advertisePort, dataPathHost } = member;
+          const { advertiseHost, advertisePort } = member;
           return withInternal(description, {
             version: context.version,
             managerAddress: withPort(advertiseHost, advertisePort),
-            dataPath: dataPathOf(advertiseHost, dataPathHost),
+            ...readHostNetwork(),
             network: context.node.network,
             diskPressure: disk.monitor.report.pressure,
             conditions: active.#monitors.conditions,

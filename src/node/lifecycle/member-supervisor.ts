@@ -180,7 +180,7 @@ export class MemberSupervisor {
     return current === 'leave' || current === 'init' ? Promise.resolve() : this.#memberFile.write(member);
   }
 
-  /** Enters the error state, and schedules a retry if the cause is temporary (a full disk or an unavailable listen address). */
+  /** Enters the error state, and schedules a retry if the cause is temporary (the disk or the listen address is unavailable). */
   #handleStartFailure(error: unknown, member: Member | undefined, unlockKey: string | undefined): void {
     const condition = retryCondition(error);
     const reason =

@@ -22,6 +22,7 @@ import {
   type NodeId,
   newId,
 } from '../../model/index.ts';
+import { hostRanges } from '../../network/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
 import { hostInterfaces, parseRemoteAddress, probeListen, splitAddress, withPort } from '../address.ts';
@@ -49,7 +50,7 @@ export async function describeNewNode(
 ): Promise<NodeDescription> {
   const described = await node.engine.describe(signal);
   const managerAddress = advertise && withPort(advertise.host, advertise.port);
-  const details = { version, managerAddress, network: node.network };
+  const details = { version, managerAddress, network: node.network, ranges: hostRanges() };
   return { ...described, ...withInternal(applyConfiguration(configuration, described), details) };
 }
 

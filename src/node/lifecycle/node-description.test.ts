@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { applyConfiguration } from './node-description.ts';
+import { applyConfiguration, withLastResult } from './node-description.ts';
 
 const described = { Hostname: 'machine', Resources: { NanoCPUs: 4_000_000_000, MemoryBytes: 8_000n } };
 
@@ -39,4 +39,16 @@ test("replaces the engine's generic resources with the configured ones", () => {
   expect(applyConfiguration({ ...settings, nodeGenericResources: [] }, engine).Resources).toMatchObject({
     GenericResources,
   });
+});
+
+test('uses the last result while the host cannot be read', () => {
+  const results = [undefined, { mtu: 1_500 }, undefined, { mtu: 1_400 }];
+  const errors: unknown[] = [];
+  const read = withLastResult(
+    () => results.shift() ?? expect.unreachable('EMFILE'),
+    (error) => errors.push(error),
+  );
+  expect(read).toThrow('EMFILE');
+  expect([read(), read(), read()]).toEqual([{ mtu: 1_500 }, { mtu: 1_500 }, { mtu: 1_400 }]);
+  expect(errors).toHaveLength(1);
 });

@@ -5,12 +5,13 @@ import {
   featureLevels,
   type NodeCondition,
   type NodeDescription,
+  type NodeRange,
   type ProxyReport,
   parseGenericResources,
   type RucheVersion,
   type UnreachablePeers,
 } from '../../model/index.ts';
-import { hostRanges, MAX_RANGES, mtuAt, privateAddressFor } from '../../network/index.ts';
+import { MAX_RANGES, mtuAt, privateAddressFor } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
 import type { DeviceReport } from '../devices/node-devices.ts';
 
@@ -22,6 +23,8 @@ export interface InternalDetails {
   /** The address on which the node listens, or would listen, as a manager. */
   readonly managerAddress: string | undefined;
   readonly network: Pick<AgentNetwork, 'status'>;
+  /** The host's addresses and routes. */
+  readonly ranges: readonly NodeRange[];
   readonly dataPath?: DataPath;
   readonly diskPressure?: DiskPressure | undefined;
   readonly conditions?: readonly NodeCondition[];
@@ -36,10 +39,7 @@ const MAX_REPORTED_CONFLICTS = 100;
 /** Returns this binary's version and supported feature levels, as reported to the cluster. */
 export const rucheVersion = (version: string): RucheVersion => ({ Version: version, ...featureLevels });
 
-/**
- * Adds the Ruche-specific fields that managers need, including the host's addresses and routes. They can change, so
- * they are read again for each description.
- */
+/** Adds the Ruche-specific fields that managers need. */
 export function withInternal(described: Partial<NodeDescription>, details: InternalDetails): Partial<NodeDescription> {
   const { version, managerAddress: ManagerAddr, network, dataPath: DataPath, diskPressure: DiskPressure } = details;
   const { conditions: Conditions = [], unreachablePeers: UnreachablePeers } = details;
@@ -51,7 +51,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
     ...described,
     ...(resources.length > 0 && { Resources: { ...described.Resources, GenericResources } }),
     Internal: {
-      Ranges: [...hostRanges(), ...(network.status.localRanges?.() ?? [])].slice(0, MAX_RANGES),
+      Ranges: [...details.ranges, ...(network.status.localRanges?.() ?? [])].slice(0, MAX_RANGES),
       ...(ManagerAddr !== undefined && { ManagerAddr }),
       ...(DataPath !== undefined && { DataPath }),
       Ruche: rucheVersion(version),
@@ -65,6 +65,24 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(Devices.length > 0 && { Devices }),
       ...(CdiAliases.length > 0 && { CdiAliases }),
     },
+  };
+}
+
+/**
+ * Returns a function that calls `read`, and that returns the previous result if `read` throws. Only a first call can
+ * throw. A node that cannot read its network settings, for example because it is out of file descriptors, must still
+ * send its description, which carries its conditions.
+ */
+export function withLastResult<T extends object>(read: () => T, onError: (error: unknown) => void): () => T {
+  let last: T | undefined;
+  return () => {
+    try {
+      last = read();
+    } catch (error) {
+      if (last === undefined) throw error;
+      onError(error);
+    }
+    return last;
   };
 }
 

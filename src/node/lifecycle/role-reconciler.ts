@@ -94,7 +94,7 @@ export class RoleReconciler<Component extends RunningComponent> {
   }
 
   /**
-   * Resumes the node's stored role. If the manager component cannot start because of its port or a full disk, and there
+   * Resumes the node's stored role. If the manager component cannot start because of its port or its disk, and there
    * are other managers, the agent uses them while the start is retried.
    */
   async start(bootstrap?: Transaction): Promise<void> {

@@ -18,11 +18,16 @@ test.each([
   expect(isDiskFull(error)).toBe(expected);
 });
 
-test('retries a start only for a full disk or an unavailable listen address', () => {
+test('retries a start only for a full or unwritable disk or an unavailable listen address', () => {
   const listenFailed = rpcError('rpc-listen-failed', { address: '192.0.2.1:2377', reason: 'listen EADDRNOTAVAIL' });
   const damaged = walError('log-corrupt', { file: 'f', offset: 0, reason: 'x' });
-  expect([diskFull, listenFailed, damaged].map(retryCondition)).toEqual([
+  const readOnly = walError('log-failed', {
+    operation: 'write',
+    cause: Object.assign(new Error('read-only file system'), { code: 'EROFS' }),
+  });
+  expect([diskFull, readOnly, listenFailed, damaged].map(retryCondition)).toEqual([
     'disk space is available',
+    'the disk is writable',
     'the listen address is available',
     undefined,
   ]);

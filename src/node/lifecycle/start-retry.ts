@@ -8,9 +8,17 @@ export function isDiskFull(error: unknown): boolean {
   return isDiskFull(error.cause);
 }
 
+/** Returns true if an error or one of its causes says that the file system is read-only or that the device has failed. */
+function isDiskUnwritable(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  if ('code' in error && (error.code === 'EROFS' || error.code === 'EIO')) return true;
+  return isDiskUnwritable(error.cause);
+}
+
 /** Describes the condition that a failed start is waiting for. Returns `undefined` if the failure needs an operator. */
 export function retryCondition(error: unknown): string | undefined {
   if (isDiskFull(error)) return 'disk space is available';
+  if (isDiskUnwritable(error)) return 'the disk is writable';
   // Another process is using the port, or the interface is not up yet.
   const isListenFailure = error instanceof RucheError && error.code === 'rpc-listen-failed';
   return isListenFailure ? 'the listen address is available' : undefined;

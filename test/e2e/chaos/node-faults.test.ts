@@ -2,12 +2,13 @@ import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { ClusterStatus } from '../../../src/api/index.ts';
 import { findLab, hostPaths, type Lab } from '../../../src/lab/index.ts';
 import { hostNamespace } from '../../../src/lab/plan/names.ts';
 import { ownerName } from '../../../src/node/index.ts';
-import { findHelperProcesses } from '../../../src/os/index.ts';
+import { findByArguments, findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
@@ -117,6 +118,14 @@ class FaultLab {
     this.#hostsWithDisks.add(host);
   }
 
+  /** Sets the soft limit of a host's daemon. */
+  async limitOpenFiles(host: string, limit: string): Promise<void> {
+    const { configuration } = this.paths(host);
+    const pids = await findByArguments((args) => args.includes('daemon') && args.includes(configuration));
+    expect(pids).toHaveLength(1);
+    await succeed('prlimit', ['--pid', String(pids[0]), `--nofile=${limit}:`]);
+  }
+
   async dockerPid(host: string): Promise<number> {
     return Number(await readFile(join(this.paths(host).run, 'docker.pid'), 'utf8'));
   }
@@ -194,10 +203,24 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a runc that hangs only when it creates a container',
-    cause: /stalled task starts: the node could not start a container/,
+    // The second condition replaces the first when a start has timed out.
+    cause: /(stalled task starts|unresponsive engine): (the node could not start a container|running runc)/,
     inject: (lab, host) =>
       lab.breakProgram('runc', host, `while [ "$1" != --version -a -e ${lab.directory}/runc-$host ]; do sleep 1; done`),
     repair: (lab, host) => lab.repairProgram('runc', host),
+  },
+  {
+    name: 'a runc that fails whenever it creates a container',
+    cause: /unresponsive engine: creating an empty container failed: .*no cgroups left/,
+    inject: (lab, host) =>
+      lab.breakProgram('runc', host, 'case " $* " in *" create "*) echo "no cgroups left" >&2; exit 1; esac'),
+    repair: (lab, host) => lab.repairProgram('runc', host),
+  },
+  {
+    name: 'a daemon that is out of file descriptors',
+    cause: /no file descriptors or PIDs: /,
+    inject: (lab, host) => lab.limitOpenFiles(host, '20'),
+    repair: (lab, host) => lab.limitOpenFiles(host, '4096'),
   },
   {
     name: 'a failing nft',
@@ -308,7 +331,7 @@ describe.each([
           expect(HEALTHY).toEqual(expect.arrayContaining(nodes));
           expect((await lab.ruche('node1', 'explain', 'late')).stdout).toMatch(fault.cause);
           const row = await lab.docker('node', 'ls', '-f', `name=${WORKER}`, '--format', '{{.EngineVersion}}');
-          expect(row).toContain(fault.cause.source.split(':')[0]);
+          expect(row).toMatch(new RegExp(fault.cause.source.split(':')[0] ?? ''));
         }
         await lab.waitForTasks('early', 5);
         const isKept = (task: string) => fault.stopsManager !== true || !task.startsWith(MANAGER);
@@ -321,6 +344,39 @@ describe.each([
       await lab.waitUntilHealthy();
       if (fault.needsReboot !== true) expect(await lab.running('resident')).toEqual(residents);
     });
+
+    if (engine === 'embedded')
+      test('a manager that restarts with a read-only disk, until it rejoins after a remount', {
+        timeout: 400_000,
+      }, async () => {
+        await lab.waitUntilHealthy();
+        const { state } = lab.paths(MANAGER);
+        await lab.command('kill', MANAGER);
+        await lab.mounts.run('mount', '-o', 'remount,ro', state);
+        try {
+          await lab.command('start', MANAGER);
+          const status = async () => (await lab.ruche('node1', 'status')).stdout;
+          await expect.poll(status, { timeout: REPORT_MS, interval: 1_000 }).toMatch(/node3 .* unwritable disk: /);
+        } finally {
+          await lab.mounts.run('mount', '-o', 'remount,rw', state);
+        }
+        await lab.waitUntilHealthy();
+      });
+
+    if (engine === 'embedded')
+      test('no condition for a container that cannot start because of its spec', { timeout: 200_000 }, async () => {
+        await lab.waitUntilHealthy();
+        await lab.createService('broken', '--constraint', `node.hostname==${WORKER}`, '--workdir', '/bin/sh');
+        try {
+          const errors = () => lab.docker('service', 'ps', '--no-trunc', '--format', '{{.Error}}', 'broken');
+          await expect.poll(errors, { timeout: REPORT_MS }).toContain('OCI runtime create failed');
+          // A condition needs two failed checks, which are 4 seconds apart.
+          await setTimeout(15_000);
+          expect((await lab.status()).Nodes.Attention).toEqual([]);
+        } finally {
+          await lab.docker('service', 'rm', 'broken');
+        }
+      });
 
     if (engine === 'embedded')
       test('a manager that has lost only its link to the leader, without suggesting a new cluster', async () => {
