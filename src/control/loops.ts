@@ -1,3 +1,4 @@
+import { affinityLoop } from './affinity/index.ts';
 import { allocateLoop } from './allocator/index.ts';
 import { isolationLoop, stuckTaskLoop } from './conditions/index.ts';
 import { enforceLoop } from './enforcer/index.ts';
@@ -37,6 +38,7 @@ export function serviceLoops(): readonly Loop[] {
     stuckTaskLoop(),
     orphanLoop(),
     restartLoop(),
+    affinityLoop(),
     replicateLoop(),
     globalLoop(),
     replicatedJobLoop(),

@@ -201,6 +201,10 @@ export const modelError = defineErrors({
     () =>
       'label ruche.network.forwarding requires the NET_ADMIN capability: add it with --cap-add, or under cap_add in a stack file',
   ),
+  'affinity-global': invalidArgument(
+    () =>
+      'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart: use a constraint, or set the label on the other service',
+  ),
   'label-wrong-scope': invalidArgument(
     ({ label, found, expected }: { label: string; found: LabelScope; expected: LabelScope }) =>
       `label ${label} has no effect on a ${found}: set it ${whereToSetLabels[expected]}`,

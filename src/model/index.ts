@@ -291,6 +291,14 @@ export {
   type SecretSpec,
   secretSpecSchema,
 } from './secret/secret.ts';
+export {
+  type AffinityRule,
+  affinityRules,
+  affinityScope,
+  affinityTargetNames,
+  describeAffinityRule,
+} from './service/affinity.ts';
+export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
 export { DOCKER_SOCKETS, hasViewerSocket, VIEWER_SOCKET_SOURCE } from './service/api-socket.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {

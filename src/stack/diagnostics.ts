@@ -30,9 +30,7 @@ export type ProblemCause =
   /** A relative bind mount cannot travel with the stack. */
   | 'relative-bind-mount'
   /** The key cannot work on a cluster. */
-  | 'unsupported'
-  /** The key needs one of the features in `translate/pending.ts`. */
-  | 'not-supported-yet';
+  | 'unsupported';
 
 /** A reason why a project cannot be deployed. */
 export interface Problem extends Location {

@@ -1,5 +1,5 @@
 import { formatMs, type Instant } from '../../base/index.ts';
-import { conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
+import { affinityViolations, conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
@@ -91,6 +91,20 @@ export function crashLoopOf(view: View, service: Service, now: Instant): Problem
   if (task === undefined || cause === undefined) return undefined;
   const Message = `failing repeatedly: ${cause.Message}`;
   return toProblem(view, { task, cause: { ...cause, Message }, isCurrent: false }, looping.length);
+}
+
+/** Returns a problem if tasks of a service run where a required affinity rule excludes them. */
+export function misplacementOf(view: View, service: Service): Problem | undefined {
+  const violations = affinityViolations(view, service);
+  const violation = violations.find(({ obstacle }) => obstacle !== undefined) ?? violations[0];
+  if (violation === undefined) return undefined;
+  const { task, rule, reason, obstacle } = violation;
+  const Hint =
+    obstacle === undefined
+      ? 'Ruche replaces such tasks one at a time, whenever all other tasks of the service run.'
+      : `Ruche does not move the task, because ${obstacle}. Move the other service, or change the rule.`;
+  const cause: Cause = { Reason: 'placement', Message: `${rule} is violated: ${reason}`, Hint };
+  return toProblem(view, { task, cause, isCurrent: true }, violations.length);
 }
 
 function isOnActiveNode(view: View, task: Task | undefined): boolean {

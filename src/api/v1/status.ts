@@ -28,7 +28,7 @@ import { evictionPauseWarnings } from '../swarm/system.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
-import { crashLoopOf, serviceProblems } from './problems.ts';
+import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 
@@ -153,7 +153,7 @@ async function serviceStatuses(
   return { Services, Rollouts: Rollouts.sort(byName) };
 }
 
-/** Returns an entry for a service that is missing tasks or is in a crash loop, or none. */
+/** Returns an entry for a service that is missing tasks, is in a crash loop or violates its affinity, or none. */
 function unconverged(
   view: View,
   service: Service,
@@ -163,6 +163,8 @@ function unconverged(
   const isShort = Service.RunningTasks < Service.DesiredTasks;
   const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
   if (loop !== undefined) return [{ Service, Problem: loop }];
+  const misplacement = isShort ? undefined : misplacementOf(view, service);
+  if (misplacement !== undefined) return [{ Service, Problem: misplacement }];
   // The counts of other modes do not reveal every failure.
   if (Service.Mode === 'replicated' && !isShort) return [];
   const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);

@@ -9,12 +9,13 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { AffinityCheck, locateInStore, relationsOf } from '../affinity/index.ts';
 import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
-import { requestKey, ServiceStates, withTolerated } from './request.ts';
+import { type Request, requestKey, ServiceStates, withTolerated } from './request.ts';
 import { networkRequirements } from './requirements.ts';
 
 /** The result of evaluating a node for one more task of a spec. */
@@ -52,7 +53,7 @@ export function explainNode(
   const request = services.requestForTemplate(view, template);
   const failures = candidate.recentFailures(requestKey(request), now);
   return {
-    reasons: rejectionReasons(candidate, request),
+    reasons: rejectionReasons(candidate, withAffinity(view, request)),
     tasks: candidate.activeTasks,
     tasksOfService: request.service.activeOn(candidate),
     failures,
@@ -85,7 +86,17 @@ export function fitsOnNode(
     if (entry !== undefined) candidate.reserve(entry);
   }
   const request = services.requestForTask(view, task);
-  return request !== undefined && rejectionReasons(candidate, withTolerated(request, tolerated)).length === 0;
+  if (request === undefined || rejectionReasons(candidate, withTolerated(request, tolerated)).length > 0) return false;
+  const { affinity } = withAffinity(view, request, (other) => other.ID !== task.ID && remains(other));
+  return affinity?.blocking(node) === undefined;
+}
+
+/** Adds the state of the service's affinity rules to a request, counting only the tasks that `counts` selects. */
+function withAffinity(view: View, request: Request, counts?: (task: Task) => boolean): Request {
+  const service = view.get('service', request.service.id);
+  const relations = service && relationsOf(view, service);
+  if (relations === undefined) return request;
+  return { ...request, affinity: new AffinityCheck(view, relations, locateInStore(view, counts)) };
 }
 
 /** A statement about the local volumes of a slot, and the node that it refers to. That node may have been removed. */

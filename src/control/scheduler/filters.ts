@@ -17,7 +17,8 @@ export type FilterName =
   | 'constraint'
   | 'platform'
   | 'hostPort'
-  | 'maxReplicas';
+  | 'maxReplicas'
+  | 'affinity';
 
 /** A condition that a node must meet to receive a task. */
 export type Filter = FilterOf<false, StaticRequest> | FilterOf<true, Request>;
@@ -124,6 +125,15 @@ export const filters: readonly Filter[] = [
     passes: (candidate, { requirements: { maxReplicas }, service }) =>
       maxReplicas === 0 || service.activeOn(candidate) < maxReplicas,
     explain: () => 'max replicas per node limit exceed',
+  },
+  {
+    name: 'affinity',
+    dependsOnTasks: true,
+    passes: ({ node }, { affinity }) => affinity?.blocking(node) === undefined,
+    explain: (nodes, rejected, { affinity }) => {
+      const rules = new Set(rejected.flatMap(({ node }) => affinity?.blocking(node)?.rule ?? []));
+      return onNodes(`${[...rules].sort().join(' or ')} not satisfied`)(nodes);
+    },
   },
 ];
 

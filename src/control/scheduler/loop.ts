@@ -1,5 +1,6 @@
-import type { ConditionType, NodeId, Task, TaskId } from '../../model/index.ts';
+import type { ConditionType, NodeId, ServiceId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
+import { hasAffinityRules, type Relations, relatedServices, relationsOf } from '../affinity/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
@@ -45,7 +46,11 @@ class Scheduler implements Loop {
   readonly #blocked = new Set<Group>();
   /** Single tasks that wait for a particular node, by the keys of the changes that may end the wait. */
   readonly #waiting = new Dependents<Group>();
-  /** The groups in `#waiting` that a change has affected since the last retry. */
+  /** Blocked groups of services with affinity rules, by the IDs of the services that they are related to. */
+  readonly #awaitingPeers = new Dependents<Group>();
+  /** Whether a service was created, removed or relabeled, which may change what the affinity rules refer to. */
+  #mayHaveNewRules = false;
+  /** The groups in `#waiting` and `#awaitingPeers` that a change has affected since the last retry. */
   readonly #woken = new Set<Group>();
   /** The last priority given to a group, when it was created or made progress. */
   #lastOrder = 0;
@@ -64,6 +69,7 @@ class Scheduler implements Loop {
     this.#volumeQueue.clear();
     this.#blocked.clear();
     this.#waiting.clear();
+    this.#awaitingPeers.clear();
     this.#woken.clear();
     this.#quarantinedNodes.clear();
     this.#quarantinedTasks.clear();
@@ -80,6 +86,8 @@ class Scheduler implements Loop {
       if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
       if (changed.table === 'service' && changed.before?.Spec.Labels !== changed.after?.Spec.Labels)
         for (const group of this.#waiting.of(changed.id)) this.#volumeQueue.mark(group);
+      if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec)
+        this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
       // The cluster object holds the eviction pause, which extends the wait for a down node.
       if (changed.table === 'cluster') for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
       if (changed.table === 'template') {
@@ -114,6 +122,7 @@ class Scheduler implements Loop {
       assignments,
       context,
       tolerated: this.#tolerated.types,
+      relationsOf: relationsLookup(view),
     };
     this.#volumeQueue.decide(context, out, assignments, (group) => this.#scheduleWithVolumes(pass, group));
     if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
@@ -123,7 +132,8 @@ class Scheduler implements Loop {
   }
 
   nextDeadline() {
-    const syncDeadline = this.#dirtyTasks.size + this.#dirtyNodes.size > 0 ? Number.NEGATIVE_INFINITY : undefined;
+    const hasChanges = this.#dirtyTasks.size + this.#dirtyNodes.size + this.#woken.size > 0 || this.#mayHaveNewRules;
+    const syncDeadline = hasChanges ? Number.NEGATIVE_INFINITY : undefined;
     return earliest(
       syncDeadline,
       this.#queue.nextDeadline(),
@@ -186,6 +196,10 @@ class Scheduler implements Loop {
     if (released !== undefined) this.#wakeForNode(released.nodeId);
     if (released !== undefined && task !== undefined && this.#waiting.size > 0) this.#wake(slotKeyOf(task));
     if (task === undefined || !isLive(task) || isAssigned(task)) this.#wake(id);
+    // A task that is assigned or gives up its node changes what the rules of related services allow.
+    const hasMoved = released !== undefined || wasAssigned !== this.#nodeSet.hasTask(id);
+    const serviceId = task?.ServiceID ?? released?.request.service.id;
+    if (serviceId !== undefined && (hasMoved || task === undefined || !isLive(task))) this.#wakePeersOf(serviceId);
     if (task !== undefined) this.#enqueue(view, task, !wasAssigned);
     return task;
   }
@@ -199,6 +213,19 @@ class Scheduler implements Loop {
 
   #wake(key: string): void {
     if (this.#waiting.size > 0) for (const group of this.#waiting.of(key)) this.#woken.add(group);
+  }
+
+  #wakePeersOf(serviceId: ServiceId): void {
+    if (this.#awaitingPeers.size > 0) for (const group of this.#awaitingPeers.of(serviceId)) this.#woken.add(group);
+  }
+
+  /** Records which services a blocked group waits for, and wakes those that waited for the tasks that it has placed. */
+  #trackPeers(pass: SchedulingPass, group: Group, hasPlaced: boolean, isBlocked: boolean): void {
+    const serviceId = group.request.service.id;
+    if (this.#awaitingPeers.size > 0) this.#awaitingPeers.delete(group);
+    if (hasPlaced) this.#wakePeersOf(serviceId);
+    const relations = isBlocked ? pass.relationsOf(serviceId) : undefined;
+    if (relations !== undefined) this.#awaitingPeers.set(group, relatedServices(relations));
   }
 
   /** Records resources that the task releases before the commit. `released` is its previous entry, if that shrank. */
@@ -286,6 +313,7 @@ class Scheduler implements Loop {
       this.#waiting.delete(group);
       this.#withVolumes.delete(id);
     }
+    this.#trackPeers(pass, group, isPending && !isWaiting, isWaiting && group.blocked !== undefined);
     if (isWaiting && group.blocked !== undefined) this.#blocked.add(group);
     else this.#blocked.delete(group);
     return decision;
@@ -305,7 +333,9 @@ class Scheduler implements Loop {
   #retry(changes: SchedulingChanges): void {
     const groups = [...this.#woken];
     this.#woken.clear();
-    if (changes.nodes || changes.capacity)
+    const mayHaveRoom = changes.capacity || this.#mayHaveNewRules;
+    this.#mayHaveNewRules = false;
+    if (changes.nodes || mayHaveRoom)
       for (const group of this.#blocked)
         if (changes.nodes || group.blocked?.dependsOnTasks === true) groups.push(group);
     for (const group of groups.sort((a, b) => a.order - b.order))
@@ -322,6 +352,7 @@ class Scheduler implements Loop {
     }
     const waiting = group.size;
     const decision = group.onlyTask === undefined ? placeGroup(pass, group) : confirmPreassigned(pass, group);
+    this.#trackPeers(pass, group, group.size < waiting, group.size > 0 && group.blocked !== undefined);
     if (group.size === 0) {
       this.#drop(group);
       return decision;
@@ -335,6 +366,7 @@ class Scheduler implements Loop {
   }
 
   #drop(group: Group): void {
+    if (this.#awaitingPeers.size > 0) this.#awaitingPeers.delete(group);
     this.#blocked.delete(group);
     if (group.onlyTask !== undefined) {
       this.#waiting.delete(group);
@@ -344,6 +376,21 @@ class Scheduler implements Loop {
     group.request.service.drop(group);
     this.#nodeSet.services.release(group.request.service);
   }
+}
+
+/** Returns a function that finds the relations of a service in one pass. Without any rules, it costs one lookup. */
+function relationsLookup(view: View): SchedulingPass['relationsOf'] {
+  const known = new Map<ServiceId, Relations | undefined>();
+  let hasRules: boolean | undefined;
+  return (serviceId) => {
+    hasRules ??= hasAffinityRules(view);
+    if (!hasRules) return undefined;
+    if (!known.has(serviceId)) {
+      const service = view.get('service', serviceId);
+      known.set(serviceId, service && relationsOf(view, service));
+    }
+    return known.get(serviceId);
+  };
 }
 
 /**

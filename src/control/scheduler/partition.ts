@@ -11,6 +11,7 @@
  * branch with the fewest tasks at each level.
  */
 
+import type { Node } from '../../model/index.ts';
 import { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
 import type { ChangedNodes } from './changed-nodes.ts';
@@ -58,10 +59,7 @@ export class Partition {
 
   #split(candidates: readonly Candidate[], [preference, ...rest]: Requirements['spread']): Subset {
     if (preference === undefined) return this.#createLeaf(candidates);
-    const byValue = Map.groupBy(candidates, ({ node }) => {
-      const labels = preference.owner === 'node' ? node.Spec.Labels : node.Description?.Engine?.Labels;
-      return labels?.[preference.label] ?? '';
-    });
+    const byValue = Map.groupBy(candidates, ({ node }) => spreadValue(node, preference));
     return new Map(Array.from(byValue, ([value, nodes]) => [value, this.#split(nodes, rest)]));
   }
 
@@ -74,4 +72,10 @@ export class Partition {
     }
     return leaf;
   }
+}
+
+/** Returns the value of a spread preference's label on a node. */
+export function spreadValue(node: Node, { owner, label }: Requirements['spread'][number]): string {
+  const labels = owner === 'node' ? node.Spec.Labels : node.Description?.Engine?.Labels;
+  return labels?.[label] ?? '';
 }

@@ -78,9 +78,9 @@ function placeAnywhere(
   moved?: VolumeNotice,
 ): Decision {
   const { context } = pass;
-  const candidate = withChooser(pass, group, (chooser) => chooser.best());
+  const { candidate, chooser } = withChooser(pass, group, (chooser) => ({ candidate: chooser.best(), chooser }));
   if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
-  group.blocked = explainBlocked(pass, group, false);
+  group.blocked = explainBlocked(pass, group, chooser, false);
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
   const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
   return { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) };

@@ -1,14 +1,16 @@
-import type { ConditionType, Task } from '../../model/index.ts';
+import type { ConditionType, ServiceId, Task } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
+import { describeGroup, type Relations } from '../affinity/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
-import type { LoopContext } from '../runtime/loop.ts';
+import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
 import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
+import { AffinityChooser } from './affinity-chooser.ts';
 import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
 import { type Chooser, type ChooserCache, ServiceChooser } from './chooser.ts';
 import { explain, hasCapacity, isEligible } from './filters.ts';
-import type { Group } from './group.ts';
+import type { Blocked, Group } from './group.ts';
 import { NodeQueue } from './node-queue.ts';
 import type { NodeSet } from './node-set.ts';
 import type { PendingReleases } from './pending-releases.ts';
@@ -28,14 +30,25 @@ export interface SchedulingPass {
   readonly context: LoopContext;
   /** The node conditions that a task accepts if no healthy node can take it. */
   readonly tolerated: readonly ConditionType[];
+  /** Returns the affinity relations of a service, or `undefined` if it has none. */
+  readonly relationsOf: (serviceId: ServiceId) => Relations | undefined;
 }
 
 /** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
 export function placeGroup(pass: SchedulingPass, group: Group): Decision {
-  return withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser));
+  if (pass.relationsOf(group.request.service.id) === undefined)
+    return withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser, MAX_CHANGES_PER_PASS));
+  // Each choice under affinity rules scans the nodes, so a pass makes fewer of them in a large cluster.
+  const nodes = Math.max(1, pass.view.count('node'));
+  const limit = Math.min(MAX_CHANGES_PER_PASS, Math.ceil(MAX_OBJECTS_PER_PASS / nodes));
+  const waiting = group.size;
+  const decision = withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser, limit));
+  const choices = 1 + waiting - group.size;
+  return { ...decision, scanned: (decision.scanned ?? 0) + choices * nodes };
 }
 
-function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decision {
+/** `limit` is the number of tasks to place in this pass. */
+function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser, limit: number): Decision {
   const { view, nodeSet, pendingReleases, assignments } = pass;
   const { request } = group;
   const before = assignments.count;
@@ -44,13 +57,13 @@ function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decis
     const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
     if (task === undefined) return others.length === 0 ? settled : { transactions: others };
     const placed = assignments.count - before + others.length;
-    if (placed >= MAX_CHANGES_PER_PASS) {
+    if (placed >= limit) {
       group.blocked = undefined;
       return { transactions: others, more: true };
     }
     const candidate = chooser.best();
     if (candidate === undefined) {
-      group.blocked = explainBlocked(pass, group, placed > 0);
+      group.blocked = explainBlocked(pass, group, chooser, placed > 0);
       const Err = noSuitableNode(group.blocked.text) + group.blocked.advice;
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
@@ -97,6 +110,8 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
 /** Calls `place` with a group's node chooser. It offers nodes with tolerated conditions once the healthy ones are full. */
 export function withChooser<T>(pass: SchedulingPass, group: Group, place: (chooser: Chooser) => T): T {
   const { nodeSet, tolerated, context } = pass;
+  const relations = pass.relationsOf(group.request.service.id);
+  if (relations !== undefined) return place(new AffinityChooser(pass, group.request, relations));
   if (tolerated.length === 0) return withHealthyChooser(pass, group, place);
   return withHealthyChooser(pass, group, (healthy) => {
     let lastResort: Chooser | undefined;
@@ -131,7 +146,9 @@ function withHealthyChooser<T>(pass: SchedulingPass, group: Group, place: (choos
 }
 
 /** Scans all nodes to explain why a group is blocked, unless no node changed and no task was assigned since. */
-export function explainBlocked({ nodeSet, tolerated }: SchedulingPass, group: Group, hasPlaced: boolean) {
+export function explainBlocked(pass: SchedulingPass, group: Group, chooser: Chooser, hasPlaced: boolean): Blocked {
+  if (chooser instanceof AffinityChooser) return explainBlockedByAffinity(pass, chooser);
+  const { nodeSet, tolerated } = pass;
   const { blocked } = group;
   const request = withTolerated(group.request, tolerated);
   const reason = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
@@ -142,6 +159,20 @@ export function explainBlocked({ nodeSet, tolerated }: SchedulingPass, group: Gr
     epoch: nodeSet.epoch,
     changeSequence: nodeSet.changedNodes.sequence,
   };
+}
+
+/** The epoch of a result that depends on other services. It matches no node set, so the next attempt scans all nodes. */
+const NO_EPOCH = -1;
+
+function explainBlockedByAffinity({ nodeSet, tolerated }: SchedulingPass, chooser: AffinityChooser): Blocked {
+  const state = { dependsOnTasks: true, epoch: NO_EPOCH, changeSequence: nodeSet.changedNodes.sequence };
+  const group = chooser.groupWithoutRoom;
+  if (group === undefined) {
+    const { text, advice } = explain(nodeSet.candidates(), chooser.currentRequest(tolerated));
+    return { ...state, text, advice };
+  }
+  const text = `no ${group.topology ?? 'node'} can take all tasks that ${describeGroup(group)} keeps together`;
+  return { ...state, text, advice: '' };
 }
 
 /** Writes the reason to the tasks of a blocked group that do not have it yet, up to the change limit of the pass. */

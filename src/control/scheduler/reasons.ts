@@ -70,4 +70,8 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     `${hostPorts.filter((port) => candidate.isPortInUse(port)).join(', ')} is already in use by a task on the node`,
   maxReplicas: (candidate, { service, requirements: { maxReplicas } }) =>
     `the node has ${service.activeOn(candidate)} of at most ${maxReplicas} tasks of the service`,
+  affinity: ({ node }, { affinity }) => {
+    const unmet = affinity?.blocking(node);
+    return `${unmet?.rule} is not satisfied: ${unmet?.reason}`;
+  },
 };

@@ -1,6 +1,7 @@
 import { IdMap } from '../../base/index.ts';
 import type { ConditionType, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import type { AffinityCheck } from '../affinity/index.ts';
 import { networkRequirements, type Requirements, RequirementsInterner, tolerating } from './requirements.ts';
 import { ServiceState } from './service-state.ts';
 
@@ -9,6 +10,8 @@ export interface Request {
   readonly service: ServiceState;
   readonly specVersion: number;
   readonly requirements: Requirements;
+  /** The current state of the service's affinity rules. It is set only to explain why a node is rejected. */
+  readonly affinity?: AffinityCheck | undefined;
 }
 
 /** The scheduler's state for each service, including its cached request. */
@@ -18,6 +21,10 @@ export class ServiceStates {
 
   clear(): void {
     this.#states.clear();
+  }
+
+  get(serviceId: ServiceId): ServiceState | undefined {
+    return this.#states.get(serviceId);
   }
 
   /** Invalidates the cached requests after one of the service's templates was written or removed. */

@@ -35,7 +35,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
   return [
     ...warnings,
     ...volumeWarnings(spec),
-    ...affinityWarnings(spec),
+    ...volumeAffinityWarnings(spec),
     ...attachmentWarnings(spec),
     ...logWarnings(spec),
   ];
@@ -91,7 +91,7 @@ function attachmentWarnings(spec: ServiceSpec): readonly string[] {
   return [...warnings];
 }
 
-function affinityWarnings(spec: ServiceSpec): readonly string[] {
+function volumeAffinityWarnings(spec: ServiceSpec): readonly string[] {
   const hasSlotData = localVolumeMounts(spec.TaskTemplate).length > 0 && serviceModeKind(spec).startsWith('replicated');
   if (spec.Labels?.['ruche.volume.nodes'] !== undefined && !hasSlotData)
     return [

@@ -18,6 +18,7 @@ import {
   withNextJobIteration,
 } from '../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
+import { affinityWarnings } from '../affinity/index.ts';
 import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
 import { checkPublishedPorts, findHostConflict, hostPreconditions, routeWarnings } from '../ingress/index.ts';
@@ -79,6 +80,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ...driverWarnings(view, accepted),
     ...serviceAddressWarnings(view, spec),
     ...routeWarnings(view, spec),
+    ...affinityWarnings(view, spec),
   ];
   return { id, name, transaction, warnings };
 }
@@ -159,6 +161,7 @@ function changeWarnings(view: View, before: ServiceSpec, after: ServiceSpec, kin
     ...driverWarnings(view, after, before),
     ...serviceAddressWarnings(view, after, before),
     ...routeWarnings(view, after),
+    ...affinityWarnings(view, after),
   ];
 }
 

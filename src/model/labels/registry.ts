@@ -1,6 +1,7 @@
 import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
-import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
+import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import {
   balancingAlgorithms,
@@ -110,6 +111,22 @@ export const labelRegistry = {
     default: 'false',
     description:
       "Lets the service's tasks forward the packets of others on their networks, as a VPN gateway does. They can then send from any source address. The service must have the NET_ADMIN capability.",
+  },
+  'ruche.placement.apart': {
+    scope: 'service',
+    type: affinityTargetsType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Keeps the tasks off the nodes that run these services of the same stack. With `@zone`, it keeps them out of the same zone, as defined by that node label. With `:prefer`, the rule never blocks or moves a task. A service can name itself.',
+  },
+  'ruche.placement.with': {
+    scope: 'service',
+    type: affinityTargetsType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Runs the tasks only on the nodes that run these services of the same stack. It takes `@zone` and `:prefer` as ruche.placement.apart does. Services that require each other are placed and moved as one group.',
   },
   'ruche.unreachable.timeout': {
     scope: 'service',

@@ -6,6 +6,8 @@ import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
 import { labelFeatures } from '../labels/check.ts';
 import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
+import { nameKey } from '../names.ts';
+import { affinityRules, affinityTargetNames } from './affinity.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
 import type { Service } from './service.ts';
@@ -18,7 +20,9 @@ import {
   type TaskSpec,
 } from './service-spec.ts';
 
-export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort' | 'host'> = {
+type ServiceIndex = 'secret' | 'config' | 'network' | 'port' | 'ingressPort' | 'host' | 'affinityTarget' | 'has';
+
+export const serviceKind: Kind<Service, ServiceIndex> = {
   level: LEVEL_0_2,
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
@@ -38,6 +42,10 @@ export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port'
     ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),
     // The host names of the HTTP routes.
     host: (service) => distinctKeys(httpRoutes(service.Spec.Labels).flatMap(({ Hosts }) => Hosts)),
+    // The names that the affinity rules may refer to, by `nameKey`.
+    affinityTarget: ({ Spec }) =>
+      distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
+    has: ({ Spec }) => distinctKeys(affinityRules(Spec).length > 0 ? ['affinity'] : undefined),
   },
   present: (service, apiMinor) => {
     const Spec = serviceSpecView(service.Spec);

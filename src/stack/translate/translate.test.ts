@@ -131,10 +131,36 @@ describe('volumes', () => {
     expect(problems(project)).toMatchObject([{ cause: 'relative-bind-mount', line: 2 }]);
   });
 
-  test('rejects a shared volume, unless it is remote or the services are on one node', () => {
-    expect(problems(sharing('{}'))).toMatchObject([{ cause: 'not-supported-yet', key: 'services.b.volumes[0]' }]);
-    expect(problems(sharing('{driver_opts: {type: nfs, device: ":/a"}}'))).toEqual([]);
-    expect(problems(sharing('{}', 'deploy: {placement: {constraints: [node.hostname==a]}}'))).toEqual([]);
+  const companions = (project: ComposeCase) =>
+    stackOf(project).services.map(({ spec }) => spec.Labels?.['ruche.placement.with']);
+
+  test('keeps the services that share a local volume on one node', () => {
+    expect(companions(sharing('{}'))).toEqual(['a,b', 'a,b']);
+    expect(companions(sharing('{driver_opts: {type: nfs, device: ":/a"}}'))).toEqual([undefined, undefined]);
+  });
+
+  test('forms one group from a chain of shared volumes, and keeps the rules of the file', () => {
+    const project = single(`services:
+  a: {image: a, volumes: [xs:/x], deploy: {labels: {ruche.placement.with: "d:prefer"}}}
+  b: {image: a, volumes: [xs:/x, ys:/y]}
+  c: {image: a, volumes: ["ys:/y:ro"]}
+  d: {image: a}
+volumes: {xs: {}, ys: {}}`);
+    expect(companions(project)).toEqual(['d:prefer,a,b,c', 'a,b,c', 'a,b,c', undefined]);
+  });
+
+  test('lets global services share the volume of each node, and keeps other services beside them', () => {
+    expect(companions(sharing('{}', 'deploy: {mode: global}'))).toEqual([undefined, undefined]);
+    const mixed = single(`services:
+  a: {image: a, volumes: [xs:/x], deploy: {mode: global}}
+  b: {image: a, volumes: [xs:/x]}
+volumes: {xs: {}}`);
+    expect(companions(mixed)).toEqual([undefined, 'a']);
+    expect(
+      stackOf(mixed)
+        .notes.map(({ message }) => message)
+        .join(),
+    ).toContain('sees only the copy of its own node');
   });
 });
 

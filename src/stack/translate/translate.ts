@@ -1,6 +1,5 @@
-import { formatList } from '../../base/index.ts';
-import { nameKey, type ServiceSpec } from '../../model/index.ts';
-import { type Location, problemError, quote } from '../diagnostics.ts';
+import { nameKey } from '../../model/index.ts';
+import { type Location, problemError } from '../diagnostics.ts';
 import type { ProjectFiles } from '../files.ts';
 import { dependencyOrder } from '../load/consistency.ts';
 import type { Project } from '../load/project.ts';
@@ -9,8 +8,8 @@ import { type Place, Translation } from './context.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
-import { rejectPending } from './pending.ts';
 import { type TranslatedService, translateService } from './service.ts';
+import { keepSharersTogether } from './shared-volumes.ts';
 import type { Stack, StackService, StackVolume } from './stack.ts';
 
 /**
@@ -34,12 +33,16 @@ export function translateProject(project: Project, files: ProjectFiles): Stack {
     const service = own(model.services, key);
     return service === undefined ? [] : translateService(key, service, surroundings, list.key(key));
   });
-  const services = translated.map(({ service }) => service);
+  const volumes = collectVolumes(translated);
+  const services = keepSharersTogether(
+    translated.map(({ service }) => service),
+    volumes,
+    list,
+  );
   // A deployment removes the services that left the file, so a forgotten profile must not mean an empty stack.
   if (services.length === 0) list.reject('invalid', 'no service is enabled; add --profile');
   checkConflicts(services, list);
   const networks = translateNetworks(translation);
-  const volumes = collectVolumes(translated);
   if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));
   return {
     name: model.name,
@@ -85,25 +88,9 @@ function collectVolumes(translated: readonly TranslatedService[]): StackVolume[]
   for (const [name, group] of Map.groupBy(uses, ({ mount }) => mount.Source ?? '')) {
     const last = group.at(-1);
     if (last === undefined) continue;
-    const users = [...new Set(group.map(({ service }) => service))];
-    const keys = users.map(({ key }) => key).sort();
+    const keys = [...new Set(group.map(({ service }) => service.key))].sort();
     const isLocal = isLocalVolume(last.mount);
-    // A template can give each service a volume of its own.
-    const isShared = users.length > 1 && !/\{\{[^{}]*\.Service\./.test(name);
-    if (isLocal && isShared) {
-      const [node, ...others] = new Set(users.map(({ spec }) => pinnedNode(spec)));
-      const detail = `${formatList(keys)} mount ${quote(name)}`;
-      if (node === undefined || others.length > 0) rejectPending(last.place, 'shared-volume', detail);
-    }
     volumes.push({ kind: last.kind, name, isLocal, services: keys });
   }
   return volumes.sort((a, b) => compareText(a.name, b.name));
-}
-
-/** Returns the constraint that allows only one node, if the service has one. */
-function pinnedNode(spec: ServiceSpec): string | undefined {
-  const constraint = spec.TaskTemplate?.Placement?.Constraints?.find((text) =>
-    /^\s*node\.(id|hostname)\s*==/i.test(text),
-  );
-  return constraint?.replaceAll(' ', '').toLowerCase();
 }

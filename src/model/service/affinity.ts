@@ -1,0 +1,44 @@
+import { STACK_LABEL } from '../access/grant.ts';
+import { type Labels, labelValue } from '../labels/lookup.ts';
+import type { AffinityTarget } from './affinity-label.ts';
+import type { ServiceSpec } from './service-spec.ts';
+
+/** A rule that keeps the tasks of a service together with, or apart from, those of another service in its stack. */
+export interface AffinityRule extends AffinityTarget {
+  readonly kind: 'with' | 'apart';
+}
+
+const none: readonly AffinityRule[] = [];
+
+/** Specs are immutable, so each set of labels is parsed only once. */
+const parsedRules = new WeakMap<Labels, readonly AffinityRule[]>();
+
+/** Returns the affinity rules that a service declares. */
+export function affinityRules(spec: ServiceSpec): readonly AffinityRule[] {
+  const { Labels } = spec;
+  if (Labels === undefined) return none;
+  if (Labels['ruche.placement.with'] === undefined && Labels['ruche.placement.apart'] === undefined) return none;
+  const cached = parsedRules.get(Labels);
+  if (cached !== undefined) return cached;
+  const rules = (['with', 'apart'] as const).flatMap((kind) =>
+    (labelValue(spec, `ruche.placement.${kind}`) ?? []).map((target) => ({ ...target, kind })),
+  );
+  parsedRules.set(Labels, rules);
+  return rules;
+}
+
+/** Returns the stack within which a service's rules apply. The services without a stack share the empty name. */
+export function affinityScope(spec: ServiceSpec): string {
+  return spec.Labels?.[STACK_LABEL] ?? '';
+}
+
+/** Returns the full names that a rule of a service can refer to, in order of precedence. */
+export function affinityTargetNames(spec: ServiceSpec, rule: AffinityRule): readonly string[] {
+  const stack = affinityScope(spec);
+  return stack === '' ? [rule.service] : [`${stack}_${rule.service}`, rule.service];
+}
+
+/** Formats a rule as its label, such as `ruche.placement.with=db@zone`. */
+export function describeAffinityRule({ kind, service, topology, isRequired }: AffinityRule): string {
+  return `ruche.placement.${kind}=${service}${topology === undefined ? '' : `@${topology}`}${isRequired ? '' : ':prefer'}`;
+}

@@ -1,0 +1,60 @@
+import { formatList } from '../../base/index.ts';
+import { affinityRules, MAX_AFFINITY_TARGETS, serviceModeKind } from '../../model/index.ts';
+import type { Place } from './context.ts';
+import type { StackService, StackVolume } from './stack.ts';
+
+const WITH_LABEL = 'ruche.placement.with';
+
+/**
+ * Adds the affinity rules that make services see the same data in the local volumes that they share.
+ *
+ * Each service names all members of its group, itself included, so that the group holds in whichever order the services
+ * are created, and the replicas of the first one do not spread before the others exist.
+ */
+export function keepSharersTogether(
+  services: readonly StackService[],
+  volumes: readonly StackVolume[],
+  list: Place,
+): readonly StackService[] {
+  const globalKeys = new Set(
+    services.filter(({ spec }) => serviceModeKind(spec).startsWith('global')).map(({ key }) => key),
+  );
+  const shared = volumes.filter(isShared);
+  const groups = groupsOf(shared.map((volume) => volume.services.filter((key) => !globalKeys.has(key))));
+  return services.map((service) => {
+    const { key, spec } = service;
+    const group = groups.get(key);
+    if (group === undefined) return service;
+    const place = list.key(key, 'volumes');
+    const sharers = shared.filter((volume) => volume.services.includes(key)).flatMap((volume) => volume.services);
+    const globalSharers = [...new Set(sharers.filter((other) => globalKeys.has(other)))];
+    const members = group.size > 1 ? [...group].sort() : [];
+    const names = [...members, ...globalSharers];
+    if (affinityRules(spec).length + names.length > MAX_AFFINITY_TARGETS)
+      place.reject('invalid', `at most ${MAX_AFFINITY_TARGETS} services can share local volumes; use an NFS volume`);
+    if (members.length > 0) place.note(`${formatList(members)} share local volumes, so they run on one node.`);
+    if (globalSharers.length > 0)
+      place.warn(
+        `This service shares a volume with ${formatList(globalSharers)}, which is global, so it sees only the copy of its own node.`,
+      );
+    const written = spec.Labels?.[WITH_LABEL];
+    const value = (written === undefined ? names : [written, ...names]).join(',');
+    return { ...service, spec: { ...spec, Labels: { ...spec.Labels, [WITH_LABEL]: value } } };
+  });
+}
+
+function isShared({ isLocal, services, name }: StackVolume): boolean {
+  // A template can give each service a volume of its own.
+  return isLocal && services.length > 1 && !/\{\{[^{}]*\.Service\./.test(name);
+}
+
+/** Merges the lists that have a service in common, and returns the group of each service. */
+function groupsOf(lists: readonly (readonly string[])[]): ReadonlyMap<string, ReadonlySet<string>> {
+  const groups = new Map<string, ReadonlySet<string>>();
+  for (const keys of lists) {
+    const overlapping = new Set(keys.flatMap((key) => groups.get(key) ?? []));
+    const merged = new Set([...keys, ...[...overlapping].flatMap((group) => [...group])]);
+    for (const key of merged) groups.set(key, merged);
+  }
+  return groups;
+}
