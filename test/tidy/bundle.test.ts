@@ -27,10 +27,10 @@ function run(node: string, args: readonly string[]): Promise<{ status: number; s
 
 describe('the bundle', () => {
   test('runs under any file name', async () => {
-    expect((await run(process.execPath, [file, 'version'])).stdout).toMatch(/^ruche [0-9.]+ /);
+    expect((await run(process.execPath, [file, 'version'])).stdout).toMatch(/^ruche \d\S+ /);
     const installed = join(directory, 'ruche');
     await copyFile(file, installed);
-    expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche [0-9.]+ /);
+    expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche \d\S+ /);
   });
 
   test.each(CLIENT_COMMANDS)('has the command %s in its client program', async (name) => {
@@ -55,7 +55,7 @@ describe('the bundle', () => {
   const requiresSystemNode = skipUnless(existsSync(SYSTEM_NODE), `${SYSTEM_NODE} is not installed`);
   test('either runs or reports the required version on the system Node.js', requiresSystemNode, async () => {
     const { stdout, stderr } = await run(SYSTEM_NODE, [file, 'version']);
-    expect(stdout + stderr).toMatch(/^ruche( [0-9.]+ |: needs Node\.js 24)/);
+    expect(stdout + stderr).toMatch(/^ruche( \d\S+ |: needs Node\.js 24)/);
     expect(stderr).not.toContain('Error');
   });
 });

@@ -11,8 +11,9 @@ import { waitForReplicas } from '../../support/services.ts';
 
 const releases = readdirSync(RELEASES);
 
-test('this version has a fixture, which `npm run release-fixture` records', () => {
-  expect(releases).toContain(version);
+test('a released version has a fixture, which `npm run release-fixture` records', () => {
+  const isReleased = !version.endsWith('-dev');
+  expect(releases.includes(version)).toBe(isReleased);
 });
 
 describe.each(releases)('an upgrade from version %s', (release) => {
