@@ -183,6 +183,7 @@ export {
   rateLimitKey,
   upstreamNameServers,
 } from './network/address.ts';
+export { findNetworkConflict, type NetworkClaim } from './network/claim.ts';
 export { type AddressPools, freeSubnet } from './network/free-subnet.ts';
 export { deriveMac } from './network/mac.ts';
 export {

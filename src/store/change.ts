@@ -1,5 +1,5 @@
 import type { Instant } from '../base/index.ts';
-import type { HostClaim, NodeId, Task, TaskId } from '../model/index.ts';
+import type { HostClaim, NetworkClaim, NodeId, Task, TaskId } from '../model/index.ts';
 import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**
@@ -109,11 +109,10 @@ export type Precondition =
       readonly mode: 'ingress' | 'host';
       readonly exceptId?: string;
     }
-  /**
-   * No service but `exceptId` has an HTTP route that conflicts with this claim. Managers before 0.3 do not know this
-   * precondition. It comes only with `ruche.http` labels, which the feature gate keeps from them.
-   */
-  | ({ readonly kind: 'hostFree'; readonly table: 'service'; readonly exceptId?: string } & HostClaim);
+  /** No service but `exceptId` has an HTTP route that conflicts with this claim. */
+  | ({ readonly kind: 'hostFree'; readonly table: 'service'; readonly exceptId?: string } & HostClaim)
+  /** No network conflicts with this claim. The check scans all networks. */
+  | ({ readonly kind: 'networkFree'; readonly table: 'network' } & NetworkClaim);
 
 /** Changes that are applied atomically. */
 export interface Transaction {

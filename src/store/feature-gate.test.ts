@@ -69,3 +69,29 @@ test('rejects newer labels, except for a container label that Ruche 0.2 stored',
   const object = clusterObject({ Labels: { 'ruche.cluster': 'true' } });
   expect(check({ kind: 'put', table: 'cluster', object })).toThrow('the label ruche.cluster is not');
 });
+
+test('rejects a newer privilege in the grants of a user and of a group', () => {
+  const { Version, CreatedAt, UpdatedAt } = nodeObject();
+  const common = { ID: 'a', Version, CreatedAt, UpdatedAt };
+  const changesWith = (privilege: string): Transaction['changes'] => {
+    const Grants = [{ Role: 'operator' as const, Allow: [privilege] }];
+    const endpoint = { Enabled: true, Port: 2378, Names: [], GroupGrants: [{ Group: 'shop', Grants }] };
+    return [
+      put('user', { ...common, Spec: { Name: 'alice', Grants, Disabled: false }, Internal: { Revision: 0 } }),
+      put('endpoint', { ...common, Spec: endpoint, Internal: { Revision: 0, CACert: '', CAKey: '' } }),
+    ];
+  };
+  const check = (change: Transaction['changes'][number]) => () =>
+    checkFeatureLevel(clusterAt(LEVEL_0_2, [1]), { preconditions: [], changes: [change] });
+  for (const change of changesWith('network:host')) expect(check(change)).not.toThrow();
+  for (const change of ['host', 'host:a.test'].flatMap(changesWith))
+    expect(check(change)).toThrow('the privilege host is not available');
+});
+
+test('rejects a precondition that is newer than the level', () => {
+  const transaction: Transaction = {
+    preconditions: [{ kind: 'networkFree', table: 'network', subnets: [], vxlanIds: [], isIngress: true }],
+    changes: [],
+  };
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_2, [1]), transaction)).toThrow('the precondition networkFree');
+});

@@ -2,17 +2,33 @@ import { formatList } from '../base/index.ts';
 import {
   type Cluster,
   type Feature,
+  type FeatureLevel,
   featureLevels,
   isFeatureLevelHeld,
   kinds,
+  LEVEL_0_2,
+  LEVEL_0_3,
   nameOf,
   releaseOfLevel,
   rucheVersionOf,
 } from '../model/index.ts';
-import type { Transaction } from './change.ts';
+import type { Precondition, Transaction } from './change.ts';
 import { storeError } from './errors.ts';
 import type { TableName, Tables } from './tables.ts';
 import type { View } from './view.ts';
+
+/** An older manager rejects an entry with a precondition that it does not know. */
+const preconditionLevels: Readonly<Record<Precondition['kind'], FeatureLevel>> = {
+  revision: LEVEL_0_2,
+  version: LEVEL_0_2,
+  exists: LEVEL_0_2,
+  absent: LEVEL_0_2,
+  nameFree: LEVEL_0_2,
+  unused: LEVEL_0_2,
+  portFree: LEVEL_0_2,
+  hostFree: LEVEL_0_3,
+  networkFree: LEVEL_0_3,
+};
 
 /**
  * Checks that every node can understand a transaction. The proposer calls this for all writes, so a feature only has to
@@ -44,6 +60,8 @@ function* featuresOf({ preconditions, changes }: Transaction): Generator<Feature
   const tables = new Set([...preconditions, ...changes].map(({ table }) => table));
   for (const table of tables) yield { name: `the object type ${table}`, level: kinds[table].level };
   for (const change of changes) if (change.kind === 'put') yield* objectFeatures(change.table, change.object);
+  // These come last, so that an error names what the user wrote if it can.
+  for (const { kind } of preconditions) yield { name: `the precondition ${kind}`, level: preconditionLevels[kind] };
 }
 
 function objectFeatures<T extends TableName>(table: T, object: Tables[T]): Iterable<Feature> {

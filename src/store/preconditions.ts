@@ -1,5 +1,5 @@
 import { unreachable } from '../base/index.ts';
-import { claimsConflict, hostClaims, type Node, type Task } from '../model/index.ts';
+import { claimsConflict, findNetworkConflict, hostClaims, type Node, type Task } from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
@@ -76,6 +76,11 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
         const claims = id === precondition.exceptId ? [] : hostClaims(contents.rows.service.get(id)?.Spec ?? {});
         if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
       }
+      return true;
+    }
+    case 'networkFree': {
+      for (const network of contents.rows.network.values())
+        if (findNetworkConflict(precondition, network) !== undefined) return false;
       return true;
     }
     default:

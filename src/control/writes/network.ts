@@ -2,21 +2,23 @@ import type { Instant, RucheError } from '../../base/index.ts';
 import {
   acceptNetworkSpec,
   checkEffective,
+  findNetworkConflict,
   formatPrefix,
+  hasFeatureLevel,
   INGRESS,
   ignoredOverlayOptions,
   isClusterWide,
   isEncrypted,
+  LEVEL_0_3,
   type Network,
+  type NetworkClaim,
   type NetworkId,
   type NetworkSpec,
   newId,
-  overlaps,
-  parsePrefix,
   requestedSubnets,
   requestedVxlanIds,
 } from '../../model/index.ts';
-import type { Transaction, View } from '../../store/index.ts';
+import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { findBlockingTask, findOverlappingBlock, networkRemoval, nodeBlocks } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
 import { initialMeta, type Write, type WriteContext } from './write.ts';
@@ -38,13 +40,15 @@ export function networkCreation(view: View, requested: NetworkSpec, context: Wri
   const ingress = Spec.Ingress === true ? ingressNetwork(view) : undefined;
   if (ingress !== undefined) throw controlError('ingress-present', { id: ingress.ID });
   // Other drivers, such as macvlan, are local to each node and are meant to share the host's subnets.
-  if (isClusterWide(Spec) || Spec.Driver === 'bridge') checkSubnetsAndVxlanIdsFree(view, Spec);
+  const needsOwnSubnets = isClusterWide(Spec) || Spec.Driver === 'bridge';
+  if (needsOwnSubnets) checkSubnetsAndVxlanIdsFree(view, Spec);
   const id = newId(context.random) as NetworkId; // The cast only brands the new ID.
   const object: Network = { ID: id, ...initialMeta(view, context.now), Spec, Internal: { Revision: 0 } };
   const transaction: Transaction = {
     preconditions: [
       { kind: 'absent', table: 'network', id },
       { kind: 'nameFree', table: 'network', name },
+      ...(needsOwnSubnets ? claimPreconditions(view, Spec) : []),
     ],
     changes: [{ kind: 'put', table: 'network', object, newVersion: true }],
   };
@@ -97,23 +101,37 @@ export function ingressNetwork(view: View): Network | undefined {
   return network;
 }
 
+function claimOf(spec: NetworkSpec): NetworkClaim {
+  return {
+    subnets: requestedSubnets(spec).map(formatPrefix),
+    vxlanIds: requestedVxlanIds(spec.Options),
+    isIngress: spec.Ingress === true,
+  };
+}
+
+/**
+ * Returns the precondition that keeps a concurrent creation from taking the same subnet, VXLAN ID or ingress role. Ruche
+ * 0.2 does not know it. At that level, both creations succeed, and the allocator makes the second one wait for a taken subnet or ID.
+ */
+function claimPreconditions(view: View, spec: NetworkSpec): readonly Precondition[] {
+  const claim = claimOf(spec);
+  const isEmpty = claim.subnets.length === 0 && claim.vxlanIds.length === 0 && !claim.isIngress;
+  if (isEmpty || !hasFeatureLevel(view, LEVEL_0_3)) return [];
+  return [{ kind: 'networkFree', table: 'network', ...claim }];
+}
+
 /** Throws if a requested subnet or VXLAN ID is in use. Scans all networks, and for a subnet also all nodes. */
 export function checkSubnetsAndVxlanIdsFree(view: View, spec: NetworkSpec): void {
-  const subnets = requestedSubnets(spec);
-  const ids = new Set(requestedVxlanIds(spec.Options));
-  if (subnets.length === 0 && ids.size === 0) return;
-  for (const { Spec, Allocated } of view.list('network')) {
-    const inUse =
-      Allocated === undefined || Spec.Driver === 'bridge' ? Spec : { IPAM: Allocated.IPAM, Options: Allocated.Options };
-    const taken = requestedVxlanIds(inUse.Options).find((id) => ids.has(id));
-    if (taken !== undefined) throw controlError('vxlan-id-in-use', { id: taken, network: Spec.Name ?? '' });
-    for (const { Subnet: text = '' } of inUse.IPAM?.Config ?? []) {
-      const other = parsePrefix(text);
-      const conflict = other && subnets.find((subnet) => overlaps(subnet, other));
-      if (conflict)
-        throw controlError('subnet-in-use', { subnet: formatPrefix(conflict), other: text, network: Spec.Name ?? '' });
-    }
+  const claim = { ...claimOf(spec), isIngress: false };
+  if (claim.subnets.length === 0 && claim.vxlanIds.length === 0) return;
+  for (const other of view.list('network')) {
+    const conflict = findNetworkConflict(claim, other);
+    const network = other.Spec.Name ?? '';
+    if (conflict?.kind === 'vxlan-id') throw controlError('vxlan-id-in-use', { id: conflict.id, network });
+    if (conflict?.kind === 'subnet')
+      throw controlError('subnet-in-use', { subnet: conflict.claimed, other: conflict.taken, network });
   }
+  const subnets = requestedSubnets(spec);
   // A bridge network may be meant for only some nodes, so each node reports its own conflicts instead.
   const blocks = subnets.length === 0 || !isClusterWide(spec) ? [] : nodeBlocks(view.list('node'));
   for (const subnet of subnets) {

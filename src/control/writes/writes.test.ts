@@ -2,9 +2,16 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { routeLabels } from '../../../test/support/ingress/records.ts';
 import { registerLabel } from '../../../test/support/labels.ts';
-import { cluster, write } from '../../../test/support/store/fixtures.ts';
-import type { ContainerSpec, ServiceSpec } from '../../model/index.ts';
-import type { Transaction } from '../../store/index.ts';
+import { cluster, put, write } from '../../../test/support/store/fixtures.ts';
+import {
+  type ContainerSpec,
+  LEVEL_0_2,
+  LEVEL_0_3,
+  type NetworkSpec,
+  type ServiceSpec,
+  VXLAN_OPTION,
+} from '../../model/index.ts';
+import { checkFeatureLevel, type Store, type Transaction } from '../../store/index.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import {
   networkCreation,
@@ -149,4 +156,32 @@ test('only the first route of a service and the removal of the last one replace 
   expect(replacesTasks(routeLabels({ host: 'a.test', port: 80 }))).toBe(true);
   expect(replacesTasks(routeLabels({ host: 'b.test', port: 80, sticky: 'true' }))).toBe(false);
   expect(replacesTasks({})).toBe(true);
+});
+
+function setFeatureLevel(store: Store, FeatureLevel: number): void {
+  const before = store.cluster() ?? expect.unreachable('no cluster');
+  write(store, [put('cluster', { ...before, Internal: { ...before.Internal, FeatureLevel } })]);
+}
+
+const subnet = (Subnet: string): NetworkSpec => ({ IPAM: { Config: [{ Subnet }] } });
+const vxlanIds = (list: string): NetworkSpec => ({ Options: { [VXLAN_OPTION]: list } });
+
+test.each<[string, NetworkSpec, NetworkSpec, string]>([
+  ['overlapping subnets', subnet('10.9.0.0/16'), subnet('10.9.1.0/24'), 'overlaps'],
+  ['the same VXLAN ID', vxlanIds('77'), vxlanIds('77'), 'VXLAN ID 77'],
+  ['the ingress role', { Ingress: true }, { Ingress: true }, 'ingress network'],
+])('creates only one of two concurrent networks with %s', (_what, first, second, error) => {
+  const { store, context, apply } = setUp();
+  setFeatureLevel(store, LEVEL_0_3);
+  const create = (Name: string, spec: NetworkSpec) => networkCreation(store, { Name, ...spec }, context).transaction;
+  const unrelated = create('c', { ...subnet('10.8.0.0/24'), ...vxlanIds('78') });
+  expect(apply(create('a', first), create('b', second), unrelated)).toEqual([true, false, true]);
+  expect(() => create('b', second)).toThrow(error);
+});
+
+test('creates a network with a chosen subnet before the cluster has the level of 0.3', () => {
+  const { store, context } = setUp();
+  setFeatureLevel(store, LEVEL_0_2);
+  const { transaction } = networkCreation(store, { Name: 'a', ...subnet('10.9.0.0/24') }, context);
+  expect(() => checkFeatureLevel(store, transaction)).not.toThrow();
 });

@@ -1,4 +1,5 @@
 import * as Type from 'typebox';
+import { type Feature, type FeatureLevel, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 
 export const roles = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
@@ -32,6 +33,27 @@ const plainPrivileges = [
 
 export type ValuedPrivilegeName = (typeof valuedPrivileges)[number];
 
+/** An older manager cannot change any grant of a user or group that has a privilege that it does not know. */
+const privilegeLevels: Readonly<Record<ValuedPrivilegeName | (typeof plainPrivileges)[number], FeatureLevel>> = {
+  bind: LEVEL_0_2,
+  capability: LEVEL_0_2,
+  config: LEVEL_0_2,
+  containers: LEVEL_0_2,
+  devices: LEVEL_0_2,
+  host: LEVEL_0_3,
+  images: LEVEL_0_2,
+  label: LEVEL_0_2,
+  'log-driver': LEVEL_0_2,
+  network: LEVEL_0_2,
+  'network-options': LEVEL_0_2,
+  nodes: LEVEL_0_2,
+  port: LEVEL_0_2,
+  secret: LEVEL_0_2,
+  'security-options': LEVEL_0_2,
+  volume: LEVEL_0_2,
+  'volume-options': LEVEL_0_2,
+};
+
 /** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */
 export type Privilege = `${ValuedPrivilegeName}:${string}` | (typeof plainPrivileges)[number];
 
@@ -61,3 +83,11 @@ export const grantSchema = Type.Object(grantFields, {
   description: 'an object with only Role, Stack and Allow',
 });
 export type Grant = Type.Static<typeof grantSchema>;
+
+/** Returns the privileges that grants use, with their feature levels. */
+export function grantFeatures(grants: readonly Grant[]): Feature[] {
+  const used = new Set(grants.flatMap(({ Allow = [] }) => Allow.map((privilege) => privilege.split(':')[0])));
+  return Object.entries(privilegeLevels)
+    .filter(([name]) => used.has(name))
+    .map(([name, level]) => ({ name: `the privilege ${name}`, level }));
+}

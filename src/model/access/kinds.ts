@@ -2,7 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { Grant } from './grant.ts';
+import { type Grant, grantFeatures } from './grant.ts';
 
 /** A person or a program that uses the HTTPS endpoint. */
 export interface User extends Meta {
@@ -18,6 +18,7 @@ export interface User extends Meta {
 
 export const userKind: Kind<User, 'subject'> = {
   level: LEVEL_0_2,
+  features: (user) => grantFeatures(user.Spec.Grants),
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
   indexes: { subject: (user) => user.Internal.Sso?.Subject },
@@ -97,8 +98,10 @@ export interface SsoProvider {
 
 export const httpsEndpointKind: Kind<HttpsEndpoint> = {
   level: LEVEL_0_2,
-  // An older manager would keep accepting the certificates of the previous CA.
-  features: ({ Internal }) =>
-    Internal.Rotation ? [{ name: "the rotation of the endpoint's CA", level: LEVEL_0_3 }] : [],
+  *features({ Spec, Internal }) {
+    // An older manager would keep accepting the certificates of the previous CA.
+    if (Internal.Rotation) yield { name: "the rotation of the endpoint's CA", level: LEVEL_0_3 };
+    yield* grantFeatures(Spec.GroupGrants.flatMap(({ Grants }) => Grants));
+  },
   indexes: {},
 };

@@ -20,6 +20,12 @@ const preconditionSchemas = byKind({
   nameFree: Type.Object({ table: anyTable, name: Type.String() }),
   portFree: Type.Object({ table: anyTable, port: Type.String() }),
   hostFree: Type.Object({ table: anyTable, host: Type.String(), path: Type.String(), stack: Type.String() }),
+  networkFree: Type.Object({
+    table: Type.Literal('network'),
+    subnets: Type.Array(Type.String()),
+    vxlanIds: Type.Array(Type.Number()),
+    isIngress: Type.Boolean(),
+  }),
   unused: Type.Object({ table: Type.Enum([...usedTables]), id: Type.String() }),
 } satisfies Record<Precondition['kind'], TSchema>);
 
