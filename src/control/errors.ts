@@ -12,6 +12,12 @@ export const controlError = defineErrors({
     message: ({ unavailable }: { unavailable: string }) =>
       `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "docker node ls" shows them as reachable, or demote them first`,
   },
+  'node-promote-version': {
+    kind: 'invalid',
+    rpc: 'FailedPrecondition',
+    message: ({ node, reason }: { node: string; reason: string }) =>
+      `node ${node} cannot be promoted until it is upgraded: ${reason}`,
+  },
   'node-is-manager': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

@@ -36,6 +36,7 @@ export { type CertificateSigner, certificateJobs, checkProxyPortsFree } from './
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   affectsMembership,
+  checkPromotion,
   demoteNode,
   demotionPreconditions,
   type MemberChange,

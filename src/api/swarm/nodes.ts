@@ -1,5 +1,5 @@
 import { waitUntil } from '../../base/index.ts';
-import { demotionPreconditions, nodeRemoval } from '../../control/index.ts';
+import { checkPromotion, demotionPreconditions, nodeRemoval } from '../../control/index.ts';
 import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
@@ -125,6 +125,7 @@ function checkFilterValues(filters: Filters, key: string, allowed: readonly stri
 function buildNodeUpdate(view: View, node: Node, requested: NodeSpec, version: number): Transaction {
   const spec = acceptNodeSpec(requested);
   if (version !== node.Version.Index) throw apiError('update-out-of-sequence');
+  if (node.Spec.Role !== 'manager' && spec.Role === 'manager') checkPromotion(view, node);
   const conditions = node.Spec.Role === 'manager' && spec.Role === 'worker' ? demotionPreconditions(view, node) : [];
   const Internal = { ...node.Internal, Membership: 'pending' as const };
   return {

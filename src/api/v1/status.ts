@@ -4,7 +4,6 @@ import { addressWarning, toleratedConditions } from '../../control/index.ts';
 import {
   conditionsOf,
   conditionTraits,
-  isFeatureLevelHeld,
   isJob,
   type ManagerProbe,
   type Node,
@@ -31,6 +30,7 @@ import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
+import { upgradeWarnings } from './upgrade-warnings.ts';
 
 /** Examining services yields to the event loop after this time. */
 const SLICE_MS = 5;
@@ -106,7 +106,8 @@ function quorumStatus(manager: ManagerPort, probes: readonly ManagerProbe[] | un
   const Available = probes === undefined;
   const unresponsive = probes?.filter(({ state }) => state === 'unreachable').map(({ node }) => node);
   const log = manager.stats?.().log;
-  const Managers = Array.from(manager.view().find('node', 'has', 'managerStatus'), (node) => {
+  const nodes = [...manager.view().find('node', 'has', 'managerStatus')];
+  const Managers = Array.from(nodes, (node) => {
     const follower = log?.others.find(({ id }) => id === node.ID);
     return {
       ID: node.ID,
@@ -117,8 +118,10 @@ function quorumStatus(manager: ManagerPort, probes: readonly ManagerProbe[] | un
       ...(log && follower && { Lag: log.lastIndex - follower.match }),
     };
   }).sort(byName);
-  const Required = Math.floor(Managers.length / 2) + 1;
-  const spare = Managers.filter(({ Reachable }) => Reachable).length - Required;
+  // A promoted node has no vote until it has caught up, so its absence does not weaken the quorum.
+  const voters = nodes.filter(({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unknown');
+  const Required = Math.floor(voters.length / 2) + 1;
+  const spare = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length - Required;
   return {
     Available,
     Required,
@@ -182,22 +185,18 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
   if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
   if (cluster?.RootRotationInProgress)
     messages.push('a root CA rotation is waiting for nodes to renew their certificates');
-  if (cluster !== undefined && isFeatureLevelHeld(cluster))
-    messages.push('the feature level is held, so an upgrade enables no new features: run "ruche cluster release"');
+  messages.push(...upgradeWarnings(view));
   const tolerated = toleratedConditions(view).map((type) => conditionTraits[type].label);
   if (tolerated.length > 0)
     messages.push(
       `most nodes have conditions, so tasks that fit on no healthy node are placed despite ${formatList(tolerated)}`,
     );
-  const versions = new Set<string>();
   const conflicts: string[] = [];
   for (const { Description, Status } of view.list('node')) {
     if (Status.State !== 'ready') continue;
-    const { Ruche, ConflictingPorts = [] } = Description?.Internal ?? {};
-    if (Ruche !== undefined) versions.add(Ruche.Version);
+    const { ConflictingPorts = [] } = Description?.Internal ?? {};
     for (const port of ConflictingPorts) conflicts.push(`${port} on ${Description?.Hostname}`);
   }
-  if (versions.size > 1) messages.push(`nodes run different versions of Ruche: ${formatList([...versions].sort())}`);
   if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
   messages.push(...dataPathWarnings(view));
   const networks = [...view.list('network')].flatMap((network) => {
