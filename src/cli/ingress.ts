@@ -63,7 +63,7 @@ export function registerIngress(program: Command): void {
     });
 }
 
-const readStatus = (daemon: DaemonAddress) => fetchApi<IngressStatus>(daemon, '/ruche/v1/ingress');
+const readStatus = (daemon: DaemonAddress) => fetchApi<IngressStatus>(daemon, '/ruche/v1/ingress', { since: '0.3' });
 
 /**
  * Stores the settings, and waits until the proxy runs on all ingress nodes that are up.

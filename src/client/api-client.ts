@@ -26,6 +26,11 @@ export interface ApiRequestOptions {
   readonly method?: 'POST' | 'PUT' | 'DELETE';
   /** The deadline for the whole request, or 0 for none. The default is 30 seconds. */
   readonly timeoutMs?: number;
+  /**
+   * The release that added the endpoint, such as `0.3`. `fetchApi` then reports status 404 as a daemon that is too old,
+   * so the endpoint must not use that status itself.
+   */
+  readonly since?: string;
 }
 
 const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
@@ -56,8 +61,10 @@ export async function callApi(
 /** Like `callApi`, but returns only the body, unvalidated, and rejects with the daemon's message on an error status. */
 export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?: ApiRequestOptions): Promise<T> {
   const response = await callApi(daemon, path, options);
-  if (!response.ok) throw responseError(response);
-  return response.body as T;
+  if (response.ok) return response.body as T;
+  if (response.status === 404 && options?.since !== undefined)
+    throw clientError('daemon-too-old', { address: formatAddress(daemon), release: options.since });
+  throw responseError(response);
 }
 
 /** Returns the transport for the feed and for logs. Its requests have no deadline, and they reject like `fetchApi`. */

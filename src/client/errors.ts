@@ -17,6 +17,11 @@ export const clientError = defineErrors({
   },
   /** The daemon responded with an error status. The API has no error codes, so callers branch on `status`. */
   'daemon-rejected': { kind: 'internal', message: ({ text }: { text: string; status: number }) => text },
+  'daemon-too-old': {
+    kind: 'conflict',
+    message: ({ address, release }: { address: string; release: string }) =>
+      `this command needs Ruche ${release} or later, which the daemon at ${address} does not run; upgrade the cluster with "ruche cluster upgrade"`,
+  },
   /** The daemon reported a failure within a response that had started well. */
   'daemon-stream-failed': { kind: 'internal', message: ({ text }: { text: string }) => text },
   'output-incomplete': {

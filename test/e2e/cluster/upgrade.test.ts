@@ -116,11 +116,17 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     };
     const useServiceLabel = `service update -d --label-add ${SERVICE_LABEL}=true old`;
     const useContainerLabel = `service create -qd --no-resolve-image --name new --container-label ${CONTAINER_LABEL}=true traffic:1 sleep 86400`;
+    const useRoute = 'service update -d --label-add ruche.http.host=a.test --label-add ruche.http.port=80 old';
+    const newCommands = ['ingress enable', 'user create alice --role operator --allow host:a.test --no-password'];
     const expectRefusal = async (remedy: string) => {
-      for (const line of [useServiceLabel, useContainerLabel])
-        expect((await docker('node1', line)).stderr).toContain(`uses Ruche 0.3 or later: ${remedy}`);
+      const refusal = `uses Ruche 0.3 or later: ${remedy}`;
+      for (const line of [useServiceLabel, useContainerLabel, useRoute])
+        expect((await docker('node1', line)).stderr).toContain(refusal);
+      for (const line of newCommands) await expect(ruche(...line.split(' '))).rejects.toThrow(refusal);
     };
 
+    for (const line of ['ingress enable', 'endpoint rotate-ca'])
+      await expect(ruche(...line.split(' '))).rejects.toThrow('this command needs Ruche 0.3 or later');
     expect(await ruche('cluster', 'hold')).toContain('held at 1. Nodes can return to Ruche 0.2');
     for (const [position, host] of swarm.hosts.entries()) {
       await install(newRelease, host);
