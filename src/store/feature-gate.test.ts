@@ -84,8 +84,8 @@ test('rejects a newer privilege in the grants of a user and of a group', () => {
   const check = (change: Transaction['changes'][number]) => () =>
     checkFeatureLevel(clusterAt(LEVEL_0_2, [1]), { preconditions: [], changes: [change] });
   for (const change of changesWith('network:host')) expect(check(change)).not.toThrow();
-  for (const change of ['host', 'host:a.test'].flatMap(changesWith))
-    expect(check(change)).toThrow('the privilege host is not available');
+  for (const change of ['host', 'host:a.test', 'host-device:/dev/fuse', 'privileged'].flatMap(changesWith))
+    expect(check(change)).toThrow(/the privilege (host|host-device|privileged) is not available/);
 });
 
 test('rejects a precondition that is newer than the level', () => {

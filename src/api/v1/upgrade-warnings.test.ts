@@ -39,7 +39,7 @@ test('names a worker that was down while the level rose', () => {
   ]);
 });
 
-test('asks for the upgrade before the end of a hold', () => {
+test('recommends the upgrade before the end of a hold', () => {
   expect(warningsAt(LEVEL_0_2, [running(NEW), running(OLD)], { [HOLD_LABEL]: 'true' })).toEqual([
     expect.stringContaining('run "ruche cluster upgrade"'),
     expect.stringContaining('when it is complete, run "ruche cluster release"'),

@@ -2,7 +2,7 @@ import { overlaps, parsePrefix } from './address.ts';
 import type { Network } from './network.ts';
 import { VXLAN_OPTION } from './rules.ts';
 
-/** What a new network asks for that no other network may have. */
+/** What a new network requests that no other network may have. */
 export interface NetworkClaim {
   /** The chosen subnets, in CIDR notation. */
   readonly subnets: readonly string[];

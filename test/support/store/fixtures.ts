@@ -22,6 +22,7 @@ import {
 } from '../../../src/model/index.ts';
 import { type Change, type Commit, MAX_CHANGES } from '../../../src/store/change.ts';
 import { Store } from '../../../src/store/store.ts';
+import type { Tables, WritableTable } from '../../../src/store/tables.ts';
 
 /**
  * Input for a test node. The builders in this file supply defaults, so a test specifies only the fields that matter.
@@ -112,11 +113,8 @@ export function write(store: Store, changes: readonly Change[], storeTime: Insta
   return store.apply(store.index + 1, { version: 1, epoch: 1, storeTime, transactions }).commit;
 }
 
-export function put<T extends 'node' | 'service' | 'task'>(
-  table: T,
-  object: T extends 'node' ? Node : T extends 'service' ? Service : Task,
-): Change {
-  // The cast is safe because the conditional parameter type pairs each table with its object type.
+export function put<T extends WritableTable>(table: T, object: Tables[T]): Change {
+  // The cast is safe because the signature pairs each table with its object type.
   return { kind: 'put', table, object } as Change;
 }
 
