@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { engineVersion } from '../../../src/api/index.ts';
 import type { Node, Task } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
+import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
 import { lab } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -119,10 +120,10 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     const useRoute = 'service update -d --label-add ruche.http.host=a.test --label-add ruche.http.port=80 old';
     const newCommands = ['ingress enable', 'user create alice --role operator --allow host:a.test --no-password'];
     const expectRefusal = async (remedy: string) => {
-      const refusal = `uses Ruche 0.3 or later: ${remedy}`;
+      const message = `uses Ruche 0.3 or later: ${remedy}`;
       for (const line of [useServiceLabel, useContainerLabel, useRoute])
-        expect((await docker('node1', line)).stderr).toContain(refusal);
-      for (const line of newCommands) await expect(ruche(...line.split(' '))).rejects.toThrow(refusal);
+        expect((await docker('node1', line)).stderr).toContain(message);
+      for (const line of newCommands) await expect(ruche(...line.split(' '))).rejects.toThrow(message);
     };
 
     for (const line of ['ingress enable', 'endpoint rotate-ca'])
@@ -192,5 +193,38 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     expect(await readFile(swarm.logOf('node1'), 'utf8')).not.toContain('feature level was raised');
     await ruche('cluster', 'release');
     await expect.poll(featureLevel).toBe(2);
+  });
+
+  test('never gives a task the privileges of a label that the old version stored', { timeout: 240_000 }, async () => {
+    const { swarm, dockerOk, install, featureLevel } = await startOldCluster(1, 0);
+    const socket = swarm.socketOf('node1');
+    await importBusybox({ socket });
+    const label = 'ruche.container.privileged';
+    const ContainerSpec = {
+      Image: 'busybox:latest',
+      Args: ['sleep', '86400'],
+      StopGracePeriod: 1,
+      Labels: { [label]: 'true' },
+      // The old version must not store this field, with which the new one marks the labels that it has authorized.
+      EnabledLabels: [label],
+    };
+    await apiCallOk(socket, 'POST', '/services/create', { Name: 'planted', TaskTemplate: { ContainerSpec } });
+    await waitForConvergence(swarm, 'planted', 1);
+    await install(newRelease, 'node1');
+    await expect.poll(featureLevel).toBe(2);
+
+    /** Runs a command that replaces the task, and returns whether the new container is privileged. */
+    const isPrivilegedAfter = async (command: string) => {
+      const running = () => dockerOk('node1', 'ps -q --filter name=planted');
+      const before = await running();
+      await dockerOk('node1', `service ${command} -d planted`);
+      await expect.poll(running, { timeout: 60_000 }).toMatch(new RegExp(`^(?!${before})\\w+$`));
+      return dockerOk('node1', `inspect --format {{.HostConfig.Privileged}} ${await running()}`);
+    };
+    expect(await isPrivilegedAfter('update --force')).toBe('false');
+    expect(await isPrivilegedAfter(`update --container-label-rm ${label}`)).toBe('false');
+    expect(await isPrivilegedAfter('rollback')).toBe('false');
+    expect(await isPrivilegedAfter(`update --container-label-rm ${label}`)).toBe('false');
+    expect(await isPrivilegedAfter(`update --container-label-add ${label}=true`)).toBe('true');
   });
 });
