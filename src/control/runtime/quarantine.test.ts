@@ -3,6 +3,8 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
 import { AssertionFailed } from '../../base/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
+import { affinityLoop } from '../affinity/index.ts';
+import { VIOLATION_GRACE_MS } from '../affinity/loop.ts';
 import { allocateLoop } from '../allocator/index.ts';
 import { isolationLoop, stuckTaskLoop } from '../conditions/index.ts';
 import { STUCK_TASK_MS } from '../conditions/stuck-tasks.ts';
@@ -156,7 +158,7 @@ test('the cases cover every service loop', () => {
       // The eviction pause loop has no per-object decisions.
       .filter((name) => name !== 'eviction-pause')
       // These loops do not act in their first pass, so they have their own tests below.
-      .filter((name) => name !== 'stuck-tasks' && name !== 'isolation')
+      .filter((name) => !['stuck-tasks', 'isolation', 'affinity'].includes(name))
       .sort(),
   );
 });
@@ -213,6 +215,25 @@ test('the isolation loop quarantines only the node that cannot be read', () => {
   const loop = isolationLoop();
   runSteps(loop.start(view));
   expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'isolation', key: 'bad' }]);
+});
+
+test('tasks that violate an affinity rule are still moved while one service cannot be read', () => {
+  const spec = { Labels: { 'ruche.placement.apart': 'db' } };
+  const input: ClusterInput = {
+    nodes: 2,
+    storeTime: NOW,
+    services: [
+      { id: 'bad', name: 'bad', spec: { Labels: { 'ruche.placement.apart': 'missing' } } },
+      { id: 'good', name: 'good', spec },
+      { id: 'db', name: 'db' },
+    ],
+    tasks: ['good', 'db'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' })),
+  };
+  const view = broken(cluster(input), { loop: affinityLoop, input, bad: 'bad', good: 'good' });
+  const loop = affinityLoop();
+  runSteps(loop.start(view));
+  expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'affinity', key: 'bad' }]);
+  expect(runPasses(loop, view, NOW + VIOLATION_GRACE_MS).decided).toContain('"shutdown"');
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {
