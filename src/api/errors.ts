@@ -40,6 +40,23 @@ export const apiError = defineErrors({
     kind: 'invalid',
     message: () => 'the request body must be a single JSON object',
   },
+  'what-if-empty': {
+    kind: 'invalid',
+    message: () => 'the scenario is empty: set lose, lose-label, drain or scale',
+  },
+  'what-if-invalid': {
+    kind: 'invalid',
+    message: ({ text, expected }: { text: string; expected: string }) => `${JSON.stringify(text)} is not ${expected}`,
+  },
+  'what-if-label-unused': {
+    kind: 'invalid',
+    message: ({ label }: { label: string }) =>
+      `no node has the label ${JSON.stringify(label)}; to see the labels of a node, run: docker node inspect --pretty NODE`,
+  },
+  'what-if-too-large': {
+    kind: 'invalid',
+    message: ({ limit }: { limit: number }) => `a scenario can add at most ${limit} replicas`,
+  },
   'disk-usage-type': { kind: 'invalid', message: ({ type }: { type: string }) => `unknown object type: ${type}` },
   'buildkit-unsupported': {
     kind: 'notImplemented',

@@ -58,7 +58,11 @@ export type {
   NodePlacement,
   NodeUsage,
   Problem,
+  Resilience,
+  Risk,
+  ServiceForecast,
   ServiceSummary,
+  WhatIf,
   WorkloadUsage,
 } from './v1/schemas.ts';
 export { summarizeService } from './v1/summaries.ts';

@@ -23,6 +23,7 @@ import { createRoot } from './root.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
 import { version } from './version.ts';
+import { registerWhatIf } from './what-if.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
 export function createProgram(): Command {
@@ -44,6 +45,7 @@ export function createProgram(): Command {
   registerStatus(program);
   registerTop(program);
   registerExplain(program);
+  registerWhatIf(program);
   registerDoctor(program);
   registerNetwork(program);
 

@@ -148,6 +148,14 @@ export const controlError = defineErrors({
     rpc: 'Unimplemented',
     message: () => 'service mode change is not allowed',
   },
+  'forecast-unsettled': {
+    kind: 'internal',
+    message: () => 'cannot predict the outcome, because the simulated cluster did not come to rest',
+  },
+  'forecast-write-failed': {
+    kind: 'conflict',
+    message: () => 'cannot predict the outcome, because the changes conflict with each other',
+  },
   'service-no-previous-spec': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

@@ -32,6 +32,13 @@ export {
 } from './allocator/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
+export {
+  Forecast,
+  type Prediction,
+  type ReplicaOutcome,
+  type Scenario,
+  type ServiceOutcome,
+} from './forecast/index.ts';
 export { type CertificateSigner, certificateJobs, checkProxyPortsFree } from './ingress/index.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
@@ -55,7 +62,6 @@ export {
   explainNode,
   explainVolumes,
   type NodeExplanation,
-  previewDrain,
   type VolumeExplanation,
 } from './scheduler/index.ts';
 export {

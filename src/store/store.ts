@@ -4,6 +4,7 @@ import {
   clockOffsetMs,
   DEFAULT_DATA_PATH_MTU,
   type IndexName,
+  kindNames,
   type NetworkId,
   type NodeId,
   type NodeState,
@@ -36,6 +37,9 @@ export interface StateTotals {
   readonly node: ReadonlyMap<NodeState, number>;
 }
 
+/** The number of objects that copying and undoing handle between two yields. */
+const OBJECTS_PER_STEP = 256;
+
 /** The replicated state. As a `View`, it reflects the last applied entry. */
 export class Store implements View {
   #contents = new Contents();
@@ -43,6 +47,36 @@ export class Store implements View {
   #storeTime: Instant = 0;
   readonly #listeners = new Set<(commit: Commit) => void>();
   readonly #watches = new Set<Watch>();
+
+  /**
+   * Copies a state into a private store, to try out changes. The stores share their objects, which are immutable. It
+   * reads `view` only before the first yield, and then yields after every few milliseconds of work.
+   */
+  static *copyOf(view: View): Generator<undefined, Store> {
+    const copy = new Store();
+    copy.#index = view.index;
+    copy.#storeTime = view.storeTime;
+    // As in a snapshot, services and nodes precede their tasks.
+    const tables = kindNames.map((table) => ({ table, objects: [...view.list(table)] }));
+    let copied = 0;
+    for (const { table, objects } of tables)
+      for (const object of objects) {
+        copy.#contents.replace(table, idOf(object), undefined, object);
+        if (++copied % OBJECTS_PER_STEP === 0) yield;
+      }
+    return copy;
+  }
+
+  /**
+   * Takes back the most recent changes of a private copy, given in the order in which they were applied. Watchers are
+   * not notified, and the index and the time do not go back.
+   */
+  *undo(changes: readonly Changed[]): Generator<undefined> {
+    for (const [undone, { table, id, before, after }] of changes.toReversed().entries()) {
+      this.#contents.replace(table, id, after, before);
+      if ((undone + 1) % OBJECTS_PER_STEP === 0) yield;
+    }
+  }
 
   get index(): number {
     return this.#index;

@@ -4,6 +4,7 @@ import { Badge, Card, Page, useNow, useParam } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import { HostControls } from '../components/lab.tsx';
 import { NodeLink, RolloutProgress, Swatch } from '../components/objects.tsx';
+import { FailureMark, FailurePreview } from '../components/what-if.tsx';
 import { isLab } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { compare, count, number, sum } from '../data/format.ts';
@@ -38,6 +39,7 @@ export function ClusterMap() {
   const [group, setGroup] = useParam('group');
   const [color, setColor] = useParam('color');
   const [focusName, setFocus] = useParam('service');
+  const [lostId, setLostId] = useParam('lose');
   const [positions] = useState<Display['positions']>(() => new Map());
   const display = { byState: color === 'state', focus: services.find(({ Name }) => Name === focusName)?.ID, positions };
   const isDense = nodes.length > MAX_CARDS;
@@ -97,6 +99,14 @@ export function ClusterMap() {
               </option>
             ))}
           </select>
+          <select aria-label="Preview a failure" value={lostId} onChange={(event) => setLostId(event.target.value)}>
+            <option value="">Preview a failure</option>
+            {nodes.map(({ ID, Name }) => (
+              <option key={ID} value={ID}>
+                If {Name} fails
+              </option>
+            ))}
+          </select>
           {!isDense && (
             <select aria-label="Colors" value={color} onChange={(event) => setColor(event.target.value)}>
               <option value="">Color by service</option>
@@ -107,6 +117,7 @@ export function ClusterMap() {
       }
     >
       {services.length === 0 && <NoServices />}
+      {lostId && <FailurePreview nodeId={lostId} />}
       {services.length > 0 && services.length <= MAX_LEGEND && (
         <div className="row chips">
           {services.map(({ ID, Name, RunningTasks, DesiredTasks }) => (
@@ -140,7 +151,7 @@ export function ClusterMap() {
             ) : (
               <div className="hosts">
                 {members.map((node) => (
-                  <NodeCard key={node.ID} node={node} display={display} />
+                  <NodeCard key={node.ID} node={node} display={display} lostId={lostId} />
                 ))}
               </div>
             )}
@@ -210,7 +221,8 @@ const HeatCell = memo(
   },
 );
 
-function NodeCard({ node, display }: { node: NodeSummary; display: Display }) {
+/** `lostId` is the node whose failure the map previews, or empty. */
+function NodeCard({ node, display, lostId }: { node: NodeSummary; display: Display; lostId: string }) {
   const cluster = useCluster();
   const now = useNow(1_000);
   const state = nodeState(node);
@@ -232,7 +244,7 @@ function NodeCard({ node, display }: { node: NodeSummary; display: Display }) {
       <Comb tasks={tasks} display={display} />
       <footer>
         <small>{count(tasks.filter(isActive).length, 'task')}</small>
-        <HostControls name={node.Name} />
+        {lostId ? <FailureMark lostId={lostId} nodeId={node.ID} /> : <HostControls name={node.Name} />}
       </footer>
     </article>
   );

@@ -2,6 +2,7 @@ import { Link } from 'wouter';
 import { Ago, Badge, Card, Loading, Meter, Notice, Page, Stat, Table } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Managers, NodeLink, RolloutProgress, ServiceLink, TaskLink, tolerance } from '../components/objects.tsx';
+import { ResilienceCard } from '../components/what-if.tsx';
 import { isLab, USAGE_MS, useApi, V1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
@@ -115,6 +116,7 @@ export function Overview() {
         <Capacity />
         <Managers quorum={Quorum} />
       </div>
+      {Quorum.Available && <ResilienceCard />}
       {services.length === 0 ? (
         <NoServices />
       ) : (

@@ -12,7 +12,7 @@ import { findObject } from '../swarm/lookup.ts';
 import { findNetwork } from '../swarm/networks/find.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { findNewestTask } from '../v1/find-task.ts';
-import type { ClusterStatus, ClusterUsage, DrainEffect, NodeUsage } from '../v1/schemas.ts';
+import type { ClusterStatus, ClusterUsage, NodeUsage } from '../v1/schemas.ts';
 import { denied } from './errors.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext } from './rules.ts';
@@ -285,8 +285,3 @@ export const nodeUsage: Rule =
     ...usage,
     Tasks: usage.Tasks.filter(({ ID }) => permissions.views(stackOfTaskId(view(), ID))),
   });
-
-export const drainPreview: Rule =
-  ({ permissions, view }) =>
-  (effect: DrainEffect) =>
-    permissions.views(stackOfServiceId(view(), effect.ServiceID)) ? effect : undefined;

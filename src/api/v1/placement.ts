@@ -1,21 +1,15 @@
-import {
-  explainNode,
-  explainVolumes,
-  type NodeExplanation,
-  previewDrain,
-  type VolumeExplanation,
-} from '../../control/index.ts';
+import { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from '../../control/index.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
 import { visibleView } from '../access/visibility.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { type ApiResponse, json, list } from '../http/response.ts';
+import { type ApiResponse, list } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { consistentView, requireManager } from '../swarm/manager-access.ts';
 import { findNewestTask } from './find-task.ts';
 import type { Operation } from './openapi.ts';
-import { type DrainEffect, drainPreviewSchema, type NodePlacement, placementSchema } from './schemas.ts';
+import { type NodePlacement, placementSchema } from './schemas.ts';
 
 /** A placement has one entry per node. A removed node is listed if it has data of the service. */
 export function placementOperations(ports: ApiPorts): readonly Operation[] {
@@ -38,22 +32,6 @@ export function placementOperations(ports: ApiPorts): readonly Operation[] {
         const view = await consistentView(ports.swarm, exchange.signal);
         const { ServiceID, Slot, Internal } = findNewestTask(view, exchange.param('id'));
         return placementResponse(ports, exchange, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
-      }),
-    },
-    {
-      id: 'previewDrain',
-      summary: 'Predict what draining a node would do to its tasks',
-      response: drainPreviewSchema,
-      route: route('GET /ruche/v1/nodes/{id}/drain-preview', 'node', 'read', async (exchange) => {
-        const view = await consistentView(ports.swarm, exchange.signal);
-        const effects = new Map<string, DrainEffect>();
-        const { ID } = findObject(view, 'node', exchange.param('id'));
-        for (const { serviceId, outcome, reason } of previewDrain(view, ID)) {
-          const key = `${serviceId} ${outcome}`;
-          const Tasks = (effects.get(key)?.Tasks ?? 0) + 1;
-          effects.set(key, { ServiceID: serviceId, Tasks, Outcome: outcome, Reason: reason });
-        }
-        return json([...effects.values()]);
       }),
     },
   ];

@@ -15,6 +15,7 @@ import { type Operation, openApiDocument } from './openapi.ts';
 import { placementOperations } from './placement.ts';
 import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
+import { whatIfOperations } from './what-if.ts';
 
 /** Returns the routes of Ruche's own API. */
 export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: EndpointListener): readonly Route[] {
@@ -31,6 +32,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     auditOperation(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
+    ...whatIfOperations(ports),
     ...usageOperations(ports),
     ...endpointOperations(ports, endpoint),
     ...userOperations(ports),

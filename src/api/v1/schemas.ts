@@ -192,6 +192,53 @@ const drainEffect = named('DrainEffect', {
 export type DrainEffect = Type.Static<typeof drainEffect>;
 export const drainPreviewSchema = list(drainEffect);
 
+const risk = named('Risk', {
+  Kind: oneOf('quorum', 'data', 'down', 'unplaced'),
+  Critical: flag('False if the service keeps running with fewer replicas than it should have.'),
+  ServiceID: optional(text()),
+  Message: text(),
+  Fix: text(),
+});
+export type Risk = Type.Static<typeof risk>;
+
+const serviceForecast = named('ServiceForecast', {
+  ID: text(),
+  Name: text(),
+  Before: integer('The number of replicas that run before the scenario.'),
+  After: integer(),
+  Moved: integer(),
+  Started: integer(),
+  Stopped: integer(),
+  Unplaced: integer(),
+  Interrupted: flag('Whether all running tasks are replaced.'),
+  Destinations: list(Type.Object({ ID: text(), Name: text(), Tasks: integer() }), 'The nodes that get new tasks.'),
+});
+export type ServiceForecast = Type.Static<typeof serviceForecast>;
+
+const unconverged = list(
+  text(),
+  'The services that are missing tasks now. The prediction starts those that get a node.',
+);
+
+export const whatIfSchema = named('WhatIf', {
+  Survives: flag('False if any risk is critical.'),
+  Unconverged: unconverged,
+  Lost: list(text(), 'The names of the nodes that fail.'),
+  Drained: list(text()),
+  Quorum: Type.Object({ Managers: integer(), Remaining: integer(), Holds: flag() }),
+  Services: list(serviceForecast, 'The affected services that the caller may see.'),
+  Risks: list(risk),
+});
+export type WhatIf = Type.Static<typeof whatIfSchema>;
+
+export const resilienceSchema = named('Resilience', {
+  Survives: flag('False if any node is a single point of failure.'),
+  Unconverged: unconverged,
+  NodesTried: integer(),
+  Nodes: list(Type.Object({ ID: text(), Name: text(), Risks: list(risk) }), 'The nodes whose loss has a risk.'),
+});
+export type Resilience = Type.Static<typeof resilienceSchema>;
+
 export const ingressStatusSchema = named('IngressStatus', {
   Enabled: flag(),
   HTTPPort: integer(),

@@ -9,12 +9,12 @@ import type { AffinityGroup, Link, Relations } from './relations.ts';
 export interface Unmet {
   /** Names the rule. It is the same for all nodes. */
   readonly rule: string;
-  /** Says why this node does not meet it. */
+  /** The reason why this node does not meet it. */
   readonly reason: string;
 }
 
 /**
- * Returns what a node lacks for a task of the service. `isResident` is true if the task is already on the node, so that
+ * Returns why a node cannot have a task of the service. `isResident` is true if the task is already on the node, so that
  * it does not repel itself.
  */
 type Requirement = (node: Node, isResident: boolean) => Unmet | undefined;

@@ -19,7 +19,7 @@ export interface Presence {
   readonly replaced: number;
 }
 
-/** Tells where a service has active tasks. The scheduler answers from memory, which includes its latest assignments. */
+/** Finds the active tasks of a service. The scheduler uses its own state, which includes its latest assignments. */
 export type Locate = (serviceId: ServiceId) => readonly Presence[];
 
 /** Returns whether a task is assigned to a node and is meant to run there. */

@@ -118,7 +118,7 @@ export function affinityLoop(): Loop {
   });
 }
 
-/** Returns whether all tasks of the service run, and no related task is stopping. Otherwise a move is under way. */
+/** Returns whether all tasks of the service run, and no related task is stopping. Otherwise a move is in progress. */
 function isSteady(view: View, relations: Relations): boolean {
   for (const task of view.tasksOfService(relations.service.ID))
     if (isLive(task) && !(isActive(task) && task.Status.State === 'running')) return false;

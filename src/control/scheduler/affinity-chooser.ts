@@ -29,8 +29,8 @@ interface Surroundings {
  * assignment can change which of them the rules allow. Services without rules never come here.
  */
 export class AffinityChooser implements Chooser {
-  /** The group for which the last choice found allowed nodes, but no room for all of its tasks. */
-  groupWithoutRoom: AffinityGroup | undefined;
+  /** The group for which the last choice found allowed nodes, but no capacity for all of its tasks. */
+  oversizedGroup: AffinityGroup | undefined;
   readonly #pass: Surroundings;
   readonly #request: Request;
   readonly #relations: Relations;
@@ -42,7 +42,7 @@ export class AffinityChooser implements Chooser {
   }
 
   best(): Candidate | undefined {
-    this.groupWithoutRoom = undefined;
+    this.oversizedGroup = undefined;
     const { tolerated } = this.#pass;
     return this.#choose([]) ?? (tolerated.length === 0 ? undefined : this.#choose(tolerated));
   }
@@ -65,8 +65,8 @@ export class AffinityChooser implements Chooser {
     const groups = check.unplacedGroups.toSorted((a, b) => b.members.length - a.members.length);
     for (const group of groups) {
       if (allowed.length === 0) break;
-      allowed = this.#inDomainWithRoom(group, this.#rank(allowed, eligible, check), tolerated);
-      if (allowed.length === 0) this.groupWithoutRoom = group;
+      allowed = this.#inDomainThatFits(group, this.#rank(allowed, eligible, check), tolerated);
+      if (allowed.length === 0) this.oversizedGroup = group;
     }
     return this.#rank(allowed, eligible, check)[0];
   }
@@ -87,7 +87,11 @@ export class AffinityChooser implements Chooser {
       ];
       return { candidate, criteria };
     });
-    return ranked.sort((a, b) => compareInOrder(a.criteria, b.criteria)).map(({ candidate }) => candidate);
+    // Ties are broken by ID, because one choice decides for other services too, and a forecast must make the same one.
+    ranked.sort(
+      (a, b) => compareInOrder(a.criteria, b.criteria) || (a.candidate.node.ID < b.candidate.node.ID ? -1 : 1),
+    );
+    return ranked.map(({ candidate }) => candidate);
   }
 
   /** Returns a function that gives the service's task count in a node's branch, for each spread preference. */
@@ -104,8 +108,8 @@ export class AffinityChooser implements Chooser {
     return (candidate) => branchesOf(candidate).map((branch) => counts.get(branch) ?? 0);
   }
 
-  /** Returns the allowed nodes of the best domain that has room for all tasks of a group. */
-  #inDomainWithRoom(
+  /** Returns the allowed nodes of the best domain that has capacity for all tasks of a group. */
+  #inDomainThatFits(
     group: AffinityGroup,
     ranked: readonly Candidate[],
     tolerated: readonly ConditionType[],
@@ -114,7 +118,7 @@ export class AffinityChooser implements Chooser {
     const domainOfCandidate = ({ node }: Candidate) => domainOf(node, group.topology);
     const nodesByDomain = Map.groupBy(this.#pass.nodeSet.candidates(), domainOfCandidate);
     for (const [domain, allowed] of Map.groupBy(ranked, domainOfCandidate))
-      if (hasRoomFor(demands, nodesByDomain.get(domain) ?? [])) return allowed;
+      if (fitsOn(demands, nodesByDomain.get(domain) ?? [])) return allowed;
     return [];
   }
 
@@ -137,7 +141,7 @@ export class AffinityChooser implements Chooser {
   }
 }
 
-/** The tasks that one member of a group needs room for. */
+/** The tasks that one member of a group needs capacity for. */
 interface Demand {
   readonly request: Request;
   readonly check: AffinityCheck;
@@ -149,7 +153,7 @@ function largestFirst({ request: a }: Demand, { request: b }: Demand): number {
 }
 
 /** Fits the tasks onto the nodes, first fit. The trial reservations are released before it returns. */
-function hasRoomFor(demands: readonly Demand[], nodes: readonly Candidate[]): boolean {
+function fitsOn(demands: readonly Demand[], nodes: readonly Candidate[]): boolean {
   const trial: (readonly [Candidate, Reservation])[] = [];
   try {
     return demands.every(({ request, check, tasks }) => {

@@ -3,7 +3,6 @@
  * node's reservations incrementally and rebuilds them from the store when leadership changes. It never moves or
  * preempts a task.
  */
-export { previewDrain } from './drain-preview.ts';
 export {
   conditionsAgainst,
   explainNode,

@@ -333,9 +333,9 @@ class Scheduler implements Loop {
   #retry(changes: SchedulingChanges): void {
     const groups = [...this.#woken];
     this.#woken.clear();
-    const mayHaveRoom = changes.capacity || this.#mayHaveNewRules;
+    const mayFit = changes.capacity || this.#mayHaveNewRules;
     this.#mayHaveNewRules = false;
-    if (changes.nodes || mayHaveRoom)
+    if (changes.nodes || mayFit)
       for (const group of this.#blocked)
         if (changes.nodes || group.blocked?.dependsOnTasks === true) groups.push(group);
     for (const group of groups.sort((a, b) => a.order - b.order))

@@ -166,7 +166,7 @@ const NO_EPOCH = -1;
 
 function explainBlockedByAffinity({ nodeSet, tolerated }: SchedulingPass, chooser: AffinityChooser): Blocked {
   const state = { dependsOnTasks: true, epoch: NO_EPOCH, changeSequence: nodeSet.changedNodes.sequence };
-  const group = chooser.groupWithoutRoom;
+  const group = chooser.oversizedGroup;
   if (group === undefined) {
     const { text, advice } = explain(nodeSet.candidates(), chooser.currentRequest(tolerated));
     return { ...state, text, advice };

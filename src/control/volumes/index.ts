@@ -2,5 +2,12 @@
  * Tracks which node has the local volumes of each slot. The scheduler uses this to keep a replacement task with its
  * data. Global services are not tracked, because their tasks never move.
  */
-export { findDeclaredSite, findStartingSite, findVolumeSite, hasSlotHistory, keepDeclaredSites } from './locate.ts';
+export {
+  findDeclaredSite,
+  findStartingSite,
+  findVolumeSite,
+  hasSlotHistory,
+  hasUsedLocalVolumes,
+  keepDeclaredSites,
+} from './locate.ts';
 export { volumeLocationLoop } from './loop.ts';

@@ -137,6 +137,16 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('rollout rollback completed');
   });
 
+  test('shows that the cluster survives the loss of a node, and previews one on the map', async () => {
+    await visit('/');
+    await see('The cluster survives the loss of any one of its 4 nodes');
+    await visit('/map');
+    await page.getByLabel('Preview a failure').selectOption({ label: 'If node4 fails' });
+    await see('Nothing is lost');
+    await page.getByRole('article', { name: 'node4' }).getByText('Assumed lost').waitFor();
+    await expectAccessible(page);
+  });
+
   test('labels a node, and drains it after a preview', async () => {
     await visit('/nodes/node4');
     await button('Label node4').click();
@@ -146,7 +156,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await submit();
     await see(`zone=${HOSTILE}`);
     await button('Drain node4').click();
-    await see(/Another node has room|no tasks to move/);
+    await see(/Another node can take it|no tasks to move/);
     await submit();
     await see('Drained');
     await see('There are no active tasks');

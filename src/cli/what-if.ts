@@ -1,0 +1,107 @@
+import type { Command } from 'commander';
+import type { Resilience, Risk, ServiceForecast, WhatIf } from '../api/index.ts';
+import { formatList } from '../base/index.ts';
+import { callApi, responseError } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { collect } from './options.ts';
+import { alignColumns, paint, plural, printable } from './output.ts';
+
+interface WhatIfOptions extends ConnectionOptions {
+  readonly lose?: readonly string[];
+  readonly loseLabel?: readonly string[];
+  readonly drain?: readonly string[];
+  readonly scale?: readonly string[];
+  readonly json?: true;
+}
+
+/** An analysis that takes longer than this, in milliseconds, prints a note. */
+const NOTE_AFTER_MS = 3_000;
+
+export function registerWhatIf(program: Command): void {
+  withConnection(program.command('what-if'))
+    .description(
+      'Predict the effect of a failure, a drain or scaling. Without options, try the loss of each node. Exits with 1 if the quorum, a service or data is lost',
+    )
+    .option('--lose <node>', 'Assume that this node fails', collect)
+    .option('--lose-label <key=value>', 'Assume that all nodes with this label fail', collect)
+    .option('--drain <node>', 'Assume that this node is drained', collect)
+    .option('--scale <service=count>', 'Assume that this service is scaled', collect)
+    .option('--json', 'Print the result as JSON')
+    .action(async (options: WhatIfOptions) => {
+      const query = scenarioQuery(options);
+      const path = query.size === 0 ? '/ruche/v1/resilience' : `/ruche/v1/what-if?${query}`;
+      const daemon = await resolveDaemon(options);
+      const note = setTimeout(
+        () => process.stderr.write('The manager is still analyzing the cluster. Press Ctrl-C to cancel.\n'),
+        NOTE_AFTER_MS,
+      );
+      const response = await callApi(daemon, path, { timeoutMs: 0 }).finally(() => clearTimeout(note));
+      if (!response.ok) throw responseError(response);
+      // The cast follows the documented response formats.
+      const result = response.body as Resilience | WhatIf;
+      const report = 'NodesTried' in result ? formatResilience(result) : formatWhatIf(result);
+      const text = report + formatCaveat(result.Unconverged);
+      process.stdout.write(`${options.json ? JSON.stringify(result, undefined, 2) : text}\n`);
+      process.exitCode = result.Survives ? 0 : 1;
+    });
+}
+
+function scenarioQuery({ lose = [], loseLabel = [], drain = [], scale = [] }: WhatIfOptions): URLSearchParams {
+  const query = new URLSearchParams();
+  for (const [name, values] of Object.entries({ lose, 'lose-label': loseLabel, drain, scale }))
+    for (const value of values) query.append(name, value);
+  return query;
+}
+
+function formatCaveat(unconverged: readonly string[]): string {
+  if (unconverged.length === 0) return '';
+  const note = `Tasks of ${formatList(unconverged)} are missing now. This assumes that those with a node start; see "ruche status".`;
+  return `\n\n${paint('yellow', printable(note))}`;
+}
+
+function formatResilience({ Survives, NodesTried, Nodes }: Resilience): string {
+  const critical = Nodes.filter(({ Risks }) => Risks.some(({ Critical }) => Critical)).length;
+  const headline = Survives
+    ? paint('green', `The cluster survives the loss of any one of its ${plural(NodesTried, 'node')}.`)
+    : paint(
+        'red',
+        `${critical} of ${plural(NodesTried, 'node')} ${critical === 1 ? 'is a single point' : 'are single points'} of failure.`,
+      );
+  const sections = Nodes.map(({ Name, Risks }) =>
+    [paint('bold', `If ${printable(Name)} fails:`), ...Risks.flatMap(formatRisk)].join('\n'),
+  );
+  return [headline, ...sections].join('\n\n');
+}
+
+function formatWhatIf({ Survives, Lost, Drained, Quorum, Services, Risks }: WhatIf): string {
+  const facts = [
+    ...(Lost.length > 0 ? [`Lost: ${formatList(Lost)}`] : []),
+    ...(Drained.length > 0 ? [`Drained: ${formatList(Drained)}`] : []),
+    `Quorum: ${Quorum.Holds ? 'holds' : 'lost'}, with ${Quorum.Remaining} of ${plural(Quorum.Managers, 'manager')}`,
+  ];
+  const rows = Services.map((service) => [
+    service.Name,
+    `${service.Before} -> ${service.After}`,
+    describeChanges(service),
+  ]);
+  const table = rows.length === 0 ? ['No task is affected.'] : alignColumns([['SERVICE', 'RUNNING', 'TASKS'], ...rows]);
+  const verdict =
+    Risks.length === 0
+      ? paint('green', 'Nothing is lost.')
+      : paint('bold', Survives ? 'Nothing goes down, but:' : 'The cluster does not survive this:');
+  return [facts.map(printable), table, [verdict, ...Risks.flatMap(formatRisk)]]
+    .map((lines) => lines.join('\n'))
+    .join('\n\n');
+}
+
+function describeChanges({ Moved, Started, Stopped, Unplaced, Interrupted, Destinations }: ServiceForecast): string {
+  const counts = Object.entries({ moved: Moved, started: Started, stopped: Stopped, 'not placed': Unplaced });
+  const changes = counts.filter(([, count]) => count > 0).map(([change, count]) => `${count} ${change}`);
+  const destinations =
+    Destinations.length === 0 ? '' : `; new tasks on ${formatList(Destinations.map(({ Name }) => Name).sort())}`;
+  return `${changes.join(', ')}${destinations}${Interrupted ? '; all tasks restart' : ''}`;
+}
+
+function formatRisk({ Critical, Message, Fix }: Risk): readonly string[] {
+  return [`  ${paint(Critical ? 'red' : 'yellow', printable(Message))}`, `    ${printable(Fix)}`];
+}
