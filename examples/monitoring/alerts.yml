@@ -80,6 +80,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within a week.'
+      - alert: IngressCertificateExpiring
+        expr: max by (host) (ruche_ingress_certificate_expiry_timestamp_seconds) - time() < 86400 * 14 and max by (host) (ruche_ingress_certificate_renewal_timestamp_seconds) < time()
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The certificate of {{ $labels.host }} expires within two weeks. Run "ruche ingress status".'
+      - alert: IngressCertificateFailing
+        expr: max by (host) (ruche_ingress_certificate_failures) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The cluster cannot get a certificate for {{ $labels.host }}. Run "ruche ingress status".'
+      - alert: IngressErrors
+        expr: sum by (service) (rate(ruche_ingress_requests_total{code="5xx"}[5m])) / sum by (service) (rate(ruche_ingress_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'More than 5% of the HTTP requests for {{ $labels.service }} fail.'
       - alert: BackupOverdue
         expr: ruche_backup_age_seconds > 1.5 * ruche_backup_interval_seconds
         for: 10m

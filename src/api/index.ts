@@ -49,6 +49,7 @@ export type {
 } from './ports.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
 export type {
+  CertificateStatus,
   ClusterStatus,
   ClusterUsage,
   Explanation,

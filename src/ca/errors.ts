@@ -8,6 +8,10 @@ export const caError = defineErrors({
       `cannot use the key file ${file}: ${reason}. The cluster state on this node cannot be read without it. Restore it from a backup, ` +
       'or remove the state directory to start over',
   },
+  'server-certificate-unusable': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `the certificate is unusable: ${reason}`,
+  },
   'unlock-key-malformed': { kind: 'invalid', message: () => 'invalid key string' },
   'unlock-key-wrong': { kind: 'unauthorized', message: () => 'swarm could not be unlocked: invalid key provided' },
   'backup-unreadable': { kind: 'invalid', message: () => 'the file is not a Ruche backup' },

@@ -29,6 +29,7 @@ export { issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './
 export { type Rate, RateLimit } from './rate-limit.ts';
 export { renewalReason, renewalRetryDelayMs, renewalTime } from './renewal.ts';
 export { changeRoot } from './root-rotation.ts';
+export { parseServerCertificate } from './server-certificate.ts';
 export { newSigningRequest } from './signing-request.ts';
 export { currentIssuer, nodeTlsInfo, trustedRoots } from './trust.ts';
 export { changeUnlockKey, createUnlockKey } from './unlock-key.ts';

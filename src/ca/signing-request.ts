@@ -7,11 +7,22 @@ import { CURVE, loadX509, SIGNATURE, toPem } from './x509.ts';
 /** A request for a P-256 key is about 400 bytes. */
 const MAX_REQUEST_CHARACTERS = 4_096;
 
-/** Generates a private key, which never leaves this node, and a PEM certificate signing request (PKCS #10) for it. */
-export async function newSigningRequest(): Promise<{ readonly request: string; readonly privateKey: string }> {
+/**
+ * Generates a private key and a PEM certificate signing request (PKCS #10) for it.
+ *
+ * @param host A DNS name to request. The cluster's own CAs ignore it, but ACME requires it.
+ */
+export async function newSigningRequest(
+  host?: string,
+): Promise<{ readonly request: string; readonly privateKey: string }> {
   const x509 = await loadX509();
   const keys = await webcrypto.subtle.generateKey(CURVE, true, ['sign', 'verify']);
-  const request = await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm: SIGNATURE }, webcrypto);
+  const extensions =
+    host === undefined ? [] : [new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: host }])];
+  const request = await x509.Pkcs10CertificateRequestGenerator.create(
+    { keys, signingAlgorithm: SIGNATURE, extensions },
+    webcrypto,
+  );
   const privateKey = await webcrypto.subtle.exportKey('pkcs8', keys.privateKey);
   return {
     request: toPem('CERTIFICATE REQUEST', new Uint8Array(request.rawData)),

@@ -12,6 +12,10 @@ export const cliError = defineErrors({
     message: ({ reasons }: { reasons: readonly string[] }) =>
       `the ingress is enabled, but it does not work everywhere yet:\n  ${reasons.join('\n  ')}\nThe nodes keep trying. To follow them, run: ruche ingress status`,
   },
+  'ingress-renewal-failed': {
+    kind: 'unavailable',
+    message: ({ host, reason }: { host: string; reason: string }) => `${host} has no new certificate: ${reason}`,
+  },
   'ingress-ca-missing': {
     kind: 'notFound',
     message: () => 'the cluster has no internal CA yet; it is created by: ruche ingress enable',

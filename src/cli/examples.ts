@@ -25,7 +25,9 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche ingress enable',
     'ruche ingress enable --node-label ingress=true',
     'ruche ingress enable --trusted-proxies 192.0.2.0/24 --proxy-protocol',
+    'ruche ingress enable --acme-email admin@example.com --access-log local',
   ],
+  'ruche ingress renew': ['ruche ingress renew shop.example.com'],
   'ruche ingress ca': ['ruche ingress ca > ingress-ca.pem'],
   'ruche endpoint enable': [
     'ruche endpoint enable --name swarm.example.com',

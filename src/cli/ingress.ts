@@ -1,8 +1,9 @@
+import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { IngressStatus } from '../api/index.ts';
+import type { CertificateStatus, IngressStatus } from '../api/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { type Cluster, HEALTH_PATH, ROUTED_INGRESS_ADDRESSES } from '../model/index.ts';
+import { type Cluster, HEALTH_PATH, LETS_ENCRYPT_DIRECTORY, ROUTED_INGRESS_ADDRESSES } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, plural, printable } from './output.ts';
@@ -12,6 +13,10 @@ const POLL_MS = 200;
 
 /** A node can take this long to try again after a failure, so an earlier problem may be outdated. */
 const RETRY_TIMEOUT_MS = 10_000;
+
+/** The leader gives up an order after three minutes, and others may be ahead of it. */
+const RENEWAL_TIMEOUT_MS = 300_000;
+const RENEWAL_POLL_MS = 1_000;
 
 /** The exit code of `ruche status` for a degraded cluster. */
 const DEGRADED = 2;
@@ -23,6 +28,11 @@ interface EnableFlags {
   readonly httpsPort?: string;
   readonly trustedProxies?: string | false;
   readonly proxyProtocol?: boolean;
+  readonly defaultTls?: string;
+  readonly acmeDirectory?: string | false;
+  readonly acmeEmail?: string | false;
+  readonly acmeCa?: string | false;
+  readonly accessLog?: string | false;
 }
 
 export function registerIngress(program: Command): void {
@@ -38,6 +48,18 @@ export function registerIngress(program: Command): void {
     .option('--no-trusted-proxies', 'Trust no load balancer')
     .option('--proxy-protocol', 'Require the PROXY protocol from trusted proxies')
     .option('--no-proxy-protocol', 'Read X-Forwarded-For from trusted proxies instead')
+    .option(
+      '--default-tls <source>',
+      'Certificates of routes that name none: acme or internal (at first: acme, but internal in a lab)',
+    )
+    .option('--acme-directory <url>', 'Directory URL of the ACME CA')
+    .option('--no-acme-directory', "Use Let's Encrypt, as at first")
+    .option('--acme-email <address>', 'Contact address for the ACME CA')
+    .option('--no-acme-email', 'Send no contact address')
+    .option('--acme-ca <file>', 'Root certificates of a private ACME server, in PEM format')
+    .option('--no-acme-ca', 'Verify the ACME server against the public CAs')
+    .option('--access-log <target>', "Log requests to each node's syslog or journal (local), or to udp://IP:PORT")
+    .option('--no-access-log', 'Log no requests, as at first')
     .action(async (flags: EnableFlags & ConnectionOptions) => enableIngress(await resolveDaemon(flags), flags));
   withConnection(ingress.command('disable'))
     .description('Stop the HTTP proxy on all nodes. Routes and settings are kept')
@@ -54,6 +76,13 @@ export function registerIngress(program: Command): void {
       process.stdout.write(`${flags.json ? JSON.stringify(status, undefined, 2) : formatIngressStatus(status)}\n`);
       if (!isHealthy(status)) process.exitCode = DEGRADED;
     });
+  withConnection(ingress.command('renew'))
+    .summary('Get a new certificate for a host name now')
+    .description(
+      "Get a new certificate for a host name now, and wait for it. Each attempt counts toward the CA's rate limits",
+    )
+    .argument('<host>', 'Host name of a route')
+    .action(async (host: string, flags: ConnectionOptions) => renewCertificate(await resolveDaemon(flags), host));
   withConnection(ingress.command('ca'))
     .description('Print the certificate of the internal CA, which clients must trust')
     .action(async (flags: ConnectionOptions) => {
@@ -79,14 +108,66 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
     'https-port': flags.httpsPort,
     'trusted-proxies': flags.trustedProxies,
     'proxy-protocol': flags.proxyProtocol,
+    'default-tls': flags.defaultTls,
+    'acme-directory': flags.acmeDirectory,
+    'acme-email': flags.acmeEmail,
+    'acme-ca': typeof flags.acmeCa === 'string' ? await readFile(flags.acmeCa, 'utf8') : flags.acmeCa,
+    'access-log': flags.accessLog,
   });
   await prepareNetwork(daemon, before);
-  const { Nodes, HTTPPort, HTTPSPort } = await waitForProxies(daemon);
+  const status = await waitForProxies(daemon);
+  const { Nodes, HTTPPort, HTTPSPort } = status;
   const running = Nodes.filter(({ State }) => State === 'running');
   process.stdout.write(
     `The ingress serves ports ${HTTPPort} and ${HTTPSPort} on ${running.length} of ${plural(Nodes.length, 'node')}.\n` +
-      `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n`,
+      `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n` +
+      `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
   );
+}
+
+function describeDefaultTls({ DefaultTLS, ACMEDirectory }: IngressStatus): string {
+  const acme = ACMEDirectory === LETS_ENCRYPT_DIRECTORY ? "Let's Encrypt" : ACMEDirectory;
+  return `By default, certificates come from ${DefaultTLS === 'acme' ? acme : 'the internal CA'}`;
+}
+
+async function renewCertificate(daemon: DaemonAddress, host: string): Promise<void> {
+  const failure = (reason: string) => cliError('ingress-renewal-failed', { host, reason: printable(reason) });
+  if (!(await readStatus(daemon)).Enabled) throw failure('the ingress is disabled; run "ruche ingress enable"');
+  await fetchApi(daemon, `/ruche/v1/ingress/certificates/${encodeURIComponent(host)}/renew`, { body: {} });
+  process.stderr.write(
+    `Waiting for the certificate of ${host}. The cluster continues if you interrupt this command.\n`,
+  );
+  const deadline = performance.now() + RENEWAL_TIMEOUT_MS;
+  while (performance.now() < deadline) {
+    const { Routes } = await readStatus(daemon);
+    const certificate = Routes.find((route) => route.Host === host && route.Certificate)?.Certificate;
+    if (certificate === undefined) throw failure('its route was removed');
+    if (certificate.State === 'failing') throw failure(certificate.Problem ?? '');
+    if (certificate.State === 'valid') {
+      process.stdout.write(`${host} has a new ${describeCertificate(certificate)}.\n`);
+      return;
+    }
+    await delay(RENEWAL_POLL_MS);
+  }
+  throw failure('the cluster is still trying; see "ruche ingress status"');
+}
+
+function describeCertificate({ Source, ExpiresAt }: CertificateStatus): string {
+  return `${Source} certificate${ExpiresAt === undefined ? '' : ` until ${ExpiresAt.slice(0, 'YYYY-MM-DD'.length)}`}`;
+}
+
+/** Explains each host name whose certificate needs attention. The reasons are too long for a column. */
+function certificateProblems(routes: IngressStatus['Routes']): readonly (readonly string[])[] {
+  const byHost = new Map(
+    routes.flatMap(({ Host, Certificate }) => (Certificate ? [[Host, Certificate] as const] : [])),
+  );
+  return [...byHost].flatMap(([host, { Problem, RetryAt }]) => {
+    if (Problem === undefined) return [];
+    if (RetryAt === undefined) return [[`${host}: ${Problem}`]];
+    const waitMinutes = Math.max(0, Math.ceil((Date.parse(RetryAt) - Date.now()) / 60_000));
+    const next = waitMinutes === 0 ? 'is due' : `is in ${plural(waitMinutes, 'minute')}`;
+    return [[`${host}: ${Problem}`], [`  The next attempt ${next}. To try now, run: ruche ingress renew ${host}`]];
+  });
 }
 
 /** Changes the `ruche.ingress` labels of the swarm. `false` removes a label, and `undefined` keeps it. */
@@ -139,12 +220,13 @@ function isHealthy({ Enabled, Problem, Nodes, Routes }: IngressStatus): boolean 
   return (
     Problem === undefined &&
     Nodes.every(({ State }) => State === 'running') &&
-    Routes.every((route) => routeProblem(route) === undefined)
+    Routes.every(({ Tasks, Certificate }) => Tasks > 0 && Certificate?.Problem === undefined)
   );
 }
 
 function routeProblem({ Tasks, Service, Certificate }: IngressStatus['Routes'][number]): string | undefined {
-  return Tasks === 0 ? `no task is ready: run "ruche explain ${Service}"` : Certificate?.Problem;
+  if (Tasks === 0) return `no task is ready: run "ruche explain ${Service}"`;
+  return Certificate?.State === 'valid' ? undefined : Certificate?.State;
 }
 
 export function formatIngressStatus(status: IngressStatus): string {
@@ -154,19 +236,21 @@ export function formatIngressStatus(status: IngressStatus): string {
   const routeRows = Routes.map((route) => {
     const [scheme, port, defaultPort] = route.Certificate ? ['https', HTTPSPort, 443] : ['http', HTTPPort, 80];
     const url = `${scheme}://${route.Host}${port === defaultPort ? '' : `:${port}`}${route.Path}`;
-    const certificate = route.Certificate ? `${route.Certificate.Source} certificate` : 'no TLS';
+    const certificate = route.Certificate ? describeCertificate(route.Certificate) : 'no TLS';
     const problem = Enabled ? (routeProblem(route) ?? '') : '';
     return [url, `${route.Service}:${route.Port}`, plural(route.Tasks, 'task'), certificate, problem];
   });
   const routes = section('Routes', String(Routes.length), routeRows);
   if (!Enabled) return `${section('Ingress', 'disabled. To start it, run: ruche ingress enable', [])}\n\n${routes}`;
-  const notes: string[][] = [];
+  const notes = [[describeDefaultTls(status)]];
+  if (status.AccessLog !== undefined) notes.push([`Access log: ${status.AccessLog}`]);
   if (TrustedProxies.length > 0)
     notes.push([
       `Trusts ${ProxyProtocol ? 'the PROXY protocol' : 'X-Forwarded-For'} from ${TrustedProxies.join(', ')}`,
     ]);
   if (Problem !== undefined) notes.push([Problem]);
   const running = Nodes.filter(({ State }) => State === 'running').length;
+  const problems = certificateProblems(Routes);
   return [
     section('Ingress', `enabled on ports ${HTTPPort} and ${HTTPSPort}`, notes),
     section(
@@ -175,5 +259,6 @@ export function formatIngressStatus(status: IngressStatus): string {
       Nodes.map((node) => [node.Name, node.Addr, node.State, node.Problem ?? '']),
     ),
     routes,
+    ...(problems.length > 0 ? [section('Certificates', 'some need attention', problems)] : []),
   ].join('\n\n');
 }

@@ -68,6 +68,21 @@ export const controlError = defineErrors({
     message: ({ host }: { host: string }) =>
       `the host name ${host} belongs to another stack: choose another name, or remove the routes of that stack first`,
   },
+  'route-secret-missing': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `ruche.http.tls names the secret ${name}, which does not exist: create it from the certificate chain and the key, and use its full name`,
+  },
+  'route-secret-in-use': {
+    kind: 'invalid',
+    message: ({ name, service }: { name: string; service: string }) =>
+      `secret '${name}' is the certificate of a route of service ${service}: change its label ruche.http.tls first`,
+  },
+  'certificate-not-renewable': {
+    kind: 'invalid',
+    message: ({ host, reason }: { host: string; reason: string }) =>
+      `cannot renew the certificate of ${host}: ${reason}`,
+  },
   'route-in-use': {
     kind: 'conflict',
     message: ({ host, path, service }: { host: string; path: string; service: string }) =>

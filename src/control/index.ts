@@ -39,7 +39,18 @@ export {
   type Scenario,
   type ServiceOutcome,
 } from './forecast/index.ts';
-export { type CertificateSigner, certificateJobs, checkProxyPortsFree } from './ingress/index.ts';
+export {
+  type AcmeOrder,
+  type CertificateIssuer,
+  canPassChallenges,
+  certificateJobs,
+  certificateRenewal,
+  checkProxyPortsFree,
+  type DesiredCertificate,
+  describeOverruled,
+  desiredCertificate,
+  findRouteSecret,
+} from './ingress/index.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   affectsMembership,

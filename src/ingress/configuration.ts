@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
+import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
 import { type Backend, type ProxyPlan, parseRanges, type Routing, type Server } from './plan.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
@@ -15,6 +15,9 @@ export const paths = {
   masterSocket: 'sockets/master',
   workerSocket: 'sockets/worker',
 } as const;
+
+/** The socket of the local syslog daemon or journal. */
+export const SYSLOG_SOCKET = '/dev/log';
 
 /** An old worker runs until its last connection ends, or until this many reloads have followed. */
 const MAX_OLD_WORKERS = 100;
@@ -72,8 +75,10 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     section('defaults', defaultLines),
     section('frontend ingress', [
       ...listenerLines(settings, host),
+      ...accessLogLines(settings),
       ...handoverLines,
       ...clientLines(settings),
+      ...challengeLines(settings),
       ...routingLines,
     ]),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
@@ -149,6 +154,22 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
   return lines;
 }
 
+/** The fields of the access log. It omits the query, which often contains credentials. */
+const ACCESS_LOG_FORMAT = [
+  'client=%[var(txn.client)] scheme=%[var(txn.scheme)] method=%{+Q,+E}HM host=%{+Q,+E}[var(txn.host)] path=%{+Q,+E}HPO',
+  'status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts',
+].join(' ');
+
+function accessLogLines({ AccessLog }: ProxySettings): readonly string[] {
+  if (AccessLog === undefined) return [];
+  return [
+    `log ${AccessLog === 'local' ? SYSLOG_SOCKET : AccessLog.replace('udp://', 'udp@')} len 4096 local0 info`,
+    'log-tag ruche-ingress',
+    `log-format '${ACCESS_LOG_FORMAT}'`,
+    'option dontlognull',
+  ];
+}
+
 /**
  * After a reload, the old worker still serves the connections that it had, but its servers can no longer be changed. It
  * would send requests to tasks that have stopped. It therefore hands every new request over to the current worker.
@@ -160,6 +181,8 @@ const handoverLines = [
   // The variable keeps the decision stable if the reload happens between two rules.
   'http-request set-var(txn.handover) bool(true) if { stopping }',
   'acl is_handover var(txn.handover) -m found',
+  // The current worker logs the request.
+  'http-request set-log-level silent if is_handover',
   'http-request allow if is_handover',
 ];
 
@@ -191,6 +214,17 @@ function clientLines({ TrustedProxies }: ProxySettings): readonly string[] {
     'http-request add-header X-Forwarded-Proto %[var(txn.scheme)]',
     'http-request add-header X-Forwarded-Host %[req.fhdr(host)]',
   ];
+}
+
+/**
+ * Responds to every HTTP-01 challenge with its token and the account's thumbprint, so no order has to reach the proxies.
+ * The response proves nothing for any other account.
+ */
+function challengeLines({ AcmeThumbprint }: ProxySettings): readonly string[] {
+  if (AcmeThumbprint === undefined) return [];
+  const isChallenge = `{ path_beg ${ACME_CHALLENGE_PATH} } { path_reg '^${ACME_CHALLENGE_PATH}[A-Za-z0-9_-]+$' }`;
+  const response = `%[path,field(-1,/)].${AcmeThumbprint}`;
+  return [`http-request return status 200 content-type text/plain lf-string "${response}" if ${isChallenge}`];
 }
 
 /** In the maps of host names, this character starts a key of the map of prefixes. Other values are names of backends. */

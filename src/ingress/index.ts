@@ -6,3 +6,4 @@
  */
 export { proxyDirectory, stopHaproxy } from './haproxy.ts';
 export { IngressProxy } from './proxy.ts';
+export type { ServiceTraffic } from './traffic.ts';

@@ -1,4 +1,5 @@
 import {
+  accessLogType,
   claimsConflict,
   type EndpointRecord,
   endpointRecordKey,
@@ -53,6 +54,7 @@ export interface ProxyPlan {
 }
 
 const SAFE_ID = /^[a-z0-9]{1,64}$/;
+const THUMBPRINT = /^[\w-]{43}$/;
 
 /** Returns the ingress network and the proxy's settings, or `undefined` if this node is not an ingress node. */
 export function findAssignment(
@@ -151,8 +153,21 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
       }
     }
   }
-  const routing = { settings: { ...settings, TrustedProxies: parseRanges(settings.TrustedProxies) }, backends, hosts };
-  return { routing, skipped: [...skipped] };
+  return { routing: { settings: safeSettings(settings), backends, hosts }, skipped: [...skipped] };
+}
+
+function safeSettings({
+  TrustedProxies,
+  AccessLog = '',
+  AcmeThumbprint = '',
+  ...others
+}: ProxySettings): ProxySettings {
+  return {
+    ...others,
+    TrustedProxies: parseRanges(TrustedProxies),
+    ...(accessLogType.parse(AccessLog) !== undefined && { AccessLog }),
+    ...(THUMBPRINT.test(AcmeThumbprint) && { AcmeThumbprint }),
+  };
 }
 
 /** Returns the valid ones of some addresses and subnets, in CIDR notation. */

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { Backoff, type Clock, messageOf, sanitizeLine } from '../base/index.ts';
+import { Backoff, type Clock, messageOf, Semaphore, sanitizeLine } from '../base/index.ts';
 import {
   type CertificateUpdate,
   equalCanonical,
@@ -16,12 +16,14 @@ import {
   type HostOptions,
   parseConfigurationId,
   renderConfiguration,
+  SYSLOG_SOCKET,
 } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { Haproxy } from './haproxy.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
 import { infoField } from './runtime-api.ts';
 import { RequestDrains, WorkerServers } from './servers.ts';
+import { type ServiceTraffic, TrafficCounters } from './traffic.ts';
 
 /** The interval at which an idle proxy is checked. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -62,6 +64,9 @@ export class IngressProxy {
   readonly #certificates: CertificateStore;
   readonly #drains: RequestDrains;
   readonly #loop: ReconcileLoop;
+  readonly #traffic = new TrafficCounters();
+  /** Keeps a scrape from reading the counters while a reload replaces the worker. */
+  readonly #workerLock = new Semaphore(1);
   readonly #loadBackoff = new Backoff(LOAD_BACKOFF);
   readonly #configurationIds = new WeakMap<Routing, ConfigurationId>();
   #input: { readonly records: Records; readonly nodeId: NodeId } | undefined;
@@ -112,6 +117,12 @@ export class IngressProxy {
   async applied(): Promise<void> {
     await this.#loop.applied();
     await this.#drains.ended();
+  }
+
+  /** Reads the request counters of the routed services. Rejects if a running HAProxy does not respond. */
+  async readTraffic(): Promise<readonly ServiceTraffic[]> {
+    if (this.#worker !== undefined) await this.#workerLock.run(() => this.#recordTraffic());
+    return this.#plan === undefined ? [] : this.#traffic.report(this.#plan);
   }
 
   /** Stops HAProxy and removes its files, including the private keys. */
@@ -181,7 +192,7 @@ export class IngressProxy {
       if (this.#drains.isEmpty) await worker.servers.deleteDisabled();
       hasMoreCertificates = await this.#certificates.apply();
     }
-    this.#publishReport(this.#loadProblem);
+    this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
     const isBusy = hasMoreCertificates || !this.#drains.isEmpty;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
@@ -212,7 +223,11 @@ export class IngressProxy {
       const files = renderConfiguration(plan, this.#host);
       const newPorts = ports.filter((port) => !worker?.configuration.ports.includes(port));
       if (worker === undefined) await this.#haproxy.start(files, newPorts);
-      else await this.#haproxy.reload(files, newPorts);
+      else
+        await this.#workerLock.run(async () => {
+          await this.#recordTraffic();
+          await this.#haproxy.reload(files, newPorts);
+        });
       log.info({ routes: plan.routing.backends.length }, worker === undefined ? 'started HAProxy' : 'reloaded HAProxy');
       this.#loadProblem = undefined;
       this.#loadBackoff.reset();
@@ -223,6 +238,11 @@ export class IngressProxy {
       this.#loadProblem = reason;
       this.#nextLoadAt = clock.now() + this.#loadBackoff.next();
     }
+  }
+
+  async #recordTraffic(): Promise<void> {
+    const pid = infoField(await this.#haproxy.command('show info'), 'Pid');
+    this.#traffic.record(pid, await this.#haproxy.command('show stat -1 2 -1'));
   }
 
   async #onPassFailed(error: unknown): Promise<void> {
@@ -264,4 +284,10 @@ export class IngressProxy {
     this.#report = report;
     this.#options.onReport();
   }
+}
+
+/** HAProxy would drop the log silently. */
+function accessLogProblem({ routing }: ProxyPlan): string | undefined {
+  if (routing.settings.AccessLog !== 'local' || existsSync(SYSLOG_SOCKET)) return undefined;
+  return `the access log is lost, because ${SYSLOG_SOCKET} does not exist: start a syslog daemon, or change --access-log`;
 }

@@ -12,6 +12,8 @@ export async function initSwarm(lab: Lab, host: Host, signal: AbortSignal): Prom
   await swarmRequest(lab, host, '/swarm/init', signal, {
     ListenAddr: `0.0.0.0:${MANAGER_PORT}`,
     AdvertiseAddr: `${labHostAddress(lab, host)}:${MANAGER_PORT}`,
+    // No public CA can reach a lab.
+    Spec: { Labels: { 'ruche.ingress.default-tls': 'internal' } },
   });
 }
 

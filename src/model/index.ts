@@ -101,13 +101,23 @@ export {
   type VolumeId,
 } from './ids.ts';
 export {
+  ACME_ACCOUNT_ID,
+  type CertificateFailure,
   type CertificateUpdate,
+  certificateFailureId,
   certificateId,
   type HostCertificate,
   INGRESS_CA_ID,
   type ServedCertificate,
 } from './ingress/certificate.ts';
-export { type CertificateSource, isRouteHost, MAX_ROUTE_TIMEOUT_MS } from './ingress/label-types.ts';
+export {
+  accessLogType,
+  type CertificateSource,
+  isRouteHost,
+  MAX_ROUTE_TIMEOUT_MS,
+  secretNameOf,
+} from './ingress/label-types.ts';
+export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
 export {
   claimsConflict,
   type HostClaim,
@@ -116,8 +126,10 @@ export {
   hostClaims,
   httpRoutes,
   isValidRoute,
+  routeSecretNames,
 } from './ingress/routes.ts';
 export {
+  ACME_CHALLENGE_PATH,
   HEALTH_PATH,
   isIngressNode,
   MAX_PROXY_MESSAGE,

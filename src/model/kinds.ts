@@ -2,7 +2,7 @@ import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
-import { certificateKind, ingressCaKind } from './ingress/certificate.ts';
+import { acmeAccountKind, certificateFailureKind, certificateKind, ingressCaKind } from './ingress/certificate.ts';
 import type { ApiObject } from './json/api-form.ts';
 import type { Kind, RelatedObjects } from './kind.ts';
 import { networkKind } from './network/kind.ts';
@@ -36,6 +36,8 @@ const registry = {
   endpoint: httpsEndpointKind,
   certificate: certificateKind,
   ingressCa: ingressCaKind,
+  acmeAccount: acmeAccountKind,
+  certificateFailure: certificateFailureKind,
 };
 
 type Registry = typeof registry;

@@ -11,6 +11,14 @@ export const nodeError = defineErrors({
     message: ({ name }: { name: string }) =>
       `the CDI device ${name} is no longer on this node: generate its specification again`,
   },
+  'acme-failed': {
+    kind: 'unavailable',
+    message: ({ server, reason }: { server: string; reason: string }) => `the order at ${server} failed: ${reason}`,
+  },
+  'acme-validation-failed': {
+    kind: 'unavailable',
+    message: ({ advice, detail }: { advice: string; detail: string }) => `${advice}. The CA reports: ${detail}`,
+  },
   'port-forward-failed': {
     kind: 'conflict',
     message: ({ container, port, reason }: { container: string; port: number; reason: string }) =>

@@ -3,6 +3,7 @@
  * container runtime (`runtime`). The daemon passes in the configuration, logger, clocks and randomness; see `context.ts`.
  */
 
+export type { ServiceTraffic } from '../ingress/index.ts';
 export { isAddressPool } from '../network/index.ts';
 export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
 export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';

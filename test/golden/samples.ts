@@ -224,10 +224,22 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
   certificate: {
     ID: 'tls:example.com',
     ...meta,
-    Spec: { Host: 'example.com', Source: 'internal', ExpiresAt: 2_000, RenewAt: 1_000 },
+    Spec: { Host: 'example.com', Source: 'internal', Origin: 'ingress-ca', ExpiresAt: 2_000, RenewAt: 1_000 },
     Internal: { Revision: 1, Chain: 'certificate', Key: 'key' },
   },
   ingressCa: { ID: 'ingress-ca', ...meta, Spec: { Certificate: 'certificate' }, Internal: { Revision: 1, Key: 'key' } },
+  acmeAccount: {
+    ID: 'acme-account',
+    ...meta,
+    Spec: { Thumbprint: 'thumbprint' },
+    Internal: { Revision: 1, Key: 'key' },
+  },
+  certificateFailure: {
+    ID: 'tls-failure:example.com',
+    ...meta,
+    Spec: { Host: 'example.com', Origin: 'https://ca.example', Reason: 'reason', Failures: 1, RetryAt: 1_000 },
+    Internal: { Revision: 1 },
+  },
   volumeLocation: {
     ID: 'service1:1',
     ...meta,

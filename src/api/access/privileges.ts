@@ -2,6 +2,8 @@
  * The allowlists of spec fields for operators. A field that is not named here requires the admin role, so a new field is
  * safe until someone has reviewed it.
  */
+
+import { findRouteSecret } from '../../control/index.ts';
 import {
   type ContainerSpec,
   claimingStack,
@@ -16,6 +18,7 @@ import {
   MTU_OPTION,
   type NetworkSpec,
   type Privilege,
+  routeSecretNames,
   type SecretSpec,
   type ServiceSpec,
   STACK_NAME,
@@ -166,6 +169,10 @@ function* referenceRequirements(
       const object = view.get(table, id);
       if (object === undefined ? !isStored : stackOf(object) !== stack) yield `${table}:${name}`;
     }
+  }
+  for (const name of routeSecretNames(spec)) {
+    const secret = findRouteSecret(view, name);
+    if (secret === undefined ? !isStored : stackOf(secret) !== stack) yield `secret:${name}`;
   }
   for (const { Target = '' } of taskNetworks(spec)) {
     const network = isPredefinedNetwork(Target)

@@ -52,7 +52,8 @@ const swarm: Describe = (spec: SwarmSpec, exchange) => ({
   ...parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(spec, exchange),
   ingress: Object.entries(spec.Labels ?? {})
     .filter(([label]) => label.startsWith('ruche.ingress.'))
-    .map(([label, value]) => `${label.slice('ruche.ingress.'.length)}=${value}`)
+    // The certificates would crowd out the other settings.
+    .map(([label, value]) => `${label.slice('ruche.ingress.'.length)}=${label.endsWith('.acme-ca') ? 'set' : value}`)
     .join(';'),
 });
 

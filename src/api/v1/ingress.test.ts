@@ -9,11 +9,11 @@ beforeAll(async () => {
 });
 afterAll(() => api.stop());
 
-function routed(name: string, host: string) {
+function routed(name: string, host: string, options: Record<string, string> = {}) {
   const spec = stackService(name);
   return {
     ...spec,
-    Labels: { ...spec.Labels, ...routeLabels({ host, port: 80 }) },
+    Labels: { ...spec.Labels, ...routeLabels({ host, port: 80, ...options }) },
     Mode: { Replicated: { Replicas: 0 } },
   };
 }
@@ -34,4 +34,33 @@ test('an operator needs a privilege for each host name, and sees only the routes
     expect(raw).toContain('www.shop.test');
     expect(raw).not.toContain('blog.test');
   }
+});
+
+test('a route uses the secret of another stack only with a privilege, and keeps it from being removed', async () => {
+  const operator = await api.user('oscar', { Role: 'operator', Stack: 'wiki', Allow: ['host:wiki.test'] });
+  const create = (secret: string) =>
+    api.send(operator, 'POST', '/services/create', routed('wiki_site', 'wiki.test', { tls: `secret:${secret}` }));
+  for (const stack of ['blog', 'wiki']) {
+    const Labels = { 'com.docker.stack.namespace': stack };
+    await api.root('POST', '/secrets/create', { Name: `${stack}_tls`, Labels, Data: btoa('junk') });
+  }
+  for (const name of ['blog_tls', 'BLOG_TLS', 'missing'])
+    expect(await create(name)).toMatchObject({ status: 403, raw: expect.stringContaining(`(secret:${name})`) });
+  expect((await create('wiki_tls')).status).toBe(201);
+  expect((await api.send(operator, 'DELETE', '/secrets/wiki_tls')).raw).toContain('a route of service wiki_site');
+  expect((await api.send(operator, 'POST', '/ruche/v1/ingress/certificates/wiki.test/renew')).status).toBe(403);
+});
+
+test('rejects a certificate that cannot work, and warns about one that the user may not expect', async () => {
+  const admin = await api.user('ada', { Role: 'admin' });
+  const create = async (...route: Parameters<typeof routed>) =>
+    (await api.send(admin, 'POST', '/services/create', routed(...route))).raw;
+  expect(await create('news_a', '*.news.com', { tls: 'acme' })).toContain('cannot validate the wildcard *.news.com');
+  expect(await create('news_a', 'news.com', { tls: 'secret:missing' })).toContain('missing, which does not exist');
+  expect(await create('news_a', 'news.com', { path: '/.well-known/acme-challenge' })).toContain('the ingress responds');
+  expect(await create('news_a', '*.news.com')).toContain('*.news.com gets a certificate from the internal CA');
+  expect(await create('news_b', 'news.com', { tls: 'acme' })).not.toContain('certificate');
+  expect(await create('news_c', 'news.com', { path: '/c', tls: 'internal' })).toContain(
+    'acme is used instead of internal',
+  );
 });

@@ -1,8 +1,12 @@
 import { formatList } from '../../base/index.ts';
-import { addressUsage, ingressNetwork, missingIngressAddress } from '../../control/index.ts';
 import {
-  certificateId,
-  type HttpRoute,
+  addressUsage,
+  canPassChallenges,
+  certificateRenewal,
+  ingressNetwork,
+  missingIngressAddress,
+} from '../../control/index.ts';
+import {
   httpRoutes,
   INGRESS,
   INGRESS_CA_ID,
@@ -14,17 +18,17 @@ import {
   type ProxySettings,
   proxySettings,
   type Service,
-  timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { visibleView } from '../access/visibility.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { consistentView } from '../swarm/manager-access.ts';
+import { commit, consistentView } from '../swarm/manager-access.ts';
 import { stackOf } from '../swarm/stacks.ts';
+import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
 import type { Operation } from './openapi.ts';
-import { type ClusterStatus, type IngressStatus, ingressStatusSchema } from './schemas.ts';
+import { type ClusterStatus, certificateStatusSchema, type IngressStatus, ingressStatusSchema } from './schemas.ts';
 
 type NodeStatus = IngressStatus['Nodes'][number];
 type RouteStatus = IngressStatus['Routes'][number];
@@ -41,6 +45,20 @@ export function ingressOperation({ swarm }: ApiPorts): Operation {
   };
 }
 
+export function certificateRenewalOperation({ swarm }: ApiPorts): Operation {
+  return {
+    id: 'renewIngressCertificate',
+    summary: 'Start to get a new certificate for a host name, without waiting for its renewal time or a backoff',
+    response: certificateStatusSchema,
+    route: route('POST /ruche/v1/ingress/certificates/{id}/renew', 'cluster', 'update', async (exchange) => {
+      const host = exchange.param('id');
+      await commit(swarm, exchange.signal, 'certificate', (view, now) => certificateRenewal(view, host, now));
+      const view = await consistentView(swarm, exchange.signal);
+      return json(certificateStatus(view, host, certificateContext(view)));
+    }),
+  };
+}
+
 /** @param visible The part of `view` that the user may see. Only its routes are listed. */
 export function ingressStatus(view: View, visible: View): IngressStatus {
   const spec = view.cluster()?.Spec ?? {};
@@ -50,9 +68,10 @@ export function ingressStatus(view: View, visible: View): IngressStatus {
   const Nodes = settings === undefined ? [] : nodeStatuses(view, settings);
   const Problem = settings && clusterProblem(network, Nodes);
   const ca = view.get('ingressCa', INGRESS_CA_ID);
-  const rejections = certificateRejections(view);
+  const certificates = certificateContext(view);
+  const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const Routes = [...visible.list('service')]
-    .flatMap((service) => routeStatuses(view, service, rejections))
+    .flatMap((service) => routeStatuses(view, service, certificates))
     .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
   return {
     Enabled: settings !== undefined,
@@ -61,6 +80,9 @@ export function ingressStatus(view: View, visible: View): IngressStatus {
     ...(selector && { NodeLabel: `${selector.key}=${selector.value}` }),
     TrustedProxies: [...(labelValue(spec, 'ruche.ingress.trusted-proxies') ?? [])],
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
+    DefaultTLS: labelValue(spec, 'ruche.ingress.default-tls'),
+    ACMEDirectory: labelValue(spec, 'ruche.ingress.acme-directory'),
+    ...(AccessLog !== undefined && { AccessLog }),
     ...(Problem !== undefined && { Problem }),
     ...(network && { Network: networkStatus(view, network) }),
     ...(ca && { CACertificate: ca.Spec.Certificate }),
@@ -131,6 +153,11 @@ function proxyState(view: View, node: Node, settings: ProxySettings): Pick<NodeS
   return { State: http === settings.HttpPort && https === settings.HttpsPort ? 'running' : 'starting' };
 }
 
+function certificateContext(view: View): CertificateContext {
+  const isEnabled = proxySettings(view.cluster()?.Spec) !== undefined;
+  return { now: Date.now(), rejections: certificateRejections(view), canOrder: isEnabled && canPassChallenges(view) };
+}
+
 /** Returns why an ingress node has rejected the certificate of a host name. */
 function certificateRejections(view: View): ReadonlyMap<string, string> {
   const rejections = new Map<string, string>();
@@ -144,7 +171,7 @@ function certificateRejections(view: View): ReadonlyMap<string, string> {
   return rejections;
 }
 
-function routeStatuses(view: View, service: Service, rejections: ReadonlyMap<string, string>): readonly RouteStatus[] {
+function routeStatuses(view: View, service: Service, certificates: CertificateContext): readonly RouteStatus[] {
   const routes = httpRoutes(service.Spec.Labels);
   if (routes.length === 0) return [];
   const Stack = stackOf(service);
@@ -155,25 +182,11 @@ function routeStatuses(view: View, service: Service, rejections: ReadonlyMap<str
     Tasks: countServingTasks(view, service),
   };
   return routes.flatMap(({ Hosts, Path, Port, Tls }) =>
-    Hosts.map((Host) => ({
-      Host,
-      Path,
-      Port,
-      ...common,
-      ...(Tls !== 'off' && { Certificate: certificateStatus(view, Host, Tls, rejections.get(Host)) }),
-    })),
+    Hosts.map((Host) => {
+      const Certificate = Tls === 'off' ? undefined : certificateStatus(view, Host, certificates);
+      return { Host, Path, Port, ...common, ...(Certificate && { Certificate }) };
+    }),
   );
-}
-
-function certificateStatus(
-  view: View,
-  host: string,
-  Source: HttpRoute['Tls'],
-  rejection: string | undefined,
-): NonNullable<RouteStatus['Certificate']> {
-  const stored = view.get('certificate', certificateId(host))?.Spec;
-  if (stored === undefined) return { Source, Problem: 'the certificate has not been issued yet' };
-  return { Source, ExpiresAt: timestamp(stored.ExpiresAt), ...(rejection !== undefined && { Problem: rejection }) };
 }
 
 /** A task from before the service's first route is not on the ingress network, so it gets no requests. */

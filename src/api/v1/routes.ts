@@ -10,7 +10,7 @@ import type { ApiPorts } from '../ports.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
 import { explainOperations } from './explain.ts';
 import { feedOperation } from './feed.ts';
-import { ingressOperation } from './ingress.ts';
+import { certificateRenewalOperation, ingressOperation } from './ingress.ts';
 import { type Operation, openApiDocument } from './openapi.ts';
 import { placementOperations } from './placement.ts';
 import { statusOperation } from './status.ts';
@@ -29,6 +29,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     feedOperation(ports, history),
     statusOperation(ports),
     ingressOperation(ports),
+    certificateRenewalOperation(ports),
     auditOperation(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),

@@ -239,6 +239,15 @@ export const resilienceSchema = named('Resilience', {
 });
 export type Resilience = Type.Static<typeof resilienceSchema>;
 
+export const certificateStatusSchema = named('IngressCertificate', {
+  Source: text('acme, internal or secret:NAME.'),
+  State: oneOf('valid', 'issuing', 'expiring', 'failing'),
+  ExpiresAt: optional(time()),
+  RetryAt: optional(time()),
+  Problem: optional(text('What needs attention. A renewal in progress is not a problem.')),
+});
+export type CertificateStatus = Type.Static<typeof certificateStatusSchema>;
+
 export const ingressStatusSchema = named('IngressStatus', {
   Enabled: flag(),
   HTTPPort: integer(),
@@ -246,6 +255,9 @@ export const ingressStatusSchema = named('IngressStatus', {
   NodeLabel: optional(text('The label of the ingress nodes, as KEY=VALUE. If it is absent, all nodes run the proxy.')),
   TrustedProxies: list(text()),
   ProxyProtocol: flag(),
+  DefaultTLS: oneOf('acme', 'internal'),
+  ACMEDirectory: text(),
+  AccessLog: optional(text('Where the proxies log requests.')),
   Problem: optional(text('Why no node serves the routes.')),
   Network: optional(
     Type.Object({
@@ -273,7 +285,7 @@ export const ingressStatusSchema = named('IngressStatus', {
       Stack: stack,
       Port: integer('The port of the tasks.'),
       Tasks: integer('The number of tasks that receive requests.'),
-      Certificate: optional(Type.Object({ Source: text(), ExpiresAt: optional(time()), Problem: optional(text()) })),
+      Certificate: optional(certificateStatusSchema),
     }),
     'One entry for each host name and path in the stacks that the user may see.',
   ),

@@ -1,4 +1,13 @@
 /** The HTTP ingress: who owns a host name, which ports the proxy needs, and the certificates that it serves. */
-export { type CertificateSigner, certificateJobs } from './certificate-jobs.ts';
+export { type AcmeOrder, type CertificateIssuer, canPassChallenges, certificateJobs } from './certificate-jobs.ts';
+export {
+  certificateWarnings,
+  type DesiredCertificate,
+  describeOverruled,
+  desiredCertificate,
+  findRouteSecret,
+  routeSecretPreconditions,
+} from './certificate-sources.ts';
+export { certificateRenewal } from './certificate-writes.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
 export { checkProxyPortsFree, checkPublishedPorts, routeWarnings } from './proxy-checks.ts';

@@ -63,6 +63,9 @@ export function payloadUpdate(table: PayloadKind, stored: Secret | Config, reque
 /** Returns the transaction that removes a secret or config. Throws if a service uses it. */
 export function payloadRemoval(view: View, table: PayloadKind, { ID: id, Spec }: Secret | Config): Transaction {
   checkUnused(table, { id, name: Spec.Name ?? '' }, view.find('service', table, id));
+  const [routed] = table === 'secret' ? view.find('service', 'routeSecret', Spec.Name ?? '') : [];
+  if (routed !== undefined)
+    throw controlError('route-secret-in-use', { name: Spec.Name ?? '', service: routed.Spec.Name ?? '' });
   return {
     preconditions: [
       { kind: 'exists', table, id },

@@ -21,7 +21,14 @@ import type { Change, Precondition, Transaction, View } from '../../store/index.
 import { affinityWarnings } from '../affinity/index.ts';
 import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
-import { checkPublishedPorts, findHostConflict, hostPreconditions, routeWarnings } from '../ingress/index.ts';
+import {
+  certificateWarnings,
+  checkPublishedPorts,
+  findHostConflict,
+  hostPreconditions,
+  routeSecretPreconditions,
+  routeWarnings,
+} from '../ingress/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { rollBackSpec, updateSpec } from '../update/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
@@ -71,7 +78,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     preconditions: [
       { kind: 'absent', table: 'service', id },
       { kind: 'nameFree', table: 'service', name },
-      ...specPreconditions(spec),
+      ...specPreconditions(view, spec),
     ],
     changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
@@ -81,6 +88,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ...serviceAddressWarnings(view, spec),
     ...routeWarnings(view, spec),
     ...affinityWarnings(view, spec),
+    ...certificateWarnings(view, spec, id),
   ];
   return { id, name, transaction, warnings };
 }
@@ -98,12 +106,12 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
   const spec = keepDeclaredSites(view, service, resolved);
   const change = updateSpec(view, service, { spec, credentials: request.credentials }, timeOfDay(view, context.now));
-  const warnings = changeWarnings(view, service.Spec, spec, 'update');
+  const warnings = changeWarnings(view, service, spec, 'update');
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
   return {
     id: service.ID,
     name: service.Spec.Name ?? '',
-    transaction: specTransaction(service, spec, change),
+    transaction: specTransaction(view, service, spec, change),
     warnings,
   };
 }
@@ -118,11 +126,11 @@ export function serviceRollback(view: View, service: Service, now: Instant, find
   if (service.PreviousSpec === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
   const spec = resolveSpec(view, service.PreviousSpec, service.ID, findNetwork);
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
-  const warnings = changeWarnings(view, service.Spec, spec, 'rollback');
+  const warnings = changeWarnings(view, service, spec, 'rollback');
   return {
     id: service.ID,
     name: service.Spec.Name ?? '',
-    transaction: specTransaction(service, spec, change),
+    transaction: specTransaction(view, service, spec, change),
     warnings,
   };
 }
@@ -142,19 +150,20 @@ export function serviceRemoval(view: View, service: Service, now: Instant): Tran
   };
 }
 
-function specTransaction(service: Service, spec: ServiceSpec, change: Change): Transaction {
+function specTransaction(view: View, service: Service, spec: ServiceSpec, change: Change): Transaction {
   return {
     preconditions: [
       // The version comes first, so that the caller can tell another spec from a mere change of the status.
       { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
       unchanged('service', service),
-      ...specPreconditions(spec, service.ID),
+      ...specPreconditions(view, spec, service.ID),
     ],
     changes: [change],
   };
 }
 
-function changeWarnings(view: View, before: ServiceSpec, after: ServiceSpec, kind: 'update' | 'rollback'): string[] {
+function changeWarnings(view: View, service: Service, after: ServiceSpec, kind: 'update' | 'rollback'): string[] {
+  const before = service.Spec;
   return [
     ...updateWarnings(before, after, kind),
     ...ignoredLabelWarnings(after),
@@ -162,6 +171,7 @@ function changeWarnings(view: View, before: ServiceSpec, after: ServiceSpec, kin
     ...serviceAddressWarnings(view, after, before),
     ...routeWarnings(view, after),
     ...affinityWarnings(view, after),
+    ...certificateWarnings(view, after, service.ID),
   ];
 }
 
@@ -189,12 +199,17 @@ function resolveSpec(
   return spec;
 }
 
-/** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. */
-function specPreconditions(spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
+/** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. Throws if the secret of a route is missing. */
+function specPreconditions(view: View, spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
   const exist = referencesOf(spec).flatMap(([table, references]) =>
     references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
   );
-  return [...networkPreconditions(spec, serviceId), ...hostPreconditions(spec, serviceId), ...exist];
+  return [
+    ...networkPreconditions(spec, serviceId),
+    ...hostPreconditions(spec, serviceId),
+    ...routeSecretPreconditions(view, spec),
+    ...exist,
+  ];
 }
 
 function referencesOf({ TaskTemplate }: ServiceSpec) {

@@ -11,6 +11,7 @@ import { clusterMetrics } from './cluster-metrics.ts';
 import { dockerMetrics } from './docker-metrics.ts';
 import type { Histogram } from './histogram.ts';
 import { createMonitoringServer } from './http.ts';
+import { trafficMetrics } from './ingress-metrics.ts';
 import { logMetrics } from './log-metrics.ts';
 import type { Metrics } from './metrics.ts';
 import { nodeMetrics } from './node-metrics.ts';
@@ -133,6 +134,13 @@ export class MetricsServer {
         this.#options.log.warn({ error }, 'failed to collect resource usage metrics');
         return undefined;
       });
+    const traffic = await components?.swarm
+      .report()
+      ?.readTraffic?.()
+      .catch((error: unknown) => {
+        this.#options.log.warn({ error }, 'failed to collect the metrics of the HTTP proxy');
+        return undefined;
+      });
     const member = components?.swarm.report();
     const input = { version, metrics, isReady: this.#readiness() === undefined, member, engine, usage };
     return formatMetrics([
@@ -140,6 +148,7 @@ export class MetricsServer {
       ...clusterMetrics(input),
       ...dockerMetrics(input),
       ...usageMetrics(input),
+      ...trafficMetrics(traffic ?? []),
       ...logMetrics(components?.logCounters),
       ...backupMetrics(components?.backups?.report()),
     ]);

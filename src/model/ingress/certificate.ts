@@ -12,7 +12,10 @@ export interface HostCertificate extends Meta {
     /** The host name as routes spell it, which may be a wildcard. */
     readonly Host: string;
     readonly Source: CertificateSource;
+    /** The ID of the internal CA or of the secret, or the URL of the ACME directory. Another origin needs a new certificate. */
+    readonly Origin: string;
     readonly ExpiresAt: Instant;
+    /** For a certificate from a secret, this is the time from which users should replace it. */
     readonly RenewAt: Instant;
   };
   /** The certificate with its intermediates, and the private key, in PEM format. */
@@ -22,6 +25,40 @@ export interface HostCertificate extends Meta {
 export const certificateId = (host: string): string => `tls:${host}`;
 
 export const certificateKind: Kind<HostCertificate> = { level: LEVEL_0_3, indexes: {} };
+
+/** Why the last attempts to get a certificate failed. It is stored so that a new leader continues the backoff. */
+export interface CertificateFailure extends Meta {
+  /** The result of `certificateFailureId`. */
+  readonly ID: string;
+  readonly Spec: {
+    readonly Host: string;
+    /** As in `HostCertificate`. A failure does not delay an attempt with another origin. */
+    readonly Origin: string;
+    readonly Reason: string;
+    /** The number of consecutive failures. */
+    readonly Failures: number;
+    /** A wall-clock time. */
+    readonly RetryAt: Instant;
+  };
+  readonly Internal: InternalMeta;
+}
+
+export const certificateFailureId = (host: string): string => `tls-failure:${host}`;
+
+export const certificateFailureKind: Kind<CertificateFailure> = { level: LEVEL_0_3, indexes: {} };
+
+/** The key that identifies the cluster to every ACME CA. It is created when the ingress is first enabled, and never changes. */
+export interface AcmeAccount extends Meta {
+  readonly ID: string;
+  /** The SHA-256 thumbprint of the public key (RFC 7638), in base64url. */
+  readonly Spec: { readonly Thumbprint: string };
+  /** The private key in PEM format. */
+  readonly Internal: InternalMeta & { readonly Key: string };
+}
+
+export const ACME_ACCOUNT_ID = 'acme-account';
+
+export const acmeAccountKind: Kind<AcmeAccount> = { level: LEVEL_0_3, indexes: {} };
 
 /** The CA behind `ruche.http.tls=internal`. It is unrelated to the CAs of the nodes and of the HTTPS endpoint. */
 export interface IngressCa extends Meta {

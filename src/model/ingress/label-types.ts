@@ -1,7 +1,7 @@
 // Operators choose these values, and they end up in HAProxy's configuration. Each parser therefore accepts only
 // characters that have no meaning there.
 import { durationType, type LabelType } from '../labels/value-types.ts';
-import { formatPrefix, parsePrefix } from '../network/address.ts';
+import { formatPrefix, parseAddress, parsePrefix } from '../network/address.ts';
 
 /** These limits keep the routes of one service, which every node receives, below about 200 kB. */
 const MAX_HOSTS = 20;
@@ -82,12 +82,51 @@ export const routeTimeoutType: LabelType<number> = {
 };
 
 /** Where the certificate of a host name comes from. */
-export type CertificateSource = 'internal';
+export type CertificateSource = 'acme' | 'internal' | `secret:${string}`;
+
+const isSecretSource = (text: string): text is `secret:${string}` => /^secret:[\w.-]{1,64}$/.test(text);
+
+/** Returns the name of the secret that a value of `ruche.http.tls` refers to, if it refers to one. */
+export function secretNameOf(tls: string): string | undefined {
+  return isSecretSource(tls) ? tls.slice('secret:'.length) : undefined;
+}
 
 export const tlsType: LabelType<CertificateSource | 'off'> = {
-  name: 'internal, off',
-  expected: 'internal or off (this version supports neither acme nor secret:NAME)',
-  parse: (text) => (text === 'internal' || text === 'off' ? text : undefined),
+  name: 'acme, internal, secret:NAME, off',
+  expected: 'acme, internal, secret:NAME or off',
+  parse: (text) =>
+    text === 'acme' || text === 'internal' || text === 'off' || isSecretSource(text) ? text : undefined,
+};
+
+export const httpsUrlType: LabelType<string> = {
+  name: 'URL',
+  expected: 'a URL that starts with https:// and has no user name or query',
+  parse: (text) => (/^https:\/\/[\w.:[\]-]{1,260}(\/[\w./~%-]{0,500})?$/.test(text) ? text : undefined),
+};
+
+export const emailType: LabelType<string> = {
+  name: 'email address',
+  expected: 'an email address',
+  parse: (text) => (/^[\w.+-]{1,64}@[A-Za-z0-9.-]{1,253}$/.test(text) ? text : undefined),
+};
+
+/** Every viewer can read the labels of the swarm, so this type must never accept a private key. */
+export const certificateBundleType: LabelType<string> = {
+  name: 'PEM',
+  expected: 'one or more certificates in PEM format, and nothing else',
+  parse: (text) =>
+    /^\s*(-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----\s*)+$/.test(text) ? text : undefined,
+};
+
+/** The parsed value is the same text. */
+export const accessLogType: LabelType<string> = {
+  name: 'local, udp://IP:PORT',
+  expected: 'local, or a syslog server such as udp://192.0.2.7:514',
+  parse: (text) => {
+    if (text === 'local') return text;
+    const [, address = '', port = ''] = /^udp:\/\/([\d.]+):(\d+)$/.exec(text) ?? [];
+    return parseAddress(address) !== undefined && portType.parse(port) !== undefined ? text : undefined;
+  },
 };
 
 export interface NodeLabelSelector {

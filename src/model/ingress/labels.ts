@@ -1,8 +1,12 @@
 import { LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
+  accessLogType,
   addressListType,
+  certificateBundleType,
+  emailType,
   hostListType,
+  httpsUrlType,
   nodeLabelType,
   pathPrefixType,
   portType,
@@ -12,6 +16,8 @@ import {
 
 /** The protocols in which the proxy can talk to tasks. */
 export const routeProtocols = ['http', 'h2c'] as const;
+
+export const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
 
 const routeOption = { scope: 'service', level: LEVEL_0_3, privilege: 'none', hasGroups: true } as const;
 const setting = { scope: 'cluster', level: LEVEL_0_3, privilege: 'none' } as const;
@@ -40,9 +46,9 @@ export const ingressLabels = {
   'ruche.http.tls': {
     ...routeOption,
     type: tlsType,
-    default: 'internal',
+    defaultText: 'the value of ruche.ingress.default-tls',
     description:
-      "Selects the certificate. With internal, the cluster's internal CA issues it, and HTTP redirects to HTTPS. With off, the route is served over plain HTTP.",
+      "Selects the certificate: from an ACME CA such as Let's Encrypt, from the cluster's internal CA, or from a secret that contains the chain and the key. HTTP then redirects to HTTPS. With off, the route is served over plain HTTP.",
   },
   'ruche.http.protocol': {
     ...routeOption,
@@ -103,5 +109,35 @@ export const ingressLabels = {
     type: booleanType,
     default: 'false',
     description: 'Requires the PROXY protocol on the connections from trusted proxies.',
+  },
+  'ruche.ingress.default-tls': {
+    ...setting,
+    type: choiceType(['acme', 'internal']),
+    default: 'acme',
+    description:
+      'Selects the certificates of routes without `ruche.http.tls`. Names that ACME cannot validate, such as wildcards, get internal ones. A lab sets it to internal.',
+  },
+  'ruche.ingress.acme-directory': {
+    ...setting,
+    type: httpsUrlType,
+    default: LETS_ENCRYPT_DIRECTORY,
+    description: 'Selects the ACME CA. Changing it replaces all ACME certificates.',
+  },
+  'ruche.ingress.acme-email': {
+    ...setting,
+    type: emailType,
+    description: 'Gives the ACME CA a contact address.',
+  },
+  'ruche.ingress.acme-ca': {
+    ...setting,
+    type: certificateBundleType,
+    defaultText: 'the public CAs',
+    description: 'Lists the root certificates that verify the connection to a private ACME server.',
+  },
+  'ruche.ingress.access-log': {
+    ...setting,
+    type: accessLogType,
+    defaultText: 'no access log',
+    description: "Logs each request to the node's syslog socket or journal (local), or to a syslog server.",
   },
 } as const;

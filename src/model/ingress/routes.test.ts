@@ -17,7 +17,7 @@ function accept(options: Parameters<typeof routeLabels>[0], TaskTemplate: object
 test('parses each group into a route, with defaults and in normal form', () => {
   const admin = { 'admin.host': 'a.test', 'admin.port': 81, 'admin.path': '/admin/', 'admin.allow': '10.1.2.3/8, ::1' };
   const routes = accept({ host: 'a.test, *.a.test,a.test', port: 80, sticky: 'true', ...admin });
-  const defaults = { Protocol: 'http', Tls: 'internal', TimeoutMs: 60_000 };
+  const defaults = { Protocol: 'http', Tls: 'default', TimeoutMs: 60_000 };
   expect(routes).toEqual([
     { ...defaults, Name: '', Hosts: ['a.test', '*.a.test'], Path: '/', Port: 80, Sticky: true, Allow: [] },
     {
@@ -54,7 +54,7 @@ const invalidValues = {
   ],
   port: ['0', '65536', '080', '80 ', '8e1'],
   path: ['', 'api', '//', '/a//b', '/a/../b', '/a b', '/a#', '/%41', '/a\n', '/$HOME', '/*'],
-  tls: ['acme', 'secret:cert', 'true'],
+  tls: ['default', 'secret:', 'secret:a b', 'true'],
   timeout: ['0s', '2h', '10'],
   allow: ['', 'example.com', '10.0.0.0/33', '10.0.0.0/8 }'],
 };

@@ -10,8 +10,10 @@ import {
   pathPrefixType,
   portType,
   routeTimeoutType,
+  secretNameOf,
 } from './label-types.ts';
 import { routeProtocols } from './labels.ts';
+import { ACME_CHALLENGE_PATH } from './settings.ts';
 
 const MAX_ROUTES_PER_SERVICE = 20;
 
@@ -25,7 +27,8 @@ export interface HttpRoute {
   /** The port of the tasks. */
   readonly Port: number;
   readonly Protocol: (typeof routeProtocols)[number];
-  readonly Tls: CertificateSource | 'off';
+  /** With `default`, the cluster's settings select the source. */
+  readonly Tls: CertificateSource | 'default' | 'off';
   readonly Sticky: boolean;
   readonly TimeoutMs: number;
   /** The admitted clients in CIDR notation. If it is empty, all clients are admitted. */
@@ -50,6 +53,11 @@ export function hasHttpRoutes(labels: Labels | undefined): boolean {
   return httpRoutes(labels).length > 0;
 }
 
+/** Returns the names of the secrets from which a service's routes take their certificates. */
+export function routeSecretNames({ Labels }: Pick<ServiceSpec, 'Labels'>): readonly string[] {
+  return [...new Set(httpRoutes(Labels).flatMap(({ Tls }) => secretNameOf(Tls) ?? []))];
+}
+
 function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined): HttpRoute | undefined {
   const Hosts = labelValue(spec, 'ruche.http.host', group);
   const Port = labelValue(spec, 'ruche.http.port', group);
@@ -60,7 +68,7 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
     Path: labelValue(spec, 'ruche.http.path', group),
     Port,
     Protocol: labelValue(spec, 'ruche.http.protocol', group),
-    Tls: labelValue(spec, 'ruche.http.tls', group),
+    Tls: labelValue(spec, 'ruche.http.tls', group) ?? 'default',
     Sticky: labelValue(spec, 'ruche.http.sticky', group),
     TimeoutMs: labelValue(spec, 'ruche.http.timeout', group),
     Allow: labelValue(spec, 'ruche.http.allow', group) ?? [],
@@ -94,6 +102,17 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
   for (const { host, path } of hostClaims(spec)) {
     if (seen.has(host + path)) throw modelError('route-duplicate', { host, path });
     seen.add(host + path);
+  }
+  for (const { Hosts, Path, Tls } of httpRoutes(spec.Labels)) {
+    const wildcard = Hosts.find((host) => host.startsWith('*.'));
+    if (Tls === 'acme' && wildcard !== undefined)
+      throw modelError('spec-unusable', {
+        reason: `ACME's HTTP challenge cannot validate the wildcard ${wildcard}: list the host names, or set ruche.http.tls to secret:NAME or internal`,
+      });
+    if (`${Path}/`.startsWith(ACME_CHALLENGE_PATH))
+      throw modelError('spec-unusable', {
+        reason: `the ingress responds to ${ACME_CHALLENGE_PATH} itself: remove that route, and set ruche.http.tls to acme`,
+      });
   }
   const networks = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])];
   if (networks.some(({ Target }) => Target === 'host'))

@@ -6,6 +6,9 @@ import type { Node } from '../node/node.ts';
 /** Every proxy responds to requests for this path itself, so that load balancers can check it. */
 export const HEALTH_PATH = '/.well-known/ruche/health';
 
+/** Every proxy responds to the HTTP-01 challenges below this path (RFC 8555, section 8.3). */
+export const ACME_CHALLENGE_PATH = '/.well-known/acme-challenge/';
+
 /** The prefix length of an ingress network that is created while the proxy is enabled, and its number of addresses. */
 export const ROUTED_INGRESS_PREFIX_LENGTH = 20;
 export const ROUTED_INGRESS_ADDRESSES = 2 ** (32 - ROUTED_INGRESS_PREFIX_LENGTH);
@@ -18,6 +21,10 @@ export interface ProxySettings {
   readonly TrustedProxies: readonly string[];
   /** Whether trusted proxies start each connection with a PROXY protocol header. */
   readonly ProxyProtocol: boolean;
+  /** The value of `ruche.ingress.access-log`. */
+  readonly AccessLog?: string;
+  /** The thumbprint of the ACME account. It is not a label, so only the record of the ingress network has it. */
+  readonly AcmeThumbprint?: string;
 }
 
 /** The state of the proxy on an ingress node. It has no time or counter, because every change is a Raft write. */
@@ -38,11 +45,13 @@ export const MAX_PROXY_MESSAGE = 300;
 /** Returns the settings of the proxy, or `undefined` if the ingress is disabled. */
 export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | undefined {
   if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;
+  const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   return {
     HttpPort: labelValue(spec, 'ruche.ingress.http-port'),
     HttpsPort: labelValue(spec, 'ruche.ingress.https-port'),
     TrustedProxies: labelValue(spec, 'ruche.ingress.trusted-proxies') ?? [],
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
+    ...(AccessLog !== undefined && { AccessLog }),
   };
 }
 

@@ -1,5 +1,5 @@
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
-import { httpRoutes } from '../ingress/routes.ts';
+import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
@@ -20,7 +20,16 @@ import {
   type TaskSpec,
 } from './service-spec.ts';
 
-type ServiceIndex = 'secret' | 'config' | 'network' | 'port' | 'ingressPort' | 'host' | 'affinityTarget' | 'has';
+type ServiceIndex =
+  | 'secret'
+  | 'config'
+  | 'network'
+  | 'port'
+  | 'ingressPort'
+  | 'host'
+  | 'routeSecret'
+  | 'affinityTarget'
+  | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
   level: LEVEL_0_2,
@@ -46,6 +55,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     affinityTarget: ({ Spec }) =>
       distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
     has: ({ Spec }) => distinctKeys(affinityRules(Spec).length > 0 ? ['affinity'] : undefined),
+    // The names of the secrets that contain the certificates of the routes.
+    routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),
   },
   present: (service, apiMinor) => {
     const Spec = serviceSpecView(service.Spec);

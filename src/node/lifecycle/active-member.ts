@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
+import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
 import { hostRanges } from '../../network/index.ts';
@@ -71,6 +72,8 @@ export interface MemberReport {
   readonly disk?: DiskReport | undefined;
   /** Reads the resource counters of the node and its tasks. */
   readonly readUsage?: () => Promise<UsageReading>;
+  /** Reads the request counters of the node's HTTP proxy. */
+  readonly readTraffic?: () => Promise<readonly ServiceTraffic[]>;
 }
 
 /** How long `rejoin` waits for a session with a manager. */
@@ -91,6 +94,7 @@ export class ActiveMember {
   readonly #monitors: MemberMonitors;
   #member: Member;
   #agent: Agent | undefined;
+  #proxy: IngressProxy | undefined;
   /** The latest desired role and issuer from the cluster, for the certificate renewer. */
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
@@ -214,6 +218,7 @@ export class ActiveMember {
       });
       await agent.start();
       active.#agent = agent;
+      active.#proxy = proxy;
       active.#monitors.watchConditions(agent);
     } catch (error) {
       await active.#stopControlPlane();
@@ -296,6 +301,7 @@ export class ActiveMember {
       rootCertificates: this.#identity.roots(),
       disk: this.#monitors.diskReport,
       readUsage: () => this.#monitors.readUsage(),
+      readTraffic: async () => (await this.#proxy?.readTraffic()) ?? [],
     };
   }
 

@@ -199,7 +199,10 @@ const publishedPort = object(
   { Name: text },
 );
 
-const proxySettings = object({ HttpPort: port, HttpsPort: port, TrustedProxies: list(text), ProxyProtocol: bool });
+const proxySettings = object(
+  { HttpPort: port, HttpsPort: port, TrustedProxies: list(text), ProxyProtocol: bool },
+  { AccessLog: text, AcmeThumbprint: text },
+);
 
 /** The proxy skips a route with invalid values. Rejecting its record here would block all other assignments. */
 const httpRoute = object({

@@ -1,4 +1,5 @@
 // The proxy of one node, with the real HAProxy. Servers on loopback addresses stand in for the tasks.
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -18,7 +19,7 @@ import {
 import { systemClock } from '../../../src/daemon/system.ts';
 import { IngressProxy } from '../../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
-import { HEALTH_PATH, type ProxySettings } from '../../../src/model/index.ts';
+import { ACME_CHALLENGE_PATH, HEALTH_PATH, type ProxySettings } from '../../../src/model/index.ts';
 import { succeed } from '../../support/command.ts';
 import { createApp } from '../../support/ingress/app.ts';
 import { openWebSocket, send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
@@ -465,4 +466,44 @@ test('an invalid route and a stolen host name do not affect other stacks', async
   expect(await serverOf(plain('a.test', { path: '/login' }))).toBe('t1');
   expect(await statusOf(plain('bad.test'))).toBe(404);
   expect(warnings).toEqual([expect.stringContaining('["bad","xthief"]')]);
+});
+
+test('counts the requests and errors of each service across reloads, and logs each request once', async () => {
+  const syslog = createSocket('udp4').bind(0, '127.0.0.1');
+  onTestFinished(() => void syslog.close());
+  await once(syslog, 'listening');
+  const lines: string[] = [];
+  syslog.on('message', (line) => lines.push(String(line)));
+  records.configure({ ...ports, AccessLog: `udp://127.0.0.1:${syslog.address().port}` });
+  records.putService('web', { host: 'web.test', port, tls: 'off' });
+  records.putService('down', { host: 'down.test', port, tls: 'off' });
+  await startTask('web', 1);
+  await apply();
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  onTestFinished(() => agent.destroy());
+  expect(await statusOf(plain('web.test', { agent, path: '/a"b?delay=50&token=secret' }))).toBe(200);
+  expect(await statusOf(plain('down.test'))).toBe(503);
+  const traffic = async (name: string) => (await proxy.readTraffic()).find(({ service }) => service === name);
+  records.putService('new', { host: 'new.test', port, tls: 'off' });
+  await apply();
+  await waitForStatus(plain('new.test'), 503);
+  // The old worker hands this request over.
+  expect(await statusOf(plain('web.test', { agent, path: '/?delay=50' }))).toBe(200);
+  await expect.poll(async () => (await traffic('web'))?.requests.get('2xx')).toBe(2);
+  expect((await traffic('web'))?.meanResponseMs).toBeGreaterThan(0);
+  expect((await traffic('down'))?.requests.get('5xx')).toBe(1);
+  const logged = () => lines.filter((line) => line.includes('web.test') || line.includes('handover'));
+  await expect.poll(logged).toHaveLength(2);
+  expect(logged()[0]).toMatch(
+    /ruche-ingress\[\d+\]: client=127.0.0.1 scheme=http method="GET" host="web.test" path="\/a#22b" status=200 .* task=t1 /,
+  );
+});
+
+test('responds to ACME challenges of any host name, and reflects nothing but a token', async () => {
+  const AcmeThumbprint = 'T'.repeat(43);
+  records.configure({ ...ports, AcmeThumbprint });
+  await apply();
+  const challenge = (token: string) => fetch(`http://127.0.0.1:${ports.HttpPort}${ACME_CHALLENGE_PATH}${token}`);
+  expect(await (await challenge('a-B_1')).text()).toBe(`a-B_1.${AcmeThumbprint}`);
+  for (const token of ['', 'a/b', '%3Cscript%3E']) expect((await challenge(token)).status).toBe(404);
 });

@@ -9,19 +9,24 @@ export interface JobEnvironment {
   readonly random: Random;
 }
 
+const CERTIFICATE_VALIDITY_MS = 3_600_000;
 const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
 
 /** The counterpart of `createLeaderJobs`. It creates the same jobs, and gives them I/O that uses `simulatedCall`. */
 export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[] {
-  // Signing takes no time, and it cannot fail.
+  const issued = (host: string, validityMs: number) => {
+    const expiresAt = wallTime(environment.clock) + validityMs;
+    return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
+  };
+  // Local cryptography takes no time, and it cannot fail.
   return certificateJobs({
     createCa: async () => ({ certificate: `CA of ${environment.nodeId}`, privateKey: 'key' }),
-    issue: async (_ca, host, validityMs) => {
-      const expiresAt = wallTime(environment.clock) + validityMs;
-      return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
-    },
+    issue: async (_ca, host, validityMs) => issued(host, validityMs),
+    createAccountKey: async () => ({ privateKey: 'key', thumbprint: `account of ${environment.nodeId}` }),
+    order: ({ host }, signal) => simulatedCall(environment, signal, () => issued(host, CERTIFICATE_VALIDITY_MS)),
+    readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
   });
 }
 

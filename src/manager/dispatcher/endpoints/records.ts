@@ -1,5 +1,6 @@
 import { RucheError } from '../../../base/index.ts';
 import {
+  ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
@@ -25,6 +26,7 @@ import {
   type NodeDriver,
   type NodeId,
   type PortConfig,
+  type ProxySettings,
   type PublishedPortRecord,
   proxySettings,
   publishesUnhealthyTasks,
@@ -52,7 +54,7 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
   const [VxlanID = 0] = requestedVxlanIds(Allocated?.Options);
   if (Allocated === undefined) return undefined;
   const MTU = Number(Spec.Options?.[MTU_OPTION] ?? 0);
-  const proxy = Spec.Ingress === true ? proxySettings(view.cluster()?.Spec) : undefined;
+  const proxy = Spec.Ingress === true ? proxyOfRecord(view) : undefined;
   return {
     Kind: 'network',
     Network: ID,
@@ -67,6 +69,13 @@ export function networkRecord(view: View, { ID, Spec, Allocated }: Network): End
     ...(proxy && { Proxy: proxy }),
     ...(isClusterWide(Spec) ? isEncrypted(Spec) && { Encrypted: true } : { Driver: nodeDriver(Spec) }),
   };
+}
+
+/** Proxies start only once the ACME account exists. The leader can therefore rely on each running proxy to pass a challenge. */
+function proxyOfRecord(view: View): ProxySettings | undefined {
+  const settings = proxySettings(view.cluster()?.Spec);
+  const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
+  return settings && account && { ...settings, AcmeThumbprint: account.Spec.Thumbprint };
 }
 
 function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }: NetworkSpec): NodeDriver {

@@ -50,6 +50,7 @@ export class EndpointUpdates {
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkIngressUse();
     if (changed.table === 'cluster') this.#checkProxyLabels(changed.before, changed.after);
+    if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
     // A network that was just created or removed has no tasks.

@@ -7,7 +7,7 @@ import { CertificatePublisher } from './ingress-certificates.ts';
 
 function certificate(Host: string): Change {
   const meta = { ID: certificateId(Host), Version: { Index: 0 }, CreatedAt: '', UpdatedAt: '' };
-  const Spec = { Host, Source: 'internal', ExpiresAt: 0, RenewAt: 0 } as const;
+  const Spec = { Host, Source: 'internal', Origin: '', ExpiresAt: 0, RenewAt: 0 } as const;
   return {
     kind: 'put',
     table: 'certificate',
