@@ -17,6 +17,7 @@ const sections: readonly Section[] = [
   { group: 'Cluster', href: '/map', label: 'Cluster map', icon: 'map', key: 'm' },
   { group: 'Cluster', href: '/services', label: 'Services', icon: 'services', key: 's', objects: (it) => it.services },
   { group: 'Cluster', href: '/nodes', label: 'Nodes', icon: 'nodes', key: 'n', objects: (it) => it.nodes },
+  { group: 'Resources', href: '/ingress', label: 'Ingress', icon: 'ingress', key: 'i' },
   { group: 'Resources', href: '/networks', label: 'Networks', icon: 'network', key: 'w' },
   { group: 'Resources', href: '/secrets', label: 'Secrets', icon: 'secret', key: 'e' },
   { group: 'Resources', href: '/configs', label: 'Configs', icon: 'config', key: 'c' },
