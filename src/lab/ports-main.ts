@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi } from '../client/index.ts';
+import { type Cluster, proxySettings } from '../model/index.ts';
 import { errorCode, helperArguments, notifyReady } from '../os/index.ts';
 import { runBatch } from './command.ts';
 import type { Host, Lab } from './plan/lab.ts';
@@ -19,7 +20,7 @@ const POLL_INTERVAL_MS = 1_000;
 const LOOPBACK = '127.0.0.1';
 
 /**
- * Forwards the swarm's published ports from the machine's 127.0.0.1 to a manager until the lab is removed. Each port is
+ * Forwards the swarm's published ports and those of its HTTP ingress from the machine's 127.0.0.1 to a manager until the lab is removed. Each port is
  * reserved with a bound socket, so a port that another process already uses is skipped, and a later bind fails with
  * EADDRINUSE.
  */
@@ -42,9 +43,15 @@ async function forwardPublishedPorts(lab: Lab): Promise<void> {
 async function fetchPublishedPorts(lab: Lab): Promise<{ host: Host; ports: PublishedPort[] } | undefined> {
   // Try every host, because nodes may have been promoted or demoted. Workers reject the request.
   for (const host of lab.hosts) {
-    const response = await callApi(hostPaths(lab, host).socket, '/services').catch(() => undefined);
-    // The Engine API defines this response shape.
-    if (response?.ok === true) return { host, ports: publishedPorts(response.body as readonly ApiServicePorts[]) };
+    const get = (path: string) => callApi(hostPaths(lab, host).socket, path).catch(() => undefined);
+    const [services, swarm] = await Promise.all([get('/services'), get('/swarm')]);
+    if (services?.ok !== true || swarm?.ok !== true) continue;
+    // The Engine API defines these response shapes.
+    const proxy = proxySettings((swarm.body as Pick<Cluster, 'Spec'>).Spec);
+    const proxyPorts = (proxy ? [proxy.HttpPort, proxy.HttpsPort] : []).map(
+      (port) => ({ protocol: 'tcp', port }) as const,
+    );
+    return { host, ports: [...publishedPorts(services.body as readonly ApiServicePorts[]), ...proxyPorts] };
   }
   return undefined;
 }

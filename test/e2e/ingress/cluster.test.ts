@@ -100,6 +100,8 @@ test('two labels put a running service on HTTPS on every node', async () => {
   await waitForRoute('shop.test');
   await waitForConvergence(swarm, 'web', 2);
   expect((await send(plain('node2', 'shop.test'))).headers.location).toBe('https://shop.test/');
+  // The lab forwards the ports of the proxy from the machine's loopback address.
+  await expect.poll(() => statusOf({ ...secure('node1', 'shop.test'), host: '127.0.0.1' })).toBe(200);
   const { stdout, status } = await ruche('ingress status');
   expect(stdout).toMatch(/https:\/\/shop\.test\/ +web:3000 +2 tasks +internal certificate/);
   expect(status).toBe(0);
@@ -111,7 +113,7 @@ test('rejects a host name of another stack, an invalid route and a port of the p
     'belongs to another stack',
   );
   expect(await rejection(route('evil.test\nbind', 'evil'))).toContain('label ruche.http.host must be');
-  expect(await rejection(`${route('evil.test', 'evil')} -l ruche.http.tls=acme`)).toContain('must be internal or off');
+  expect(await rejection(`${route('evil.test', 'evil')} -l ruche.http.tls=yes`)).toContain('must be acme, internal');
   expect(await rejection('-p 443:3000')).toContain('the HTTP ingress uses port 443');
 });
 
