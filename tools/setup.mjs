@@ -52,6 +52,7 @@ const packages = {
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
     ['golang-cfssl', 'runs as an external CA in tests', ['/usr/bin/cfssl']],
+    ['pebble', 'runs as an ACME server in tests', ['/usr/bin/pebble']],
     ['rclone', 'runs as a volume plugin in tests', ['/usr/bin/rclone']],
     ['fuse3', 'mounts the volumes of rclone', ['/usr/bin/fusermount3', '/bin/fusermount3']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],

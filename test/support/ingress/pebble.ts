@@ -1,0 +1,95 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { certificateIssuer } from '../../../src/node/certificates/issuer.ts';
+import { waitFor } from '../command.ts';
+
+const ACME_PORT = 14_000;
+const MANAGEMENT_PORT = 15_000;
+const DNS_MANAGEMENT_PORT = 8_055;
+const DNS_ADDRESS = '127.0.0.1:8053';
+
+export type Pebble = Awaited<ReturnType<typeof startPebble>>;
+
+/**
+ * Starts Let's Encrypt's test CA and its DNS server, which knows no name at first. The CA validates on port 80.
+ *
+ * @param prefix The command that enters the network namespace that has `address`.
+ */
+export async function startPebble(prefix: readonly string[], address: string, validitySeconds: number) {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-pebble-'));
+  const file = async (name: string, content: string) => {
+    await writeFile(join(directory, name), content);
+    return join(directory, name);
+  };
+  const issuer = certificateIssuer(Date);
+  const serverRoot = await issuer.createCa();
+  const server = await issuer.issue(serverRoot, address, 3_600_000);
+  const pebble = {
+    listenAddress: `${address}:${ACME_PORT}`,
+    managementListenAddress: `${address}:${MANAGEMENT_PORT}`,
+    certificate: await file('server.pem', server.certificate),
+    privateKey: await file('server.key', server.privateKey),
+    httpPort: 80,
+    certificateValidityPeriod: validitySeconds,
+  };
+  const children: ChildProcess[] = [];
+  const start = (...command: string[]) => {
+    const env = { PATH: process.env.PATH, PEBBLE_VA_NOSLEEP: '1' };
+    const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...prefix, ...command], {
+      env,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    children.push(child);
+    return child;
+  };
+  const unused = ['-http01=', '-https01=', '-tlsalpn01=', '-defaultIPv4=', '-defaultIPv6='];
+  start('pebble-challtestsrv', `-dns01=${DNS_ADDRESS}`, ...unused).stdout.resume();
+  const ca = start(
+    'pebble',
+    '-dnsserver',
+    DNS_ADDRESS,
+    '-config',
+    await file('pebble.json', JSON.stringify({ pebble })),
+  );
+  const log = createInterface(ca.stdout);
+  const fetchRoot = async () => {
+    const request = get(`https://${address}:${MANAGEMENT_PORT}/roots/0`, { ca: serverRoot.certificate });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    return text(response);
+  };
+  const changeDns = (action: string, body: object) =>
+    fetch(`http://${address}:${DNS_MANAGEMENT_PORT}/${action}`, { method: 'POST', body: JSON.stringify(body) });
+  return {
+    directoryUrl: `https://${address}:${ACME_PORT}/dir`,
+    /** The file of the root that verifies the connection to the CA. */
+    serverRootFile: await file('root.pem', serverRoot.certificate),
+    /** The root of the certificates that the CA issues. */
+    root: await waitFor('Pebble is listening', () => fetchRoot().catch(() => undefined), 120_000),
+    async setAddresses(host: string, addresses: readonly string[]): Promise<void> {
+      await changeDns('clear-a', { host });
+      await changeDns('add-a', { host, addresses });
+    },
+    /** Freezes the CA as soon as it has accepted an order. Resolves with a function that lets it continue. */
+    pauseAtNextOrder: () =>
+      new Promise<() => void>((resolve) => {
+        const onLine = (line: string) => {
+          if (!line.includes('Added order')) return;
+          log.off('line', onLine);
+          ca.kill('SIGSTOP');
+          resolve(() => void ca.kill('SIGCONT'));
+        };
+        log.on('line', onLine);
+      }),
+    async stop(): Promise<void> {
+      for (const child of children) child.kill('SIGKILL');
+      await rm(directory, { recursive: true });
+    },
+  };
+}
