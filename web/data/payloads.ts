@@ -17,8 +17,22 @@ export function referencesTo(id: string, spec: ServiceSpec | undefined) {
   ];
 }
 
-export const usersOf = (id: string, services: readonly Service[]) =>
-  services.filter(({ Spec }) => referencesTo(id, Spec).length > 0);
+interface Payload {
+  readonly ID: string;
+  readonly Name: string;
+}
+
+/** Returns the labels of a spec that take the certificate of a route from a secret. */
+export function certificateLabels(kind: PayloadKind, { Name }: Payload, { Labels }: ServiceSpec): readonly string[] {
+  if (kind !== 'secret') return [];
+  const isTlsLabel = (label: string) => /^ruche\.http\.([^.]+\.)?tls$/.test(label);
+  return Object.keys(Labels ?? {}).filter((label) => isTlsLabel(label) && Labels?.[label] === `secret:${Name}`);
+}
+
+export const usersOf = (kind: PayloadKind, payload: Payload, services: readonly Service[]) =>
+  services.filter(
+    ({ Spec }) => referencesTo(payload.ID, Spec).length > 0 || certificateLabels(kind, payload, Spec).length > 0,
+  );
 
 /** Returns the first free name in the series `password`, `password-2`, `password-3`. */
 export function nextName(name: string, taken: readonly string[]): string {
@@ -45,9 +59,10 @@ export function decode(data: string): string | undefined {
  * Makes every service that uses one secret or config use another at the same paths. It tries all services before it
  * reports failures, and it can be repeated.
  */
-export async function replaceInServices(oldId: string, { ID, Name }: { ID: string; Name: string }): Promise<void> {
+export async function replaceInServices(kind: PayloadKind, replaced: Payload, { ID, Name }: Payload): Promise<void> {
+  const oldId = replaced.ID;
   const failures: string[] = [];
-  for (const { ID: serviceId, Version, Spec } of usersOf(oldId, await get<Service[]>('/services'))) {
+  for (const { ID: serviceId, Version, Spec } of usersOf(kind, replaced, await get<Service[]>('/services'))) {
     const old = Spec.TaskTemplate?.ContainerSpec;
     const ContainerSpec = {
       ...old,
@@ -58,8 +73,10 @@ export async function replaceInServices(oldId: string, { ID, Name }: { ID: strin
         each.ConfigID === oldId ? { ...each, ConfigID: ID, ConfigName: Name } : each,
       ),
     };
+    const labels = certificateLabels(kind, replaced, Spec).map((label) => [label, `secret:${Name}`]);
     await post(`/services/${serviceId}/update?version=${Version.Index}`, {
       ...Spec,
+      Labels: { ...Spec.Labels, ...Object.fromEntries(labels) },
       TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec },
     }).catch((error: unknown) => failures.push(`${Spec.Name} (${messageOf(error)})`));
   }
@@ -70,12 +87,7 @@ export async function replaceInServices(oldId: string, { ID, Name }: { ID: strin
 }
 
 /** Returns the command that does for one service what `replaceInServices` does. */
-export function replaceCommand(
-  kind: PayloadKind,
-  old: { ID: string; Name: string },
-  name: string,
-  { Spec }: Service,
-): string {
+export function replaceCommand(kind: PayloadKind, old: Payload, name: string, { Spec }: Service): string {
   const added = referencesTo(old.ID, Spec).map(({ File: { Name, UID, GID, Mode = 0o444 } = {} }) => {
     const options = [
       `source=${name}`,
@@ -86,5 +98,7 @@ export function replaceCommand(
     ];
     return `--${kind}-add ${quote(options.filter(Boolean).join(','))}`;
   });
-  return `docker service update --${kind}-rm ${quote(old.Name)} ${added.join(' ')} ${Spec.Name}`;
+  const removed = added.length > 0 ? [`--${kind}-rm ${quote(old.Name)}`] : [];
+  const labels = certificateLabels(kind, old, Spec).map((label) => `--label-add ${quote(`${label}=secret:${name}`)}`);
+  return ['docker service update', ...removed, ...added, ...labels, Spec.Name].join(' ');
 }

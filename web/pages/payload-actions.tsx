@@ -7,7 +7,15 @@ import { UsedBy } from '../components/objects.tsx';
 import { post } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { quote } from '../data/format.ts';
-import { decode, encode, nextName, type PayloadKind, replaceCommand, replaceInServices } from '../data/payloads.ts';
+import {
+  decode,
+  encode,
+  nextName,
+  type PayloadKind,
+  referencesTo,
+  replaceCommand,
+  replaceInServices,
+} from '../data/payloads.ts';
 import type { Config, NamedSummary, Service } from '../data/types.ts';
 
 function useContent(kind: PayloadKind, initial = '') {
@@ -88,7 +96,7 @@ export function RotatePayload({
   const spec = { Name, Labels, ...(Templating && { Templating }) };
   const run = async () => {
     const successor = existing ?? { ID: await content.create(spec), Name };
-    await replaceInServices(old.ID, successor).catch((error: unknown) => {
+    await replaceInServices(kind, old, successor).catch((error: unknown) => {
       setKnown([...known, successor]);
       throw error;
     });
@@ -114,7 +122,9 @@ export function RotatePayload({
       )}
       {users.length > 0 && (
         <div className="field">
-          These services get a rolling update, and the file keeps its path:
+          {users.some(({ Spec }) => referencesTo(old.ID, Spec).length > 0)
+            ? 'These services get a rolling update, and the file keeps its path:'
+            : 'The routes of these services get the new certificate:'}
           <UsedBy services={users} />
           <small>
             If they come from a stack file, change the name there too. Otherwise, the next deployment undoes this.

@@ -18,7 +18,7 @@ import { ServiceLink, UsedBy } from '../components/objects.tsx';
 import { remove, useApi } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, quote, sentence } from '../data/format.ts';
-import { decode, type PayloadKind, referencesTo, usersOf } from '../data/payloads.ts';
+import { certificateLabels, decode, type PayloadKind, referencesTo, usersOf } from '../data/payloads.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs, versionOf } from '../data/specs.ts';
 import { serviceState } from '../data/states.ts';
@@ -66,7 +66,7 @@ export function Payloads({ kind }: { kind: PayloadKind }) {
               columns={{
                 Name: ({ Name }) => <NameLink kind={kind} name={Name} />,
                 Stack: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : '–'),
-                'Used by': ({ ID }) => <UsedBy services={usersOf(ID, services)} />,
+                'Used by': (payload) => <UsedBy services={usersOf(kind, payload, services)} />,
                 Created: ({ ID }) => {
                   const time = created.get(ID);
                   return time && <Ago time={time} />;
@@ -92,12 +92,13 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
   const specs = useSpecs();
   const { data, error } = useApi<Config>(`/${kind}s/${ID}`, { version: Version });
   if (!data || !specs.data) return <Loading error={error ?? specs.error} />;
-  const users = usersOf(ID, specs.data);
+  const users = usersOf(kind, summary, specs.data);
   const former = specs.data.filter(({ PreviousSpec }) => referencesTo(ID, PreviousSpec).length > 0);
   const rows = users.flatMap(({ ID: serviceId, Spec }) => {
     const service = serviceById.get(serviceId);
     return service ? referencesTo(ID, Spec).map(({ File }) => ({ ...File, ID: serviceId + File?.Name, service })) : [];
   });
+  const routed = users.filter(({ Spec }) => certificateLabels(kind, summary, Spec).length > 0);
   const denied = denial.operate(Stack);
   const text = kind === 'config' && data.Spec.Data ? decode(data.Spec.Data) : undefined;
   const withheld =
@@ -150,7 +151,7 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
       <Card title="Used by" aside={count(users.length, 'service')}>
         <Table
           rows={rows}
-          empty={`No service uses this ${kind}.`}
+          empty={routed.length > 0 ? 'No task receives this secret.' : `No service uses this ${kind}.`}
           columns={{
             Service: ({ service }) => <ServiceLink service={service} />,
             State: ({ service }) => <Badge {...serviceState(service)} />,
@@ -165,6 +166,11 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
           }}
         />
       </Card>
+      {routed.length > 0 && (
+        <Card title="Certificate for the routes of">
+          <UsedBy services={routed} />
+        </Card>
+      )}
       <Card title="Content" aside={data.Spec.Templating?.Name && 'Rendered as a template for each task'}>
         {text === undefined ? <p className="muted">{withheld}</p> : <pre>{text}</pre>}
       </Card>

@@ -182,6 +182,19 @@ test(
       stdout: expect.stringContaining('has a new acme certificate'),
     });
     await page.getByRole('row', { name: /wiki\.test.*Valid/ }).waitFor();
+
+    // Rotating a secret in the dashboard also moves the routes that use it.
+    await page.getByRole('link', { name: 'Secrets' }).click();
+    await page.getByRole('link', { name: 'wildcard', exact: true }).click();
+    await page.getByRole('button', { name: 'Rotate wildcard' }).click();
+    await page.getByRole('dialog').locator('textarea').fill('junk');
+    await page.getByRole('dialog').getByRole('button', { name: 'Rotate', exact: true }).click();
+    await expect
+      .poll(() => certificateOf('*.blog.test'), WAIT)
+      .toMatchObject({
+        Source: 'secret:wildcard-2',
+        Problem: expect.stringContaining('the previous certificate is served until'),
+      });
   },
   TEST_TIMEOUT_MS,
 );
