@@ -4,6 +4,7 @@ import { isDirty, isKnownToRun, isLive, newestOf } from '../../control/tasks/ind
 import {
   clockOffsetMs,
   describeConditions,
+  endedOnItsOwn,
   fixConditions,
   isJob,
   isTerminal,
@@ -78,6 +79,7 @@ export function crashLoopOf(view: View, service: Service, now: Instant): Problem
   for (const task of view.tasksOfService(service.ID))
     if (
       task.Status.State === 'failed' &&
+      endedOnItsOwn(task) &&
       task.Internal.AppliedAt > now - RECENT_FAILURE_MS &&
       !isDirty(view, service, task)
     )

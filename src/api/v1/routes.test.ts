@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startApi } from '../../../test/conformance/harness/start-api.ts';
 import { type ClusterInput, cluster, type TaskInput } from '../../../test/support/store/fixtures.ts';
 import { WAITING_MESSAGE } from '../../control/index.ts';
-import { findViolation } from '../../model/index.ts';
+import { findViolation, interruptionMessages } from '../../model/index.ts';
 import { RECENT_FAILURE_MS } from './problems.ts';
 import { explanationSchema, statusSchema } from './schemas.ts';
 
@@ -19,6 +19,7 @@ const crashed: TaskInput = {
   desired: 'shutdown',
   status: { Err: 'task: non-zero exit (3)' },
 };
+const rebooted: TaskInput = { ...crashed, status: { Message: interruptionMessages.reboot } };
 const restarting: TaskInput = { ...running, state: 'ready', desired: 'ready' };
 const healthReport = 'the health check failed once, most recently with exit code 1: refused';
 
@@ -59,6 +60,7 @@ test.each<[string, string, ClusterInput]>([
   ['degraded', 'a replica is missing', { tasks: [crashed] }],
   ['healthy', 'a replica has crashed once', { tasks: [crashed, running] }],
   ['degraded', 'a replica runs between crashes', { tasks: [crashed, crashed, running] }],
+  ['healthy', 'a host has restarted twice', { tasks: [rebooted, rebooted, running] }],
   ['healthy', 'a crash loop has ended', { tasks: [{ ...crashed, internal: { AppliedAt: 1 } }, crashed, running] }],
   [
     'healthy',
