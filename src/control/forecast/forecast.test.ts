@@ -76,6 +76,16 @@ test('replaces nothing without a quorum', () => {
   expect(services).toMatchObject([{ before: 1, after: 0, replicas: [{ kind: 'stops' }] }]);
 });
 
+test('does not count a manager that has no vote yet', () => {
+  const world = new World();
+  const ids = (['reachable', 'reachable', 'reachable', 'unknown'] as const).map((Reachability) => {
+    const { ID } = world.addNode({ role: 'manager' });
+    world.changeNode(ID, (node) => ({ ...node, ManagerStatus: { Reachability, Addr: 'host:2377' } }));
+    return ID;
+  });
+  expect(predict(world, { lose: ids.slice(0, 1) }).quorum).toEqual({ managers: 3, remaining: 2, holds: true });
+});
+
 test('tells how many new replicas fit, and does not report those that were already pending', () => {
   const { world, services } = twoNodes([
     web(1, { TaskTemplate: cpus(2) }),

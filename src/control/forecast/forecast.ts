@@ -103,7 +103,10 @@ export class Forecast {
 }
 
 function quorumWithout(view: View, lost: ReadonlySet<NodeId>): Prediction['quorum'] {
-  const managers = [...view.find('node', 'has', 'managerStatus')];
+  // A promoted node has no vote until it has caught up.
+  const managers = [...view.find('node', 'has', 'managerStatus')].filter(
+    ({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unknown',
+  );
   const remaining = managers.filter(
     ({ ID, ManagerStatus }) => ManagerStatus?.Reachability === 'reachable' && !lost.has(ID),
   );
