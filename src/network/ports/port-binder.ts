@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import type { Clock } from '../../base/index.ts';
 import { errorCode, readIfExists } from '../../os/index.ts';
 import type { HandoffSocket, NetdService } from '../netd/handoff.ts';
+import { DNS_PORT } from '../plan/host-rules.ts';
 import { isIpv4, subnetContains } from '../plan/names.ts';
 import { type Backend, orderedBackends, type RelayConfig } from './backends.ts';
 import { DatagramRelay, relayStream } from './relay.ts';
@@ -66,7 +67,7 @@ export class PortBinder implements NetdService {
    */
   async bindPorts(ports: readonly string[], addresses: readonly string[] = []): Promise<readonly string[]> {
     this.#addresses = addresses;
-    const desired = new Set(ports.filter((name) => !isSctp(name)));
+    const desired = new Set(ports.filter((name) => !isSctp(name) && !this.#isDnsPort(name)));
     for (const [name, binding] of this.#bindings)
       if (!desired.has(name)) {
         binding.close();
@@ -122,6 +123,14 @@ export class PortBinder implements NetdService {
 
   resume(): void {
     // The sockets are the only state to hand off.
+  }
+
+  /**
+   * A socket on all addresses would compete with the DNS server for its port, which common ranges include. The kernel
+   * forwards IPv4 clients without a socket, and it never translates DNS queries. A node that relays has no DNS server.
+   */
+  #isDnsPort(name: string): boolean {
+    return this.#relay === undefined && portOf(name) === DNS_PORT && !name.includes('@');
   }
 
   #isServed(address: string): boolean {
