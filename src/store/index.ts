@@ -33,6 +33,7 @@ export {
   withStoreTime,
 } from './codec/entry.ts';
 export { checkEntry } from './codec/entry-check.ts';
+export { packedPortCount } from './codec/port-ranges.ts';
 export { snapshotSlices } from './codec/snapshot.ts';
 export { NO_LEADER_MESSAGE, storeError } from './errors.ts';
 export { checkFeatureLevel, requireFeature } from './feature-gate.ts';

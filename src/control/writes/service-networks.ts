@@ -3,6 +3,7 @@ import {
   isClusterWide,
   isPredefinedNetwork,
   joinsIngress,
+  LEVEL_0_3,
   modelError,
   type Network,
   type PortConfig,
@@ -12,7 +13,7 @@ import {
   type ServiceSpec,
   taskNetworks,
 } from '../../model/index.ts';
-import type { Precondition, View } from '../../store/index.ts';
+import { type Precondition, packedPortCount, requireFeature, type View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { ingressNetwork } from './network.ts';
 
@@ -81,9 +82,26 @@ function checkReachable(view: View, spec: ServiceSpec): void {
     });
 }
 
+/**
+ * The most ports, or ranges of ports, that fit in a log entry. An updated service has four copies of each port, and its
+ * write has a precondition for each.
+ */
+const MAX_PORT_ENTRIES = 3_500;
+
+/** The request would fit in the log, but the allocator's later write would not, and the ports would stay closed. */
+function checkPortCount(view: View, { EndpointSpec: { Ports = [] } = {} }: ServiceSpec): void {
+  if (Ports.length <= MAX_PORT_ENTRIES) return;
+  requireFeature(view, { name: `a service with more than ${MAX_PORT_ENTRIES} ports`, level: LEVEL_0_3 });
+  if (packedPortCount(Ports) > MAX_PORT_ENTRIES)
+    throw modelError('spec-unusable', {
+      reason: `a service may have at most ${MAX_PORT_ENTRIES} separate ports: publish a range such as 10000-19999:10000-19999`,
+    });
+}
+
 /** Rejects ports that are in use or unreachable, and ingress ports when there is no ingress network. */
 export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId): void {
   checkReachable(view, spec);
+  checkPortCount(view, spec);
   const portOwners = new Map<ServiceId, Service>();
   for (const port of fixedPorts(spec))
     for (const service of view.find('service', 'port', portKey(port))) portOwners.set(service.ID, service);

@@ -48,6 +48,24 @@ function setUp() {
   return { store, context, apply, stored, create, update };
 }
 
+test('accepts a long range of ports, but not as many separate ports as would keep the allocator from writing', () => {
+  const { store, create } = setUp();
+  const publishing = (step: number) => {
+    const Ports = Array.from({ length: 4_000 }, (_, index) => ({
+      PublishedPort: 1 + index * step,
+      TargetPort: 1 + index * step,
+      PublishMode: 'host' as const,
+    }));
+    return web({}, { EndpointSpec: { Ports } });
+  };
+  expect(() => create(publishing(1))).toThrow('until the whole cluster uses Ruche 0.3');
+  const stored = store.cluster() ?? expect.unreachable('no cluster');
+  const object = { ...stored, Internal: { ...stored.Internal, FeatureLevel: LEVEL_0_3 } };
+  write(store, [{ kind: 'put', table: 'cluster', object }]);
+  expect(() => create(publishing(1))).not.toThrow();
+  expect(() => create(publishing(2))).toThrow('at most 3500 separate ports');
+});
+
 test('creates a network, a secret and a service that uses them in one staged pass', () => {
   const { store, context, apply, stored } = setUp();
   const staged = new StagedView(store);

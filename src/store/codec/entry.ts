@@ -1,12 +1,15 @@
 import { assert, formatBytes, type Instant, messageOf, type RucheError } from '../../base/index.ts';
+import { LEVEL_0_2, LEVEL_0_3 } from '../../model/index.ts';
 import { packAssign, unpackAssign } from '../assign.ts';
 import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
 import { storeError } from '../errors.ts';
 import { packer } from './packer.ts';
+import { packPorts, packPreconditions, unpackPorts, unpackPreconditions } from './port-ranges.ts';
 
 // entry: | u8 format version | u32 epoch | f64 store time in ms | u32 transaction count | transaction … |
 // transaction: | u32 length | msgpack [preconditions, changes] |
-// The fields are big-endian. An `assign` change is stored in the form that `packAssign` returns.
+// The fields are big-endian. An `assign` change is stored in the form that `packAssign` returns, and
+// port-ranges.ts describes the form of long lists of ports.
 
 const FORMAT_VERSION = 1;
 const HEADER_BYTES = 17;
@@ -28,16 +31,23 @@ export type EntryHeader = Pick<Entry, 'epoch' | 'storeTime'>;
  * Encodes one transaction. Transactions are encoded separately, so that their sizes are known before they are batched
  * into an entry.
  *
+ * @param featureLevel The cluster's feature level, which determines the formats that all managers can read.
  * @throws `transaction-too-large` above `MAX_TRANSACTION_BYTES` or `MAX_CHANGES`.
  */
-export function encodeTransaction(transaction: Transaction): Uint8Array {
+export function encodeTransaction(transaction: Transaction, featureLevel: number = LEVEL_0_2): Uint8Array {
   const { preconditions, changes } = transaction;
   const size = sizeOf(transaction);
   if (size > MAX_CHANGES) {
     throw storeError('transaction-too-large', { size: `${size} changes`, limit: `${MAX_CHANGES} changes` });
   }
-  const packed = changes.map((change) => (change.kind === 'assign' ? packAssign(change) : change));
-  const body = packer.pack([preconditions, packed]);
+  const packsRanges = featureLevel >= LEVEL_0_3;
+  const packed = changes.map((change) => {
+    if (change.kind === 'assign') return packAssign(change);
+    return packsRanges && change.kind === 'put'
+      ? { ...change, object: packPorts(change.table, change.object) }
+      : change;
+  });
+  const body = packer.pack([packsRanges ? packPreconditions(preconditions) : preconditions, packed]);
   if (body.length > MAX_TRANSACTION_BYTES) {
     throw storeError('transaction-too-large', {
       size: `${formatBytes(body.length)}`,
@@ -82,7 +92,10 @@ export function withStoreTime(bytes: Uint8Array, storeTime: Instant): Uint8Array
 }
 
 export function encodeEntry(entry: Entry): Uint8Array {
-  return joinEntry(entry, entry.transactions.map(encodeTransaction));
+  return joinEntry(
+    entry,
+    entry.transactions.map((transaction) => encodeTransaction(transaction)),
+  );
 }
 
 /** Decodes an entry. Throws `entry-version` or `entry-corrupt`, both of which are fatal for the daemon. */
@@ -118,7 +131,18 @@ function decodeTransaction(body: Uint8Array): Transaction {
     throw corruptEntry('a transaction is malformed');
   // The casts are safe because `encodeTransaction` wrote this data and the WAL verifies its integrity.
   const changes = value[1].map((change) => unpackAssign(change) ?? (change as Change));
-  return { preconditions: value[0] as Precondition[], changes };
+  try {
+    return { preconditions: unpackPreconditions(value[0] as Precondition[]), changes: changes.map(withUnpackedPorts) };
+  } catch (cause) {
+    throw corruptEntry(messageOf(cause), cause);
+  }
+}
+
+function withUnpackedPorts(change: Change): Change {
+  // `checkEntry` has not run yet, so the change may be null.
+  if (change?.kind !== 'put') return change;
+  const object = unpackPorts(change.table, change.object);
+  return object === change.object ? change : ({ ...change, object } as Change); // The object keeps its type.
 }
 
 function corruptEntry(problem: string, cause?: unknown): RucheError {

@@ -1,9 +1,10 @@
 import type { Instant, RucheError } from '../../base/index.ts';
-import { kindNames } from '../../model/index.ts';
+import { kindNames, LEVEL_0_2, LEVEL_0_3 } from '../../model/index.ts';
 import type { Rows } from '../contents.ts';
 import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
+import { packPorts, unpackPorts } from './port-ranges.ts';
 
 // snapshot: header chunk | slice chunk … | end chunk
 // header: | u8 format version | msgpack { index, storeTime } |
@@ -45,12 +46,14 @@ export function captureState(rows: Rows, index: number, storeTime: Instant): Cap
 /** Lazily encodes a snapshot. Each chunk takes a few milliseconds, so the caller should yield between chunks. */
 export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   yield headerChunk(state);
+  const packsRanges = (state.tables.cluster[0]?.Internal.FeatureLevel ?? LEVEL_0_2) >= LEVEL_0_3;
   let objects = 0;
   for (const table of kindNames) {
     const rows: readonly Tables[TableName][] = state.tables[table];
     for (let from = 0; from < rows.length; ) {
       const slice = sliceFrom(rows, from);
-      yield new Uint8Array(packer.pack({ table, objects: slice }));
+      const packed = packsRanges ? slice.map((object) => packPorts(table, object)) : slice;
+      yield new Uint8Array(packer.pack({ table, objects: packed }));
       from += slice.length;
       objects += slice.length;
     }
@@ -82,7 +85,7 @@ export async function readSnapshot(
     if (!isTableName(slice.table) || !Array.isArray(slice.objects))
       throw corruptSnapshot('a slice has an invalid table or object list');
     // The cast is safe because a manager wrote this data and the WAL verifies its integrity.
-    for (const object of slice.objects) put(slice.table, object as Tables[TableName]);
+    for (const object of slice.objects) put(slice.table, unpackPorts(slice.table, object as Tables[TableName]));
     objects += slice.objects.length;
   }
   if (header === undefined || !isComplete) throw corruptSnapshot('the end marker is missing');

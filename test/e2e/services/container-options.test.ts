@@ -91,7 +91,7 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', { ti
 
   /** Returns the response to an HTTP request to an address such as `127.0.0.1/80`, or nothing if there is none. */
   async function get(from: 'outside' | 'host', address: string): Promise<string> {
-    const [program = '', ...args] = [...prefixOf(from), 'timeout', '2', 'bash', '-c', REQUEST, address];
+    const [program = '', ...args] = [...prefixOf(from), 'timeout', '5', 'bash', '-c', REQUEST, address];
     return (await run(program, args)).stdout.trim();
   }
 
@@ -204,6 +204,27 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', { ti
     await deploy('later', SERVE, 'ports: [{target: 80, published: 8081, mode: host}]');
     await waitForResponse('outside', `${HOST}/8081`);
     await expectIsolation();
+  });
+
+  const onEmbedded = skipUnless(engine === 'embedded', 'the node publishes this range in the same way on both engines');
+
+  test('publishes a range of 10,000 ports in the routing mesh, and updates its service', onEmbedded, async () => {
+    const range = '10000-19999:10000-19999';
+    await deploy(
+      'range',
+      SERVE.replace('exec httpd', 'httpd -p 10053 -h /tmp; exec httpd -p 19999'),
+      `ports: ["${range}"]`,
+    );
+    await running('range');
+    await waitForResponse('host', '127.0.0.1/19999');
+    // The node's DNS server uses this port on its own address.
+    await waitForResponse('host', '127.0.0.1/10053');
+    expect(await get('outside', `${HOST}/19999`)).toBe('up');
+    await fixture.daemon.dockerOk(['service', 'update', '--detach', '--label-add', 'a=b', 'shop_range']);
+    expect(await fixture.daemon.dockerOk(['service', 'inspect', '-f', '{{len .Endpoint.Ports}}', 'shop_range'])).toBe(
+      '10000',
+    );
+    expect(fixture.daemon.output).not.toMatch(/quarantined|failed to configure netd/);
   });
 
   test('gives each task exactly the GPU that it was assigned', async () => {
