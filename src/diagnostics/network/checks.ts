@@ -156,7 +156,7 @@ async function checkPeer(
   return failed(
     name,
     `packets of ${bytes} bytes are dropped; the path MTU or the MTU of ${device} is too small`,
-    `if every link between the nodes carries that size: ip link set ${device} mtu ${bytes}; otherwise lower the MTU of ${device} to that of the path, or create networks with a smaller MTU: docker network create --opt com.docker.network.driver.mtu=…`,
+    `ip link set ${device} mtu ${bytes}, or if a link between the nodes cannot carry that size, lower the MTU of ${device} to that of the path, or create networks with a smaller MTU: docker network create --opt com.docker.network.driver.mtu=…`,
   );
 }
 
