@@ -68,7 +68,12 @@ export default defineConfig({
     testTimeout: 180_000,
     expect: { poll: { timeout: 20_000 } },
     hookTimeout: 120_000,
-    // The docker CLI and the subprocesses of dockerd are Go programs that exit long before they need garbage collection.
-    env: { GOGC: 'off', GOMEMLIMIT: '100MiB' },
+    env: {
+      // The docker CLI and the subprocesses of dockerd are Go programs that exit long before they need garbage collection.
+      GOGC: 'off',
+      GOMEMLIMIT: '100MiB',
+      // A top-level bash reads ~/.bashrc if its input is a socket, as it is for a child of Node.js. A nested one does not.
+      SHLVL: '2',
+    },
   },
 });
