@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ClusterStatus } from '../../../src/api/index.ts';
 import { findLab, hostPaths, type Lab } from '../../../src/lab/index.ts';
 import { hostNamespace } from '../../../src/lab/plan/names.ts';
@@ -54,7 +54,11 @@ class FaultLab {
   async dispose(): Promise<void> {
     for (const host of this.#hostsWithDisks) {
       await this.command('kill', host);
-      await this.mounts.run('umount', '--recursive', this.paths(host).state);
+      // The kernel closes the files of killed processes asynchronously, so the disk can be busy for a moment.
+      await vi.waitFor(() => this.mounts.run('umount', '--recursive', this.paths(host).state), {
+        timeout: 20_000,
+        interval: 200,
+      });
     }
     await this.command('down');
     await this.mounts.dispose();
