@@ -86,7 +86,7 @@ test('does not count a manager that has no vote yet', () => {
   expect(predict(world, { lose: ids.slice(0, 1) }).quorum).toEqual({ managers: 3, remaining: 2, holds: true });
 });
 
-test('tells how many new replicas fit, and does not report those that were already pending', () => {
+test('predicts how many new replicas fit, and does not report those that were already pending', () => {
   const { world, services } = twoNodes([
     web(1, { TaskTemplate: cpus(2) }),
     web(1, { Name: 'big', TaskTemplate: cpus(9) }),

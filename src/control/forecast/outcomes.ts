@@ -76,12 +76,12 @@ export function compareService(
     const change = { from, to, reason: undefined, lostData: old?.data };
     if (to !== undefined) return [{ ...change, kind: from === undefined ? 'starts' : 'moves' }];
     if (!hasQuorum) return [{ ...change, kind: 'stops', reason: 'the managers cannot replace it without a quorum' }];
-    if (current !== undefined) return [{ ...change, kind: 'pending', reason: whyPending(current.task) }];
+    if (current !== undefined) return [{ ...change, kind: 'pending', reason: pendingReason(current.task) }];
     if (isShrunk)
       return [{ ...change, kind: 'stops', reason: 'the service needs fewer replicas', lostData: undefined }];
     return from === undefined || old === undefined
       ? []
-      : [{ ...change, kind: 'stops', reason: whyStopped(service, old) }];
+      : [{ ...change, kind: 'stops', reason: stopReason(service, old) }];
   });
   if (replicas.length === 0) return undefined;
   return { service, before: countRunning(before), after: countRunning(after), replicas };
@@ -95,12 +95,12 @@ function countRunning({ replicas }: ServiceState): number {
   return [...replicas.values()].filter(({ runsOn }) => runsOn !== undefined).length;
 }
 
-function whyPending({ Status }: Task): string {
+function pendingReason({ Status }: Task): string {
   if (Status.State === 'running') return 'ruche.unreachable.timeout makes it wait for its node';
   return Status.Err ?? Status.Message;
 }
 
-function whyStopped(service: Service, { task }: Replica): string {
+function stopReason(service: Service, { task }: Replica): string {
   if (slotRefOf(task).kind === 'node') return 'the service is global';
   const { condition } = restartPolicy(service.Spec.TaskTemplate ?? {});
   return condition === 'none' ? 'the restart condition is none' : 'the restart policy allows no replacement';

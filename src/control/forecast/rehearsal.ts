@@ -26,7 +26,7 @@ const MAX_PASSES = 200_000;
  * Runs the leader's control loops on a private store until they have nothing left to do. Time is virtual, and every
  * node that is up starts and stops its tasks at once. It records its changes, so that the caller can undo them.
  *
- * The loops for jobs are left out, because nobody knows when a job's task ends. A running one keeps its reservation.
+ * The loops for jobs are left out, because the duration of a job is unknown. A running one keeps its reservation.
  */
 export class Rehearsal {
   /** All changes so far, in order. */

@@ -31,7 +31,7 @@ export async function checkSysctls(run: Run, dataPathAddress: string): Promise<r
   });
 }
 
-/** Returns one finding for each setting that breaks the data path, or a single one that says that none does. */
+/** Returns one finding for each setting that breaks the data path, or one successful finding if none does. */
 export function sysctlFindings(host: HostSysctls): readonly Finding[] {
   const findings = [...ipv4Findings(host), ...ipv6Findings(host), ...conntrackFindings(host)];
   return findings.length > 0 ? findings : [{ name: 'forwarding', state: 'ok', detail: 'net.ipv4.ip_forward = 1' }];

@@ -43,7 +43,7 @@ export function expectedChanges(item: Item): readonly KernelChange[] {
 
 const FORWARDING = 'setting ip_forward';
 
-/** `ip` prints the default routes of both families as `default`, so only the gateway tells them apart. */
+/** `ip` prints the default routes of both families as `default`, so only the gateway distinguishes them. */
 function routeSubject(to: string, via = ''): string {
   return to === 'default' && via.includes(':') ? 'route ::/0' : `route ${to}`;
 }

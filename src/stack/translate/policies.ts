@@ -78,7 +78,7 @@ function conditionOf(word: string | undefined): RestartPolicy['Condition'] {
   return word === 'on-failure' ? word : undefined;
 }
 
-interface RolloutFacts {
+interface RolloutInputs {
   readonly isJob: boolean;
   readonly mounts: readonly Mount[];
   readonly ports: readonly PortConfig[];
@@ -86,7 +86,7 @@ interface RolloutFacts {
   readonly usesDevices: boolean;
 }
 
-export function translateRollouts(service: ComposeService, facts: RolloutFacts, place: Place): ServiceSpec {
+export function translateRollouts(service: ComposeService, facts: RolloutInputs, place: Place): ServiceSpec {
   const { update_config, rollback_config } = service.deploy ?? {};
   const RollbackConfig = rollback_config && translateRollout(rollback_config);
   if (facts.isJob) {
@@ -110,7 +110,7 @@ function translateRollout(rollout: ComposeRollout): UpdateConfig {
 }
 
 /** An update starts the new task first, unless two tasks would compete for the same files, port or device. */
-function defaultUpdate(facts: RolloutFacts, place: Place): UpdateConfig | undefined {
+function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undefined {
   const { mounts, ports, usesHostNetwork, usesDevices } = facts;
   const writable = mounts.find(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);

@@ -76,7 +76,7 @@ export function translateService(
     LogDriver:
       logging && compact<NonNullable<TaskSpec['LogDriver']>>({ Name: logging.driver, Options: logging.options }),
   });
-  const rolloutFacts = {
+  const rolloutInputs = {
     isJob: Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined,
     mounts: Mounts,
     ports,
@@ -92,7 +92,7 @@ export function translateService(
     }),
     TaskTemplate,
     Mode,
-    ...translateRollouts(service, rolloutFacts, place),
+    ...translateRollouts(service, rolloutInputs, place),
     EndpointSpec: compact<EndpointSpec>({
       // Validation rejects an unknown mode.
       Mode: deploy?.endpoint_mode?.toLowerCase() as EndpointSpec['Mode'],
