@@ -323,8 +323,21 @@ export type {
   RestartPolicy,
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
-export { isEquivalentSpec } from './service/equivalence.ts';
+export { haveSameContainers, isEquivalentSpec } from './service/equivalence.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
+export {
+  type ClusterImage,
+  type ImagePin,
+  imageReferenceOf,
+  imageRequestOf,
+  isMutableReference,
+  isSameImage,
+  normalImageTag,
+  pinDigest,
+  pinnedReference,
+  pinOf,
+  type ServiceImage,
+} from './service/image.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
 export {
   isShippingLogDriver,

@@ -27,6 +27,9 @@ export const MAX_CHANGES = 200;
  * A template's pair never changes. The current template also carries the service's name, labels and credentials for
  * future tasks, and changing only those rewrites the template under the same key.
  *
+ * Two specs also have different templates if their `Internal.Image` calls for different images. A put without
+ * `newVersion` may replace an image in the state `resolving` with its outcome, which the waiting templates then receive.
+ *
  * `Internal.PreviousSpecVersion` identifies the template that matches `PreviousSpec`, and is absent if there is none. A
  * put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`. A template is removed once
  * no service or task references it.

@@ -23,6 +23,7 @@ import type { TaskTotals } from './indexes/service-totals.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
 import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
+import { resolvedTemplates } from './templates.ts';
 import type { View } from './view.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
@@ -279,6 +280,9 @@ export class Store implements View {
     changes: Changed[],
   ) {
     if (before !== undefined && change.newVersion !== true) {
+      const waitingFor = (request: string) => this.find('template', 'imageRequest', request);
+      for (const row of resolvedTemplates(before, object, waitingFor, stamp.index))
+        this.#write('template', templateKey(row.ServiceID, row.SpecVersion), row, changes);
       this.#write('service', object.ID, withSpecVersions(object, before.Internal), changes);
       return;
     }

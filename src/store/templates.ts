@@ -1,7 +1,10 @@
 import {
   equalCanonical,
   haveSameTaskEffects,
+  imageRequestOf,
+  isSameImage,
   type Service,
+  type ServiceImage,
   type ServiceSpec,
   type TaskTemplate,
   taskSpecOf,
@@ -21,7 +24,7 @@ export interface ChosenTemplate {
  * @param existing The stored service's current template, followed by its previous one.
  */
 export function chooseTemplate(service: Service, existing: readonly TaskTemplate[], index: number): ChosenTemplate {
-  const old = existing.find((template) => matchesSpec(template, service.Spec));
+  const old = existing.find((template) => matchesSpec(template, service.Spec, service.Internal.Image));
   const specVersion = old?.SpecVersion ?? index;
   const row = buildTemplate(service, old, specVersion, index);
   return {
@@ -31,11 +34,36 @@ export function chooseTemplate(service: Service, existing: readonly TaskTemplate
   };
 }
 
+/**
+ * Returns the templates to rewrite because a write that keeps a service's specs has resolved one of their image tags.
+ *
+ * @param waitingFor Returns the templates that wait for a resolution. An update during the resolution inherits it, so
+ *   these can include templates that only tasks still reference.
+ */
+export function resolvedTemplates(
+  before: Service,
+  after: Service,
+  waitingFor: (request: string) => Iterable<TaskTemplate>,
+  index: number,
+): readonly TaskTemplate[] {
+  const outcomes = new Map<string, ServiceImage>();
+  for (const field of ['Image', 'PreviousImage'] as const) {
+    const request = imageRequestOf(before.Internal[field]);
+    const image = after.Internal[field];
+    if (request !== undefined && image !== undefined && image.State !== 'resolving') outcomes.set(request, image);
+  }
+  return [...outcomes].flatMap(([request, Image]) =>
+    [...waitingFor(request)].map((template) => ({ ...template, Image, Internal: { Revision: index } })),
+  );
+}
+
 function previousVersion(service: Service, existing: readonly TaskTemplate[], specVersion: number): number | undefined {
   const { PreviousSpec, Spec } = service;
   if (PreviousSpec === undefined) return undefined;
-  const template = existing.find((one) => matchesSpec(one, PreviousSpec));
-  return template?.SpecVersion ?? (hasSameTemplate(PreviousSpec, Spec) ? specVersion : undefined);
+  const { Image, PreviousImage } = service.Internal;
+  const template = existing.find((one) => matchesSpec(one, PreviousSpec, PreviousImage));
+  if (template !== undefined) return template.SpecVersion;
+  return hasSameTemplate(PreviousSpec, Spec) && isSameImage(PreviousImage, Image) ? specVersion : undefined;
 }
 
 function buildTemplate(
@@ -45,7 +73,7 @@ function buildTemplate(
   index: number,
 ): TaskTemplate {
   const { Spec } = service;
-  const { Credentials } = service.Internal;
+  const { Credentials, Image } = service.Internal;
   const EndpointSpec = old === undefined ? Spec.EndpointSpec : old.EndpointSpec;
   return {
     ServiceID: service.ID,
@@ -55,12 +83,14 @@ function buildTemplate(
     Spec: old?.Spec ?? taskSpecOf(Spec),
     ...(EndpointSpec === undefined ? {} : { EndpointSpec }),
     ...(Credentials === undefined ? {} : { Credentials }),
+    ...(Image === undefined ? {} : { Image }),
     Internal: { Revision: index },
   };
 }
 
-function matchesSpec(template: TaskTemplate, spec: ServiceSpec): boolean {
+function matchesSpec(template: TaskTemplate, spec: ServiceSpec, image: ServiceImage | undefined): boolean {
   return (
+    isSameImage(template.Image, image) &&
     equalCanonical(template.Spec, taskSpecOf(spec)) &&
     equalCanonical(template.EndpointSpec, spec.EndpointSpec) &&
     haveSameTaskEffects(template.ServiceLabels, spec.Labels)
@@ -79,6 +109,7 @@ function isSameRow(a: TaskTemplate, b: TaskTemplate): boolean {
   return (
     a.ServiceName === b.ServiceName &&
     equalCanonical(a.ServiceLabels, b.ServiceLabels) &&
-    equalCanonical(a.Credentials, b.Credentials)
+    equalCanonical(a.Credentials, b.Credentials) &&
+    equalCanonical(a.Image, b.Image)
   );
 }

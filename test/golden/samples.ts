@@ -126,6 +126,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },
+      Image: { State: 'pinned', Pin: { Source: 'registry', Digest: `sha256:${'a'.repeat(64)}` } },
+      PreviousImage: { State: 'resolving', Request: 'request1' },
       SpecUnfinished: true,
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },

@@ -2,11 +2,14 @@ import type { Instant } from '../../base/index.ts';
 import {
   clockOffsetMs,
   equalCanonical,
+  imageReferenceOf,
   isEquivalentSpec,
   isJob,
+  isSameImage,
   type PullCredentials,
   parseInstant,
   type Service,
+  type ServiceImage,
   type ServiceSpec,
   type Timestamp,
   updatePolicy,
@@ -20,6 +23,8 @@ import { isPaused, isRolling, isSpecProcessed } from './status.ts';
 export interface SpecUpdate {
   readonly spec: ServiceSpec;
   readonly credentials?: PullCredentials | undefined;
+  /** The image that the spec runs. By default, a spec with the same reference keeps the service's image. */
+  readonly image?: ServiceImage | undefined;
 }
 
 /**
@@ -29,16 +34,18 @@ export interface SpecUpdate {
  * the existing `PreviousSpec` stays if the replaced spec's rollout failed or is unfinished, or if nothing changed.
  */
 export function updateSpec(view: View, service: Service, update: SpecUpdate, now: Timestamp): Change {
-  const { Credentials, PreviousCredentials, PreviousSpecUnfinished } = service.Internal;
-  const isUnchanged = isEquivalentSpec(service.Spec, update.spec);
+  const { Credentials, PreviousCredentials, Image, PreviousImage, PreviousSpecUnfinished } = service.Internal;
+  const hasSameReference = imageReferenceOf(service.Spec) === imageReferenceOf(update.spec);
+  const image = update.image ?? (hasSameReference ? Image : undefined);
+  const isUnchanged = isEquivalentSpec(service.Spec, update.spec) && isSameImage(Image, image);
   // A new version would start a new rollout, which would not monitor the tasks that this one has already created.
   if (isUnchanged && isRolling(service) && equalCanonical(Credentials, update.credentials))
     return { kind: 'put', table: 'service', object: service };
   const savesCurrent = !isUnchanged && (service.PreviousSpec === undefined || isRollbackTarget(view, service, now));
   const previous = savesCurrent
-    ? { spec: service.Spec, credentials: Credentials }
-    : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials };
-  const updated = withSpecs(service, update, previous, {
+    ? { spec: service.Spec, credentials: Credentials, image: Image }
+    : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials, image: PreviousImage };
+  const updated = withSpecs(service, { ...update, image }, previous, {
     ...(isUnchanged && !isRolloutFinished(view, service) && { SpecUnfinished: true }),
     ...(!savesCurrent && PreviousSpecUnfinished && { PreviousSpecUnfinished }),
   });
@@ -54,11 +61,11 @@ export function updateSpec(view: View, service: Service, update: SpecUpdate, now
  * @param previousSpec The service's `PreviousSpec`, after the caller has checked that it can still be used.
  */
 export function rollBackSpec(view: View, service: Service, previousSpec: ServiceSpec, now: Timestamp): Change {
-  const { Credentials, PreviousCredentials } = service.Internal;
+  const { Credentials, PreviousCredentials, Image, PreviousImage } = service.Internal;
   const swapped = withSpecs(
     service,
-    { spec: previousSpec, credentials: PreviousCredentials },
-    { spec: service.Spec, credentials: Credentials },
+    { spec: previousSpec, credentials: PreviousCredentials, image: PreviousImage },
+    { spec: service.Spec, credentials: Credentials, image: Image },
     isRollbackTarget(view, service, now) ? {} : { PreviousSpecUnfinished: true },
   );
   const UpdateStatus = { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' } as const;
@@ -114,6 +121,8 @@ function withSpecs(
   const {
     Credentials: _credentials,
     PreviousCredentials: _previousCredentials,
+    Image: _image,
+    PreviousImage: _previousImage,
     Rollout: _rollout,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
@@ -127,6 +136,8 @@ function withSpecs(
       ...internal,
       ...(current.credentials && { Credentials: current.credentials }),
       ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
+      ...(current.image && { Image: current.image }),
+      ...(previous?.image && { PreviousImage: previous.image }),
       ...flags,
     },
   };

@@ -95,13 +95,15 @@ export function withFailures(service: Service, failed: readonly TaskId[]): Servi
   return { ...service, Internal: { ...service.Internal, Rollout: { ...Rollout, Failed: all } } };
 }
 
-/** Restores the previous spec and its registry credentials, if there is one, and discards the failed spec. */
+/** Restores the previous spec with its image and its registry credentials, if there is one, and discards the failed spec. */
 export function rollBack(service: Service, message: string, context: LoopContext): Transaction | undefined {
   const { PreviousSpec, ...rest } = service;
   if (PreviousSpec === undefined) return undefined;
   const {
     PreviousCredentials,
     Credentials: _credentials,
+    PreviousImage,
+    Image: _image,
     PreviousSpecVersion: _before,
     Rollout: _failed,
     SpecUnfinished: _unfinished,
@@ -112,7 +114,11 @@ export function rollBack(service: Service, message: string, context: LoopContext
     ...rest,
     Spec: PreviousSpec,
     UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), Message: message },
-    Internal: { ...internal, ...(PreviousCredentials === undefined ? {} : { Credentials: PreviousCredentials }) },
+    Internal: {
+      ...internal,
+      ...(PreviousCredentials && { Credentials: PreviousCredentials }),
+      ...(PreviousImage && { Image: PreviousImage }),
+    },
   };
   return {
     preconditions: [unchanged('service', service)],

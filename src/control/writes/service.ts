@@ -34,11 +34,12 @@ import { rollBackSpec, updateSpec } from '../update/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
+import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
 import { ignoredLabelWarnings, serviceWarnings, updateWarnings } from './service-warnings.ts';
 import { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';
 
-export interface ServiceRequest {
+export interface ServiceRequest extends KnownImage {
   /** The complete spec. It need not have been validated, and it may be a changed copy of a stored spec. */
   readonly spec: ServiceSpec;
   /** The registry credentials to store. To keep those of a service, pass its `Internal.Credentials`. */
@@ -67,11 +68,17 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
   if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
   const spec = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
   const { credentials } = request;
+  const image = chooseImage(view, undefined, spec, request, context.random);
   const service: Service = {
     ID: id,
     ...initialMeta(view, context.now),
     Spec: spec,
-    Internal: { Revision: 0, SpecVersion: 0, ...(credentials && { Credentials: credentials }) },
+    Internal: {
+      Revision: 0,
+      SpecVersion: 0,
+      ...(credentials && { Credentials: credentials }),
+      ...(image && { Image: image }),
+    },
   };
   const object = withNextJobIteration(service, undefined, service.CreatedAt);
   const transaction: Transaction = {
@@ -105,8 +112,10 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const accepted = acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
   const spec = keepDeclaredSites(view, service, resolved);
-  const change = updateSpec(view, service, { spec, credentials: request.credentials }, timeOfDay(view, context.now));
-  const warnings = changeWarnings(view, service, spec, 'update');
+  const image = chooseImage(view, service, spec, request, context.random);
+  const update = { spec, credentials: request.credentials, image };
+  const change = updateSpec(view, service, update, timeOfDay(view, context.now));
+  const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
   return {
     id: service.ID,
@@ -117,7 +126,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
 }
 
 /**
- * Decides the return of a service to its previous spec and credentials. That spec was accepted when it was stored, so
+ * Decides the return of a service to its previous spec, image and credentials. That spec was accepted when it was stored, so
  * the same container labels take effect as before.
  *
  * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.

@@ -6,6 +6,7 @@ import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import { hasViewerSocket } from './api-socket.ts';
 import { normalPlacement, normalTask } from './equivalence.ts';
+import { isSameImage } from './image.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
@@ -18,6 +19,7 @@ export function haveSameTaskEffects(a: Labels | undefined, b: Labels | undefined
 /** Compares the normal forms of two templates. The service's name does not count, and neither do most of its labels. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
   if (!haveSameTaskEffects(old.ServiceLabels, current.ServiceLabels)) return 'other';
+  if (!isSameImage(old.Image, current.Image)) return 'other';
   if (!equalCanonical(normalTask(old.Spec, old.EndpointSpec), normalTask(current.Spec, current.EndpointSpec)))
     return 'other';
   return equalCanonical(normalPlacement(old.Spec.Placement), normalPlacement(current.Spec.Placement))

@@ -17,6 +17,11 @@ export function isEquivalentSpec(a: ServiceSpec, b: ServiceSpec): boolean {
   return equalCanonical(normalService(a), normalService(b));
 }
 
+/** Whether two specs describe the same containers. If they do not, an update replaces every task. */
+export function haveSameContainers(a: ServiceSpec, b: ServiceSpec): boolean {
+  return equalCanonical(normalTask(taskSpecOf(a), a.EndpointSpec), normalTask(taskSpecOf(b), b.EndpointSpec));
+}
+
 function normalService(spec: ServiceSpec): unknown {
   const { TaskTemplate: _task, Networks: _networks, EndpointSpec, ...rest } = spec;
   const task = taskSpecOf(spec);

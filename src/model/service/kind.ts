@@ -1,4 +1,4 @@
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
@@ -8,6 +8,7 @@ import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { nameKey } from '../names.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
+import { imageRequestOf } from './image.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
 import type { Service } from './service.ts';
@@ -29,6 +30,7 @@ type ServiceIndex =
   | 'host'
   | 'routeSecret'
   | 'affinityTarget'
+  | 'imageRequest'
   | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
@@ -36,6 +38,9 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
+    ...((service.Internal.Image ?? service.Internal.PreviousImage)
+      ? [{ name: 'a pinned image', level: LEVEL_0_3 } as const]
+      : []),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {
@@ -54,6 +59,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     // The names that the affinity rules may refer to, by `nameKey`.
     affinityTarget: ({ Spec }) =>
       distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
+    // The resolutions of image tags that the current and the previous spec wait for.
+    imageRequest: ({ Internal }) => distinctKeys([Internal.Image, Internal.PreviousImage].map(imageRequestOf)),
     has: ({ Spec }) => distinctKeys(affinityRules(Spec).length > 0 ? ['affinity'] : undefined),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),

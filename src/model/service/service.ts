@@ -1,5 +1,6 @@
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 
@@ -41,6 +42,10 @@ export interface ServiceInternal extends InternalMeta {
   readonly PreviousSpecVersion?: number;
   readonly Credentials?: PullCredentials;
   readonly PreviousCredentials?: PullCredentials;
+  /** The image that the tag in `Spec` is pinned to. */
+  readonly Image?: ServiceImage;
+  /** The same for `PreviousSpec`, so that a rollback restores the image and not only its name. */
+  readonly PreviousImage?: ServiceImage;
   /** The spec was sent again after its rollout had failed or before it finished, which cleared `UpdateStatus`. */
   readonly SpecUnfinished?: true;
   /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */

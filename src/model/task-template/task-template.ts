@@ -3,6 +3,7 @@ import type { ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta } from '../meta.ts';
 import { joinsIngress } from '../network/rules.ts';
+import { imageRequestOf, type ServiceImage } from '../service/image.ts';
 import type { PullCredentials } from '../service/service.ts';
 import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
 
@@ -19,13 +20,15 @@ export interface TaskTemplate {
   readonly Spec: TaskSpec;
   readonly EndpointSpec?: EndpointSpec;
   readonly Credentials?: PullCredentials;
+  /** A copy of the service's `Internal.Image`. A pin never changes once the template has one. */
+  readonly Image?: ServiceImage;
   readonly Internal: InternalMeta;
 }
 
 /** The key of the ingress network in the `network` index. Templates do not reference that network by ID. */
 export const INGRESS = 'ingress';
 
-export const taskTemplateKind: Kind<TaskTemplate, 'network'> = {
+export const taskTemplateKind: Kind<TaskTemplate, 'network' | 'imageRequest'> = {
   level: LEVEL_0_2,
   indexes: {
     // The networks that the template's tasks join.
@@ -34,5 +37,7 @@ export const taskTemplateKind: Kind<TaskTemplate, 'network'> = {
         ...(template.Spec.Networks ?? []).map(({ Target }) => Target),
         joinsIngress(template, template.ServiceLabels) ? INGRESS : undefined,
       ]),
+    // The resolution that the template's tasks wait for.
+    imageRequest: (template) => imageRequestOf(template.Image),
   },
 };

@@ -27,6 +27,7 @@ import {
   parseTimestamp,
   portConfigSchema,
   type ServiceId,
+  type ServiceImage,
   type TaskId,
   type TaskSpec,
   type TaskState,
@@ -188,6 +189,7 @@ export const taskTemplate = typed<TaskTemplate>(
       ServiceLabels: plainObject<Readonly<Record<string, string>>>(),
       EndpointSpec: plainObject<EndpointSpec>(),
       Credentials: object({ RegistryAuth: text }),
+      Image: plainObject<ServiceImage>(),
     },
   ),
 );

@@ -1,0 +1,92 @@
+import { assert } from '../../base/index.ts';
+import type { ServiceSpec } from './service-spec.ts';
+
+/** The content that an image tag stood for when the cluster resolved it. */
+export type ImagePin =
+  /** `Digest` identifies a manifest or a multi-platform index in the registry that the tag names. */
+  | { readonly Source: 'registry'; readonly Digest: string }
+  /** The image was built or loaded in the cluster. `Images` has one entry for each architecture, and at least one. */
+  | { readonly Source: 'cluster'; readonly Images: readonly ClusterImage[] };
+
+export interface ClusterImage {
+  /** The `sha256:…` digest of the image's configuration. */
+  readonly ID: string;
+  /** The CPU architecture in the OCI spelling, such as `amd64`. */
+  readonly Architecture?: string;
+}
+
+/**
+ * Which image the tasks of one service version run. It is stored beside the spec, so clients read back the reference
+ * that they wrote.
+ *
+ * A version has none if its reference is a digest or an image ID, or if it was created before feature level 0.3.
+ */
+export type ServiceImage =
+  /**
+   * The leader is resolving the tag, and tasks wait for it. `Request` is a random ID that all versions with the same
+   * outcome share. `LastPin` is the pin that the same tag had before.
+   */
+  | { readonly State: 'resolving'; readonly Request: string; readonly LastPin?: ImagePin }
+  /** `Warning` is set if the tag could not be resolved again, so that `Pin` is the last known one. */
+  | { readonly State: 'pinned'; readonly Pin: ImagePin; readonly Warning?: string }
+  /** No manager could resolve the tag, so each node resolves it itself. */
+  | { readonly State: 'unresolved'; readonly Reason: string };
+
+/** Returns the image reference of a spec, as the client wrote it. */
+export function imageReferenceOf(spec: ServiceSpec | undefined): string {
+  return spec?.TaskTemplate?.ContainerSpec?.Image ?? '';
+}
+
+/** Reports whether a reference can stand for different images over time, unlike a digest or a full image ID. */
+export function isMutableReference(reference: string): boolean {
+  return !reference.includes('@') && !/^(sha256:)?[0-9a-f]{64}$/.test(reference);
+}
+
+/** Returns the name and tag of a reference in one spelling: without a digest or Docker Hub's prefixes, and with a tag. */
+export function normalImageTag(reference: string): string {
+  const name = reference.replace(/@.*/, '').replace(/^((index\.)?docker\.io\/)?(library\/)?/, '');
+  return /:[^/]+$/.test(name) ? name : `${name}:latest`;
+}
+
+export function pinOf(image: ServiceImage | undefined): ImagePin | undefined {
+  return image?.State === 'pinned' ? image.Pin : undefined;
+}
+
+/** Returns the `sha256:…` value that identifies a pin. The IDs of several architectures are separated by commas. */
+export function pinDigest(pin: ImagePin): string {
+  return pin.Source === 'registry' ? pin.Digest : pin.Images.map(({ ID }) => ID).join(',');
+}
+
+/**
+ * Returns the reference under which an engine finds exactly the pinned image.
+ *
+ * @param machine The node's architecture, as `uname -m` prints it. If the pin has no image for it, the first one is
+ *   returned, which the node may be able to emulate.
+ */
+export function pinnedReference(reference: string, pin: ImagePin, machine: string | undefined): string {
+  if (pin.Source === 'registry') return `${reference}@${pin.Digest}`;
+  const architecture = OCI_ARCHITECTURES.get(machine ?? '') ?? machine;
+  const image = pin.Images.find(({ Architecture }) => Architecture === architecture) ?? pin.Images[0];
+  assert(image !== undefined, 'a pin has at least one image');
+  return image.ID;
+}
+
+const OCI_ARCHITECTURES = new Map([
+  ['x86_64', 'amd64'],
+  ['aarch64', 'arm64'],
+  ['armv7l', 'arm'],
+]);
+
+/** Returns the ID of the resolution that the image waits for, if any. */
+export function imageRequestOf(image: ServiceImage | undefined): string | undefined {
+  return image?.State === 'resolving' ? image.Request : undefined;
+}
+
+/** Reports whether two versions with the same reference are known to call for the same image, or both leave it open. */
+export function isSameImage(a: ServiceImage | undefined, b: ServiceImage | undefined): boolean {
+  return imageIdentity(a) === imageIdentity(b);
+}
+
+function imageIdentity(image: ServiceImage | undefined): string | undefined {
+  return image?.State === 'pinned' ? pinDigest(image.Pin) : imageRequestOf(image);
+}
