@@ -137,6 +137,16 @@ test('backs off after failures, even if the route is removed and added again, un
   expect([...store.list('certificateFailure')]).toEqual([]);
 });
 
+test.each(['internal', 'secret:junk'])('keeps the backoff while a route uses %s for a moment', async (tls) => {
+  const { at, ca, secret, store } = setUp();
+  ca.error = new Error('no such host');
+  await at(0, swarm(), routed(), running(), ...secret('junk', 'junk'));
+  for (let minute = 1; minute <= 30; minute++) await at(minute * MINUTE_MS, routed(minute === 10 ? { tls } : {}));
+  expect(ca.orderMinutes).toEqual([0, 1, 5, 21]);
+  await at(DAY_MS, routed({ tls: 'internal' }));
+  expect([...store.list('certificateFailure')]).toEqual([]);
+});
+
 test('waits as long as the CA requests, and keeps the certificate while its renewal fails', async () => {
   const { on, ca } = setUp();
   await on(0, swarm(), routed(), running());

@@ -3,6 +3,7 @@
 import type { Instant } from '../../base/index.ts';
 import {
   ACME_ACCOUNT_ID,
+  type CertificateSource,
   certificateFailureId,
   certificateId,
   clockOffsetMs,
@@ -73,7 +74,8 @@ export function certificateJobs(issuer: CertificateIssuer): readonly LeaderJob[]
     acmeCertificateJob(issuer),
     secretCertificateJob(issuer),
     unusedCertificateJob,
-    unusedFailureJob,
+    unusedFailureJob('unused-acme-failure', (host) => certificateFailureId(host, 'acme')),
+    unusedFailureJob('unused-certificate-failure', (host) => certificateFailureId(host, 'internal')),
   ];
 }
 
@@ -178,7 +180,7 @@ function nextAttemptAt(view: View, host: string): Instant {
 const recordAttempt: LeaderJob<unknown, IssuedCertificate>['record'] = (view, Host, outcome, { now }) => {
   const { source: Source, origin: Origin } = desiredCertificate(view, Host) ?? {};
   if (Source === undefined || Origin === undefined) return undefined;
-  if (outcome.kind === 'failed') return storeFailure(view, Host, Origin, outcome.error, now);
+  if (outcome.kind === 'failed') return storeFailure(view, { Host, Source, Origin }, outcome.error, now);
   const ExpiresAt = outcome.result.expiresAt;
   const wallNow = now + clockOffsetMs(view);
   const renewalAt = wallNow + Math.round((ExpiresAt - wallNow) * RENEWAL_SHARE);
@@ -286,17 +288,23 @@ function secretCertificateJob(
   };
 }
 
-/** The part of a job that removes an object of a host name that has no route with TLS anymore. */
+/**
+ * The part of a job that removes an object that the routes of its host name no longer need.
+ *
+ * @param isNeeded Whether a host name with TLS from this source still needs the object.
+ */
 function removalOfUnused(
   table: 'certificate' | 'certificateFailure',
   idOf: (host: string) => string,
+  isNeeded: (host: string, source: CertificateSource) => boolean,
 ): Omit<LeaderJob<true, void>, 'name' | 'dueAt'> {
   return {
     ...localWork,
     ...hostKeys,
     input: (view, host) => {
-      const exists = view.get(table, idOf(host)) !== undefined;
-      return exists && desiredCertificate(view, host) === undefined ? true : undefined;
+      if (view.get(table, idOf(host)) === undefined) return undefined;
+      const source = desiredCertificate(view, host)?.source;
+      return source !== undefined && isNeeded(host, source) ? undefined : true;
     },
     perform: () => Promise.resolve(),
     record: (view, host) => removal(view, table, idOf(host)),
@@ -306,17 +314,18 @@ function removalOfUnused(
 /** CAs limit duplicate orders, so an ACME certificate stays until its renewal, in case its stack is deployed again. */
 const unusedCertificateJob: LeaderJob<true, void> = {
   name: 'unused-certificate',
-  ...removalOfUnused('certificate', certificateId),
+  ...removalOfUnused('certificate', certificateId, () => true),
   dueAt: (view, host) => {
     const stored = view.get('certificate', certificateId(host))?.Spec;
     return stored?.Source === 'acme' ? stored.RenewAt - clockOffsetMs(view) : 0;
   },
 };
 
-/** A failure stays until its backoff ends, so that removing a stack and deploying it again does not shorten the backoff. */
-const unusedFailureJob: LeaderJob<true, void> = {
-  name: 'unused-certificate-failure',
-  ...removalOfUnused('certificateFailure', certificateFailureId),
-  dueAt: (view, host) =>
-    (view.get('certificateFailure', certificateFailureId(host))?.Spec.RetryAt ?? 0) - clockOffsetMs(view),
-};
+/** A failure stays until its backoff ends, so that removing a route or changing its source does not shorten the backoff. */
+function unusedFailureJob(name: string, idOf: (host: string) => string): LeaderJob<true, void> {
+  return {
+    name,
+    ...removalOfUnused('certificateFailure', idOf, (host, source) => certificateFailureId(host, source) === idOf(host)),
+    dueAt: (view, host) => (view.get('certificateFailure', idOf(host))?.Spec.RetryAt ?? 0) - clockOffsetMs(view),
+  };
+}

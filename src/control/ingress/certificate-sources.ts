@@ -44,7 +44,7 @@ export function desiredCertificate(view: View, host: string): DesiredCertificate
   const [source = defaultSource(view, host), ...overruled] = namedSources(routes);
   const origin = originOf(view, source);
   const stored = view.get('certificate', certificateId(host))?.Spec;
-  const failure = view.get('certificateFailure', certificateFailureId(host))?.Spec;
+  const failure = view.get('certificateFailure', certificateFailureId(host, source))?.Spec;
   return {
     source,
     overruled,

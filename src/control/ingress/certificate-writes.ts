@@ -43,7 +43,7 @@ export function storeCertificate(
 ): Transaction {
   const ID = certificateId(Spec.Host);
   const object = { ID, ...initialMeta(view, now), Spec, Internal: { Revision: 0, Chain, Key } };
-  const failure = removal(view, 'certificateFailure', certificateFailureId(Spec.Host));
+  const failure = removal(view, 'certificateFailure', certificateFailureId(Spec.Host, Spec.Source));
   return {
     preconditions: [asRead(view, 'certificate', ID), ...failure.preconditions],
     changes: [{ kind: 'put', table: 'certificate', object, newVersion: true }, ...failure.changes],
@@ -55,8 +55,13 @@ export function storeCertificate(
  *
  * @param error If it has a numeric property `retryAfterMs`, the next attempt waits at least that long.
  */
-export function storeFailure(view: View, Host: string, Origin: string, error: unknown, now: Instant): Transaction {
-  const ID = certificateFailureId(Host);
+export function storeFailure(
+  view: View,
+  { Host, Source, Origin }: Pick<HostCertificate['Spec'], 'Host' | 'Source' | 'Origin'>,
+  error: unknown,
+  now: Instant,
+): Transaction {
+  const ID = certificateFailureId(Host, Source);
   const previous = view.get('certificateFailure', ID)?.Spec;
   const Failures = previous?.Origin === Origin ? previous.Failures + 1 : 1;
   const RetryAt = now + clockOffsetMs(view) + Math.max(retryDelayMs(Failures), requestedDelayMs(error));
@@ -89,7 +94,7 @@ export function certificateRenewal(view: View, host: string, now: Instant): Tran
   const source = desiredCertificate(view, host)?.source;
   if (source === undefined) throw refuse('no route with TLS has this host name; see "ruche ingress status"');
   if (secretNameOf(source) !== undefined) throw refuse('it comes from a secret; name a new secret in ruche.http.tls');
-  const failure = removal(view, 'certificateFailure', certificateFailureId(host));
+  const failure = removal(view, 'certificateFailure', certificateFailureId(host, source));
   const preconditions = [asRead(view, 'certificate', certificateId(host)), ...failure.preconditions];
   const stored = view.get('certificate', certificateId(host));
   if (stored === undefined) return { preconditions, changes: failure.changes };

@@ -43,7 +43,9 @@ export interface CertificateFailure extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const certificateFailureId = (host: string): string => `tls-failure:${host}`;
+/** ACME failures have their own ID, so that their backoff continues while a host name briefly uses another source. */
+export const certificateFailureId = (host: string, source: CertificateSource): string =>
+  source === 'acme' ? `acme-failure:${host}` : `tls-failure:${host}`;
 
 export const certificateFailureKind: Kind<CertificateFailure> = { level: LEVEL_0_3, indexes: {} };
 
