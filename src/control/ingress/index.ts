@@ -10,4 +10,4 @@ export {
 } from './certificate-sources.ts';
 export { certificateRenewal } from './certificate-writes.ts';
 export { findHostConflict, hostPreconditions } from './hosts.ts';
-export { checkProxyPortsFree, checkPublishedPorts, routeWarnings } from './proxy-checks.ts';
+export { checkProxyPortsFree, findProxyPortConflict, proxyPortPreconditions, routeWarnings } from './proxy-checks.ts';

@@ -1,17 +1,40 @@
+import type { RucheError } from '../../base/index.ts';
 import { hasHttpRoutes, portKey, proxySettings, type ServiceSpec, type SwarmSpec } from '../../model/index.ts';
 import type { Precondition, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
+import { unchanged } from '../runtime/writes.ts';
 
 function proxyPorts(spec: SwarmSpec | undefined): readonly number[] {
   const settings = proxySettings(spec);
   return settings === undefined ? [] : [settings.HttpPort, settings.HttpsPort];
 }
 
-/** Throws if a service would publish a port on which the proxy listens. */
-export function checkPublishedPorts(view: View, { EndpointSpec }: ServiceSpec): void {
+function publishedTcpPorts({ EndpointSpec }: ServiceSpec): readonly number[] {
+  return (EndpointSpec?.Ports ?? []).flatMap(({ Protocol = 'tcp', PublishedPort = 0 }) =>
+    Protocol === 'tcp' && PublishedPort !== 0 ? [PublishedPort] : [],
+  );
+}
+
+/** Returns an error if a service would publish a port on which the proxy listens. */
+export function findProxyPortConflict(view: View, spec: ServiceSpec): RucheError | undefined {
   const reserved = proxyPorts(view.cluster()?.Spec);
-  for (const { Protocol = 'tcp', PublishedPort: port = 0 } of EndpointSpec?.Ports ?? [])
-    if (Protocol === 'tcp' && reserved.includes(port)) throw controlError('port-used-by-ingress', { port });
+  const port = publishedTcpPorts(spec).find((published) => reserved.includes(published));
+  return port === undefined ? undefined : controlError('port-used-by-ingress', { port });
+}
+
+/**
+ * Returns the preconditions that keep the result of `findProxyPortConflict` valid until the commit. The ports of the current
+ * spec need none, because `checkProxyPortsFree` sees them.
+ */
+export function proxyPortPreconditions(
+  view: View,
+  spec: ServiceSpec,
+  current: ServiceSpec = {},
+): readonly Precondition[] {
+  const cluster = view.cluster();
+  const published = new Set(publishedTcpPorts(current));
+  const addsPort = publishedTcpPorts(spec).some((port) => !published.has(port));
+  return cluster !== undefined && addsPort ? [unchanged('cluster', cluster)] : [];
 }
 
 /**

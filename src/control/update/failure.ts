@@ -5,6 +5,7 @@ import {
   isTerminal,
   msToNanos,
   restartPolicy,
+  routeSecretNames,
   runningSince,
   type Service,
   type ServiceSpec,
@@ -15,7 +16,13 @@ import {
   updateDeadlineMs,
 } from '../../model/index.ts';
 import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
-import { findHostConflict, hostPreconditions } from '../ingress/index.ts';
+import {
+  findHostConflict,
+  findProxyPortConflict,
+  findRouteSecret,
+  hostPreconditions,
+  proxyPortPreconditions,
+} from '../ingress/index.ts';
 import { taskSpec } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
@@ -126,30 +133,37 @@ export function handleFailures(
   // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
   if (policy.failureAction === 'pause') return pauseRollout(updated, `update paused ${cause}`);
   if (service.UpdateStatus?.State === 'rollback_started') return pauseRollout(updated, `rollback paused ${cause}`);
-  const dependencies = dependenciesOf(service.PreviousSpec ?? {});
+  const previous = service.PreviousSpec ?? {};
+  const dependencies = dependenciesOf(view, previous);
   const missing = dependencies.filter(({ table, id }) => view.get(table, id) === undefined);
   if (missing.length > 0) {
     const names = missing.map(({ table, name }) => `${table} ${name}`).join(', ');
     const problem = `cannot roll back, because objects that the previous spec uses were removed: ${names}`;
     return pauseRollout(updated, `update paused ${cause}; ${problem}; update the service to a working spec`);
   }
-  const hostConflict = findHostConflict(view, service.PreviousSpec ?? {}, service.ID);
-  if (hostConflict !== undefined)
-    return pauseRollout(updated, `update paused ${cause}; cannot roll back, because ${hostConflict.message}`);
+  const conflict = findProxyPortConflict(view, previous) ?? findHostConflict(view, previous, service.ID);
+  if (conflict !== undefined)
+    return pauseRollout(updated, `update paused ${cause}; cannot roll back, because ${conflict.message}`);
   const rollback = rollBack(service, `update rolled back ${cause}`, context);
   if (rollback === undefined)
     return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
-  const hostsFree = hostPreconditions(service.PreviousSpec ?? {}, service.ID);
-  return { ...rollback, preconditions: [...rollback.preconditions, ...exist, ...hostsFree] };
+  const noConflict = [
+    ...proxyPortPreconditions(view, previous, service.Spec),
+    ...hostPreconditions(previous, service.ID),
+  ];
+  return { ...rollback, preconditions: [...rollback.preconditions, ...exist, ...noConflict] };
 }
 
 /** Returns the secrets, configs and networks of a spec. Only the current spec protects them from removal. */
-function dependenciesOf(spec: ServiceSpec) {
+function dependenciesOf(view: View, spec: ServiceSpec) {
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
   const networks = taskNetworks(spec).flatMap(({ Target = '' }) => (isPredefinedNetwork(Target) ? [] : [Target]));
   return [
     ...secretReferences(container).map((reference) => ({ table: 'secret', ...reference }) as const),
+    ...routeSecretNames(spec).map(
+      (name) => ({ table: 'secret', id: findRouteSecret(view, name)?.ID ?? '', name }) as const,
+    ),
     ...configReferences(container).map((reference) => ({ table: 'config', ...reference }) as const),
     ...networks.map((id) => ({ table: 'network', id, name: id }) as const),
   ];

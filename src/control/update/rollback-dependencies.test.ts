@@ -58,3 +58,36 @@ test('a failed update pauses if another stack has taken a host name of the previ
     Message: expect.stringContaining('cannot roll back, because the host name shop.test belongs to another stack'),
   });
 });
+
+test('a failed update pauses if the ingress has taken a port of the previous spec', () => {
+  const world = new World();
+  world.addNode();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 3_000, exitCode: 1 });
+  const EndpointSpec = { Ports: [{ PublishedPort: 80, TargetPort: 80 }] };
+  const { ID } = world.createService(web(1, { EndpointSpec, UpdateConfig: { FailureAction: 'rollback' } }));
+  world.run(10);
+  world.updateService(ID, (spec) => toImage('web:2')({ ...spec, EndpointSpec: {} }));
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
+  world.run(60);
+  expect(world.service(ID).UpdateStatus).toMatchObject({
+    State: 'paused',
+    Message: expect.stringContaining('cannot roll back, because the HTTP ingress uses port 80'),
+  });
+});
+
+test('a failed update pauses if the certificate of a previous route was removed', () => {
+  const world = new World();
+  world.addNode();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 3_000, exitCode: 1 });
+  const Labels = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'ruche.http.tls': 'secret:old' };
+  const { ID } = world.createService(web(1, { Labels, UpdateConfig: { FailureAction: 'rollback' } }));
+  world.run(10);
+  world.updateService(ID, (spec) => toImage('web:2')({ ...spec, Labels: { ...Labels, 'ruche.http.tls': 'acme' } }));
+  world.run(60);
+  expect(world.service(ID).UpdateStatus).toMatchObject({
+    State: 'paused',
+    Message: expect.stringContaining('were removed: secret old;'),
+  });
+});

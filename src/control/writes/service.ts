@@ -23,9 +23,10 @@ import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
 import {
   certificateWarnings,
-  checkPublishedPorts,
   findHostConflict,
+  findProxyPortConflict,
   hostPreconditions,
+  proxyPortPreconditions,
   routeSecretPreconditions,
   routeWarnings,
 } from '../ingress/index.ts';
@@ -165,7 +166,7 @@ function specTransaction(view: View, service: Service, spec: ServiceSpec, change
       // The version comes first, so that the caller can tell another spec from a mere change of the status.
       { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
       unchanged('service', service),
-      ...specPreconditions(view, spec, service.ID),
+      ...specPreconditions(view, spec, service),
     ],
     changes: [change],
   };
@@ -200,22 +201,22 @@ function resolveSpec(
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
-  checkPublishedPorts(view, spec);
-  const hostConflict = findHostConflict(view, spec, serviceId);
-  if (hostConflict !== undefined) throw hostConflict;
+  const ingressConflict = findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId);
+  if (ingressConflict !== undefined) throw ingressConflict;
   const field = findUnsupportedField(spec);
   if (field !== undefined) throw baseError('not-implemented', { what: field });
   return spec;
 }
 
 /** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. Throws if the secret of a route is missing. */
-function specPreconditions(view: View, spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
+function specPreconditions(view: View, spec: ServiceSpec, service?: Service): readonly Precondition[] {
   const exist = referencesOf(spec).flatMap(([table, references]) =>
     references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
   );
   return [
-    ...networkPreconditions(spec, serviceId),
-    ...hostPreconditions(spec, serviceId),
+    ...networkPreconditions(spec, service?.ID),
+    ...proxyPortPreconditions(view, spec, service?.Spec),
+    ...hostPreconditions(spec, service?.ID),
     ...routeSecretPreconditions(view, spec),
     ...exist,
   ];

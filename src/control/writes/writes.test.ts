@@ -159,8 +159,25 @@ test('a host name belongs to one stack and each path to one service, also when w
   expect(apply(...[owner, thief, sibling, duplicate].map(create))).toEqual([true, false, true, false]);
   expect(() => create(thief)).toThrow('the host name shop.test belongs to another stack');
   expect(() => create(duplicate)).toThrow('service api already has a route for shop.test/api');
+  expect(() => create(routed('copy', 'shop', '/API'))).toThrow('service api already has a route');
   expect(() => update(routed('web', 'evil', '/'))).toThrow('belongs to another stack');
   expect(apply(update(routed('web', 'shop', '/new')))).toEqual([true]);
+});
+
+test.each([
+  'creation',
+  'update',
+])('the %s of a service cannot publish a port that the ingress takes at the same time', (kind) => {
+  const { store, context, apply, create, update } = setUp();
+  apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction);
+  if (kind === 'update') apply(create(web()));
+  const decide = kind === 'update' ? update : create;
+  const spec = web({}, { EndpointSpec: { Ports: [{ PublishedPort: 80, TargetPort: 80 }] } });
+  const publication = decide(spec);
+  const before = store.cluster() ?? expect.unreachable('no cluster');
+  write(store, [put('cluster', { ...before, Spec: { ...before.Spec, Labels: { 'ruche.ingress.enabled': 'true' } } })]);
+  expect(apply(publication)).toEqual([false]);
+  expect(() => decide(spec)).toThrow('the HTTP ingress uses port 80');
 });
 
 test('only the first route of a service and the removal of the last one replace its tasks', () => {

@@ -100,8 +100,9 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
         throw modelError('route-label-missing', { label: labelInGroup(name, group) });
   const seen = new Set<string>();
   for (const { host, path } of hostClaims(spec)) {
-    if (seen.has(host + path)) throw modelError('route-duplicate', { host, path });
-    seen.add(host + path);
+    const key = host + path.toLowerCase();
+    if (seen.has(key)) throw modelError('route-duplicate', { host, path });
+    seen.add(key);
   }
   for (const { Hosts, Path, Tls } of httpRoutes(spec.Labels)) {
     const wildcard = Hosts.find((host) => host.startsWith('*.'));
@@ -133,7 +134,10 @@ export function hostClaims({ Labels }: Pick<ServiceSpec, 'Labels'>): readonly Ho
   return httpRoutes(Labels).flatMap(({ Hosts, Path }) => Hosts.map((host) => ({ host, path: Path, stack })));
 }
 
-/** Whether two services cannot make both claims. A host name belongs to one stack, and each of its paths to one service. */
+/**
+ * Whether two services cannot make both claims. A host name belongs to one stack, and each of its paths to one service. Paths
+ * must differ in more than case, because a route with an allowlist matches its path in any case.
+ */
 export function claimsConflict(a: HostClaim, b: HostClaim): boolean {
-  return a.host === b.host && (a.stack !== b.stack || a.path === b.path);
+  return a.host === b.host && (a.stack !== b.stack || a.path.toLowerCase() === b.path.toLowerCase());
 }
