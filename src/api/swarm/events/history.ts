@@ -3,6 +3,7 @@ import { type Changed, type Commit, templateKey, type View } from '../../../stor
 import { apiError } from '../../errors.ts';
 import type { ApiEvent } from '../../ports.ts';
 import { stackOf, stackOfTask } from '../stacks.ts';
+import { certificateEvent } from './certificate-events.ts';
 import { type EventSubject, stampEvent, swarmEventOf } from './swarm-events.ts';
 import { rolloutEvent, type TaskTransition, taskAction, taskEvent } from './task-events.ts';
 
@@ -162,7 +163,7 @@ function recordsOf({ changes }: Commit, view: View): ChangeRecord[] {
 
   for (const changed of changes) {
     const { table: kind, id, before, after } = changed;
-    const event = swarmEventOf(changed);
+    const event = swarmEventOf(changed) ?? certificateEvent(changed, view);
     if (kind === 'task') {
       const task = after ?? before;
       if (task === undefined || task.ServiceID === NO_SERVICE) continue;

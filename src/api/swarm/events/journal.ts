@@ -32,7 +32,7 @@ export interface FollowOptions {
   readonly since?: bigint;
   /** End time of the stream, in nanoseconds since the Unix epoch. */
   readonly until?: bigint;
-  /** Makes the stream resumable, and adds task and rollout events. `startOf` provides it. */
+  /** Makes the stream resumable, and adds the event types that Swarm does not have. `startOf` provides it. */
   readonly cursor?: Cursor | undefined;
   readonly signal: AbortSignal;
 }
