@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { createRoot, newSigningRequest, parseServerCertificate, signEndpointCertificate } from './index.ts';
 
@@ -30,4 +31,10 @@ test.each([
   ['more than 14000 characters', bundle + root.certificate.repeat(40), 'example.com', NOW],
 ])('rejects a certificate with the reason "%s"', (reason, text, host, now) => {
   expect(() => parseServerCertificate(text, host, now)).toThrow(reason);
+});
+
+test('rejects an RSA key that HAProxy would not load', () => {
+  const args = 'req -x509 -subj /CN=weak -newkey rsa:1024 -nodes -keyout -'.split(' ');
+  const weak = execFileSync('openssl', args, { encoding: 'utf8', stdio: 'pipe' });
+  expect(() => parseServerCertificate(weak, 'example.com', NOW)).toThrow('its RSA key has fewer than 2048 bits');
 });

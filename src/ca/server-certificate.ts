@@ -6,6 +6,9 @@ import { caError } from './errors.ts';
 /** HAProxy's runtime API accepts no larger chain and key. */
 const MAX_PEM_CHARACTERS = 14_000;
 
+/** OpenSSL rejects shorter keys at the security level that distributions select, and HAProxy does not say why. */
+const MIN_RSA_BITS = 2_048;
+
 const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const KEY_BLOCK = /-----BEGIN ((?:RSA |EC )?PRIVATE KEY)-----[^-]+-----END \1-----/;
 
@@ -32,6 +35,8 @@ export function parseServerCertificate(
     throw unusable('there is no unencrypted private key in PEM format; append it to the chain');
   const key = parseBlock('the private key', () => createPrivateKey(keyBlock));
   if (!leaf.checkPrivateKey(key)) throw unusable('the private key does not belong to the first certificate');
+  if (key.asymmetricKeyType === 'rsa' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS)
+    throw unusable(`its RSA key has fewer than ${MIN_RSA_BITS} bits`);
   if (!covers(leaf, host)) throw unusable(`its subject alternative names do not include ${host}`);
   const expiresAt = leaf.validToDate.getTime();
   if (expiresAt <= now) throw unusable(`it expired at ${leaf.validToDate.toISOString()}`);
