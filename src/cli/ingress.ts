@@ -2,8 +2,17 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { CertificateStatus, IngressStatus } from '../api/index.ts';
+import { formatList } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { type Cluster, HEALTH_PATH, LETS_ENCRYPT_DIRECTORY, ROUTED_INGRESS_ADDRESSES } from '../model/index.ts';
+import {
+  type Cluster,
+  HEALTH_PATH,
+  LETS_ENCRYPT_DIRECTORY,
+  parseAddress,
+  parsePrefix,
+  prefixContains,
+  ROUTED_INGRESS_ADDRESSES,
+} from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, plural, printable } from './output.ts';
@@ -123,6 +132,18 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `Load balancers can check ${HEALTH_PATH} on port ${HTTPPort}.\n` +
       `${describeDefaultTls(status)}${status.DefaultTLS === 'acme' ? '. Ordering one accepts the terms of that CA' : ''}.\n`,
   );
+  for (const warning of trustWarnings(status)) process.stderr.write(`Warning: ${printable(warning)}\n`);
+}
+
+/** The connections of a container come from the address of its node, so trusting a node trusts all its containers. */
+function trustWarnings({ TrustedProxies, Nodes }: IngressStatus): readonly string[] {
+  const ranges = TrustedProxies.map((range) => parsePrefix(range));
+  const trusted = Nodes.filter(({ Addr }) => ranges.some((range) => prefixContains(range, parseAddress(Addr))));
+  if (trusted.length === 0) return [];
+  const names = formatList(trusted.map(({ Name }) => Name));
+  return [
+    `the trusted proxies include ${names}, so any container there can claim any client address: list only the addresses of your load balancers`,
+  ];
 }
 
 function describeDefaultTls({ DefaultTLS, ACMEDirectory }: IngressStatus): string {
@@ -248,6 +269,7 @@ export function formatIngressStatus(status: IngressStatus): string {
     notes.push([
       `Trusts ${ProxyProtocol ? 'the PROXY protocol' : 'X-Forwarded-For'} from ${TrustedProxies.join(', ')}`,
     ]);
+  for (const warning of trustWarnings(status)) notes.push([`Warning: ${warning}`]);
   if (Problem !== undefined) notes.push([Problem]);
   const running = Nodes.filter(({ State }) => State === 'running').length;
   const problems = certificateProblems(Routes);

@@ -19,7 +19,10 @@ const listEntry = (host: string) => `${fileOf(host)} ${host}`;
 /**
  * Loads certificates into the running HAProxy, without a reload.
  *
- * A certificate is written to a file only after HAProxy has accepted it. The files therefore always load, and a bad
+ * A separate process checks each certificate first. A worker that rejects one keeps the error in OpenSSL's queue, attributes
+ * it to the next client that it reads from, and closes that client's connection.
+ *
+ * A certificate is written to its file only after HAProxy has accepted it. The files therefore always load, and a bad
  * certificate cannot make a reload fail. They also let HAProxy restart while no manager is reachable.
  */
 export class CertificateStore {
@@ -69,8 +72,12 @@ export class CertificateStore {
     const obsolete = this.#isComplete ? [...loaded.keys()].filter((host) => !this.#desired.has(host)) : [];
     for (const host of obsolete) await this.#unload(host, loaded);
     const pending = [...this.#desired].filter(([host, pem]) => loaded.get(host) !== pem && !this.#rejected.has(host));
-    for (const [host, pem] of pending.slice(0, MAX_LOADS_PER_PASS)) {
-      const reason = await this.#load(host, pem, loaded.has(host));
+    const batch = pending.slice(0, MAX_LOADS_PER_PASS);
+    // One process usually suffices for the whole batch.
+    const areAllValid = batch.length > 1 && (await this.#check(batch.map(([, pem]) => pem))) === undefined;
+    for (const [host, pem] of batch) {
+      const problem = areAllValid ? undefined : await this.#check([pem]);
+      const reason = problem ?? (await this.#load(host, pem, loaded.has(host)));
       if (reason === undefined) {
         await this.#haproxy.write(fileOf(host), `${pem}\n`);
         if (!loaded.has(host)) await this.#writeList([...loaded.keys(), host]);
@@ -80,10 +87,16 @@ export class CertificateStore {
     return pending.length > MAX_LOADS_PER_PASS;
   }
 
+  /** Returns the reason if the worker could not load one of the certificates. */
+  async #check(pems: readonly string[]): Promise<string | undefined> {
+    if (pems.includes('')) return 'it is not in PEM format';
+    if (pems.some((pem) => pem.length > MAX_PEM_CHARACTERS))
+      return `its chain and key have more than ${MAX_PEM_CHARACTERS} characters`;
+    return this.#haproxy.checkCertificates(pems);
+  }
+
   /** Returns the reason if HAProxy rejects the certificate. An interrupted call can be repeated. */
   async #load(host: string, pem: string, isRenewal: boolean): Promise<string | undefined> {
-    if (pem === '') return 'it is not in PEM format';
-    if (pem.length > MAX_PEM_CHARACTERS) return `its chain and key have more than ${MAX_PEM_CHARACTERS} characters`;
     const file = fileOf(host);
     if (!isRenewal) {
       await this.#deleteFromWorker(file);

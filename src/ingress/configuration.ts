@@ -8,8 +8,11 @@ export const paths = {
   hosts: 'hosts.map',
   wildcards: 'wildcards.map',
   prefixes: 'prefixes.map',
+  restricted: 'restricted.map',
   certificateList: 'certificates.list',
   certificates: 'certificates',
+  /** The certificates that are being checked. */
+  candidates: 'candidates',
   /** The only directory in which HAProxy can write. */
   sockets: 'sockets',
   masterSocket: 'sockets/master',
@@ -28,8 +31,24 @@ const MAX_FILE_DESCRIPTORS = 200_000;
 /** The maximum number of trusted proxies that a request may have passed through. */
 const MAX_TRUSTED_HOPS = 4;
 
-/** The headers that describe the client. The dots also match underscores, which CGI programs treat as hyphens. */
-const CLIENT_HEADERS = '^(forwarded|x.real.ip|x.forwarded.(for|host|port|proto|scheme|ssl))$';
+/** Patterns for the headers that never reach a task. The dots also match underscores, which CGI programs treat as hyphens. */
+const REMOVED_HEADERS = [
+  'forwarded(.for)?',
+  'x.(original.)?forwarded(.(for|host|port|proto|protocol|scheme|ssl))?',
+  // Several frameworks prefer these to X-Forwarded-For.
+  'x.real.ip',
+  '(true.|x.|x.cluster.)?client.ip',
+  // A proxy inside the task would remove the headers that this one names, including ours.
+  'connection',
+  // CGI programs read this one as the variable HTTP_PROXY.
+  'proxy',
+];
+
+/** The other headers of this family, such as X-Forwarded-Prefix, reach a task only from a trusted proxy. */
+const PROXY_HEADERS = 'x.forwarded..*';
+
+/** A host name with an optional port. Applications build URLs from the header, so `a.test:@b.test` must match no route. */
+const HOST_HEADER = '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*[.]?(:[0-9]+)?$';
 
 /** What the configuration depends on besides the cluster's state. */
 export interface HostOptions {
@@ -78,6 +97,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...accessLogLines(settings),
       ...handoverLines,
       ...clientLines(settings),
+      ...upgradeLines,
       ...challengeLines(settings),
       ...routingLines,
     ]),
@@ -111,10 +131,23 @@ function globalLines(description: string): readonly string[] {
     `fd-hard-limit ${MAX_FILE_DESCRIPTORS}`,
     // Otherwise, another HAProxy on the host could bind the same ports and take half of the connections.
     'noreuseport',
-    'ssl-default-bind-options ssl-min-ver TLSv1.2',
-    'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
-    'ssl-load-extra-files none',
+    // A reload tells clients to close their HTTP/2 connections, and Firefox then drops the WebSockets in them. With this
+    // option, browsers open WebSockets over HTTP/1.1.
+    'h2-workaround-bogus-websocket-clients',
+    ...tlsLines,
   ];
+}
+
+const tlsLines = [
+  'ssl-default-bind-options ssl-min-ver TLSv1.2',
+  'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
+  'ssl-load-extra-files none',
+];
+
+/** Returns a configuration for `haproxy -c` that only loads these certificate files, as the proxy would. */
+export function renderCertificateCheck(files: readonly string[]): string {
+  const binds = files.map((file) => `bind unix@${paths.sockets}/unused ssl crt ${file}`);
+  return section('global', tlsLines) + section('frontend check', binds);
 }
 
 const defaultLines = [
@@ -205,16 +238,29 @@ function clientLines({ TrustedProxies }: ProxySettings): readonly string[] {
     // Each proxy appends the address of its peer. The client is the last entry that is not a trusted proxy.
     for (let hop = 1; hop <= MAX_TRUSTED_HOPS; hop++)
       lines.push(`http-request set-var(txn.client) req.hdr_ip(x-forwarded-for,-${hop}) if client_is_proxy`);
-  }
+    lines.push(`${removeHeaders([PROXY_HEADERS])} unless from_proxy`, removeHeaders(REMOVED_HEADERS));
+  } else lines.push(removeHeaders([PROXY_HEADERS, ...REMOVED_HEADERS]));
   return [
     ...lines,
-    `http-request del-header '${CLIENT_HEADERS}' -m reg`,
     'http-request add-header X-Forwarded-For %[var(txn.client)]',
     'http-request add-header X-Real-IP %[var(txn.client)]',
     'http-request add-header X-Forwarded-Proto %[var(txn.scheme)]',
     'http-request add-header X-Forwarded-Host %[req.fhdr(host)]',
   ];
 }
+
+function removeHeaders(patterns: readonly string[]): string {
+  return `http-request del-header '^(${patterns.join('|')})$' -m reg`;
+}
+
+/**
+ * An upgraded connection is a tunnel. If it could carry HTTP, a client could send the task requests that have passed no
+ * allowlist, with any address in their headers.
+ */
+const upgradeLines = [
+  'http-request del-header upgrade if { req.hdr(upgrade) -i -m beg h2 http/ tls/ }',
+  'http-request add-header Connection upgrade if { req.hdr(upgrade) -m found }',
+];
 
 /**
  * Responds to every HTTP-01 challenge with its token and the account's thumbprint, so no order has to reach the proxies.
@@ -230,41 +276,60 @@ function challengeLines({ AcmeThumbprint }: ProxySettings): readonly string[] {
 /** In the maps of host names, this character starts a key of the map of prefixes. Other values are names of backends. */
 const HAS_PREFIXES = '@';
 
-/** Selects the backend with at most three lookups, regardless of the number of routes. */
+/** In the map of restricted paths, this value keeps the backend that the map of prefixes has selected. */
+const UNRESTRICTED = '-';
+
+const INVALID_PATH = respond(400, 'The path is invalid.');
+
+/** Selects the backend with at most four lookups, regardless of the number of routes. */
 const routingLines = [
   `${respond(200, 'OK')} if { path ${HEALTH_PATH} }`,
-  'http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)',
+  `http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.) if { req.fhdr(host) -m reg '${HOST_HEADER}' }`,
   `http-request set-var(txn.route) var(txn.host),map_str(${paths.hosts})`,
   `http-request set-var(txn.route) var(txn.host),field(2,.,0),map_str(${paths.wildcards}) unless { var(txn.route) -m found }`,
   `acl has_prefixes var(txn.route) -m beg ${HAS_PREFIXES}`,
-  // A task may read `//admin`, `/%61dmin`, `/admin;x` and `/x/../admin` as `/admin`. They must not evade that route.
-  `http-request set-var(txn.path) "path,url_dec,concat(/),regsub(';[^/]*',,g),regsub(/+,/,g)" if has_prefixes`,
-  `${respond(400, 'The path is invalid.')} if has_prefixes !{ var(txn.path) -m beg / } || { var(txn.path) -m sub /../ /./ }`,
+  // A task may read `//admin`, `/%61dmin`, `/admin;x`, `/\admin` and `/x/../admin` as `/admin`. They must not evade that route.
+  String.raw`http-request set-var(txn.path) "path,url_dec,concat(/),regsub(';[^/]*',,g),regsub('[/\\\\]+',/,g)" if has_prefixes`,
+  `${INVALID_PATH} if has_prefixes !{ var(txn.path) -m beg / } || has_prefixes { var(txn.path) -m sub /../ /./ }`,
+  // Express and ASP.NET ignore case, so `/Admin` must not evade an allowlist either.
+  `http-request set-var(txn.restricted) var(txn.route),concat(,txn.path),lower,map_beg(${paths.restricted}) if has_prefixes`,
+  'acl has_allowlist var(txn.restricted) -m found',
+  // Applications disagree about these. For example, URL parsers read `//x/admin` as the path `/admin` on the host `x`.
+  String.raw`${INVALID_PATH} if has_allowlist { path -m reg '^//|\\|%00' }`,
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
+  `http-request set-var(txn.route) var(txn.restricted) if has_allowlist !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
   'use_backend handover-https if is_handover over_tls',
   'use_backend handover-http if is_handover',
   'use_backend %[var(txn.route)]',
   'default_backend no-route',
 ];
 
-function renderMaps({ hosts }: Routing): ReadonlyArray<readonly [string, string]> {
+function renderMaps({ hosts, backends }: Routing): ReadonlyArray<readonly [string, string]> {
+  const withAllowlist = new Set(backends.filter(({ route }) => route.Allow.length > 0).map(({ name }) => name));
   const exact: string[] = [];
   const wildcards: string[] = [];
   const prefixes: string[] = [];
-  for (const [host, backends] of hosts) {
-    const onlyBackend = backends.size === 1 ? backends.get('/') : undefined;
+  const restricted: string[] = [];
+  for (const [host, backendsByPath] of hosts) {
+    const onlyBackend = backendsByPath.size === 1 ? backendsByPath.get('/') : undefined;
     const value = onlyBackend ?? `${HAS_PREFIXES}${host}`;
     if (host.startsWith('*.')) wildcards.push(`${host.slice(2)} ${value}\n`);
     else exact.push(`${host} ${value}\n`);
     if (onlyBackend !== undefined) continue;
+    const hasAllowlist = [...backendsByPath.values()].some((backend) => withAllowlist.has(backend));
     // The keys end with a slash, so that `/api` does not match `/apiary`. The longest one comes first.
-    for (const [path, backend] of [...backends].sort(([a], [b]) => b.length - a.length))
-      prefixes.push(`${value}${path === '/' ? '' : path}/ ${backend}\n`);
+    for (const [path, backend] of [...backendsByPath].sort(([a], [b]) => b.length - a.length)) {
+      const key = `${value}${path === '/' ? '' : path}/`;
+      prefixes.push(`${key} ${backend}\n`);
+      if (hasAllowlist)
+        restricted.push(`${key.toLowerCase()} ${withAllowlist.has(backend) ? backend : UNRESTRICTED}\n`);
+    }
   }
   return [
     [paths.hosts, exact.join('')],
     [paths.wildcards, wildcards.join('')],
     [paths.prefixes, prefixes.join('')],
+    [paths.restricted, restricted.join('')],
   ];
 }
 

@@ -16,7 +16,7 @@ import {
   spawn,
   withoutOomProtection,
 } from '../os/index.ts';
-import { paths } from './configuration.ts';
+import { paths, renderCertificateCheck } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { type Processes, parseProcesses, sendCommand } from './runtime-api.ts';
 
@@ -144,7 +144,11 @@ export class Haproxy {
     await this.#createDirectories();
     if ((await this.read(paths.certificateList)) === undefined) await this.write(paths.certificateList, '');
     for (const [path, content] of files) await this.write(path, content);
-    const [program, args] = await this.#commandLine(['-W', '-S', `unix@${paths.masterSocket},mode,600`]);
+    const [program, args] = await this.#commandLine(paths.configuration, [
+      '-W',
+      '-S',
+      `unix@${paths.masterSocket},mode,600`,
+    ]);
     const log = await open(join(this.#directory, LOG_FILE), 'a', 0o600);
     await log.truncate();
     const child = spawn(program, args, { ...this.#environment(), detached: true, stdio: ['ignore', log.fd, log.fd] });
@@ -176,16 +180,29 @@ export class Haproxy {
     // If HAProxy cannot bind a port, it pauses the listeners of the current worker while it tries again.
     await requireFreePorts(newPorts);
     for (const [path, content] of files) await this.write(path, content);
-    const [program, args] = await this.#commandLine(['-c']);
-    const check = await exec(program, args, { ...this.#environment(), timeoutMs: LOAD_TIMEOUT_MS });
-    if (check.code !== 0)
-      throw ingressError('haproxy-failed', { action: 'accept its configuration', reason: firstAlert(check.stderr) });
+    const reason = await this.#check(paths.configuration);
+    if (reason !== undefined) throw ingressError('haproxy-failed', { action: 'accept its configuration', reason });
     const before = await this.processes();
     const master = await readMaster(this.#directory);
     await this.clearLog();
     if (master !== undefined) await sendSignal(master, constants.signals.SIGUSR2);
     const after = await this.#waitForMaster('reload', ({ reloads }) => reloads > before.reloads);
     if (after.worker === undefined || after.worker === before.worker) throw await this.#failure('reload');
+  }
+
+  /** Loads certificates with their keys in a separate process. Returns the reason if HAProxy rejects any of them. */
+  async checkCertificates(pems: readonly string[]): Promise<string | undefined> {
+    const files = new Map(pems.map((pem, index) => [`${paths.candidates}/${index}.pem`, `${pem}\n`]));
+    const configuration = `${paths.candidates}/check.cfg`;
+    await this.#createDirectory(paths.candidates, 0);
+    try {
+      for (const [path, content] of files) await this.write(path, content);
+      await this.write(configuration, renderCertificateCheck([...files.keys()]));
+      // The alert starts with the line of the configuration, and it names the file. Users know neither.
+      return (await this.#check(configuration))?.replace(/^.*' : /, '').replace(/ (from file )?'[^']*\.pem'/, '');
+    } finally {
+      await rm(join(this.#directory, paths.candidates), { recursive: true });
+    }
   }
 
   /** Stops the processes, but keeps the certificates for the next start. */
@@ -199,6 +216,13 @@ export class Haproxy {
 
   #commandMaster(command: string): Promise<string> {
     return sendCommand(join(this.#directory, paths.masterSocket), command);
+  }
+
+  /** Returns the reason if HAProxy rejects a configuration file. */
+  async #check(configuration: string): Promise<string | undefined> {
+    const [program, args] = await this.#commandLine(configuration, ['-c']);
+    const { code, stderr } = await exec(program, args, { ...this.#environment(), timeoutMs: LOAD_TIMEOUT_MS });
+    return code === 0 ? undefined : firstAlert(stderr);
   }
 
   async #waitForMaster(action: string, isDone: (processes: Processes) => boolean): Promise<Processes> {
@@ -217,25 +241,28 @@ export class Haproxy {
   }
 
   async #createDirectories(): Promise<void> {
-    const { uid, gid } = await this.#findInstallation();
+    const { uid } = await this.#findInstallation();
     const owners = { '.': 0, [paths.certificates]: 0, [paths.sockets]: uid };
-    for (const [name, owner] of Object.entries(owners)) {
-      const path = join(this.#directory, name);
-      await mkdir(path, { recursive: true, mode: 0o700 });
-      await chown(path, owner, gid);
-      await chmod(path, 0o750);
-    }
+    for (const [name, owner] of Object.entries(owners)) await this.#createDirectory(name, owner);
+  }
+
+  async #createDirectory(name: string, owner: number): Promise<void> {
+    const { gid } = await this.#findInstallation();
+    const path = join(this.#directory, name);
+    await mkdir(path, { recursive: true, mode: 0o700 });
+    await chown(path, owner, gid);
+    await chmod(path, 0o750);
   }
 
   #environment() {
     return { cwd: this.#directory, env: { PATH: process.env.PATH } };
   }
 
-  async #commandLine(options: readonly string[]): Promise<[string, string[]]> {
+  async #commandLine(configuration: string, options: readonly string[]): Promise<[string, string[]]> {
     const { program, uid, gid } = await this.#findInstallation();
     const user = [`--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', '--no-new-privs'];
     const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,+net_bind_service`);
-    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', paths.configuration, ...options]);
+    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', configuration, ...options]);
   }
 
   async #findInstallation(): Promise<Installation> {

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { Backoff, type Clock, messageOf, Semaphore, sanitizeLine } from '../base/index.ts';
 import {
@@ -7,6 +8,7 @@ import {
   MAX_REJECTED_CERTIFICATES,
   type NodeId,
   type ProxyReport,
+  proxySettingsKey,
 } from '../model/index.ts';
 import { ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
 import { CertificateStore } from './certificates.ts';
@@ -74,6 +76,8 @@ export class IngressProxy {
   #worker: Worker | undefined;
   /** False only once this daemon has made sure that HAProxy does not run. An earlier daemon may have started it. */
   #mayBeRunning = true;
+  /** See `ProxyReport`. It keeps its value while a reload is pending, because every change of the report is a Raft write. */
+  #settingsDigest: string | undefined;
   /** Why the last start or reload failed. */
   #loadProblem: string | undefined;
   #nextLoadAt = Number.NEGATIVE_INFINITY;
@@ -170,6 +174,7 @@ export class IngressProxy {
     this.#drains.clear();
     this.#mayBeRunning = false;
     this.#worker = undefined;
+    this.#settingsDigest = undefined;
     this.#loadProblem = undefined;
     this.#nextLoadAt = Number.NEGATIVE_INFINITY;
     this.#setReport(undefined);
@@ -185,6 +190,8 @@ export class IngressProxy {
       await this.#load(plan, desired, worker);
       worker = await this.#applyServers(plan);
     }
+    if (worker?.configuration.digest === desired.digest)
+      this.#settingsDigest = hash('sha256', proxySettingsKey(plan.sources.settings));
     let hasMoreCertificates = false;
     if (worker === undefined) this.#drains.clear();
     else {
@@ -274,6 +281,7 @@ export class IngressProxy {
       .map(([Host, reason]) => ({ Host, Reason: toLine(reason) }));
     this.#setReport({
       Ports: this.#worker?.configuration.ports ?? [],
+      ...(this.#settingsDigest !== undefined && { SettingsDigest: this.#settingsDigest }),
       ...(problem !== undefined && { Problem: toLine(problem) }),
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
     });

@@ -137,6 +137,7 @@ export {
   type ProxyReport,
   type ProxySettings,
   proxySettings,
+  proxySettingsKey,
   ROUTED_INGRESS_ADDRESSES,
   ROUTED_INGRESS_PREFIX_LENGTH,
 } from './ingress/settings.ts';

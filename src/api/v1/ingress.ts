@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { formatList } from '../../base/index.ts';
 import {
   addressUsage,
@@ -17,6 +18,7 @@ import {
   nameOf,
   type ProxySettings,
   proxySettings,
+  proxySettingsKey,
   type Service,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -133,24 +135,25 @@ function networkStatus(view: View, network: Network): NonNullable<IngressStatus[
 }
 
 function nodeStatuses(view: View, settings: ProxySettings): NodeStatus[] {
+  const settingsDigest = hash('sha256', proxySettingsKey(settings));
   return [...view.list('node')]
     .filter((node) => isIngressNode(view.cluster()?.Spec, node))
     .map((node) => ({
       ID: node.ID,
       Name: nameOf('node', node) || node.ID,
       Addr: node.Status.Addr ?? '',
-      ...proxyState(view, node, settings),
+      ...proxyState(view, node, settingsDigest),
     }))
     .sort((a, b) => a.Name.localeCompare(b.Name));
 }
 
-function proxyState(view: View, node: Node, settings: ProxySettings): Pick<NodeStatus, 'State' | 'Problem'> {
+function proxyState(view: View, node: Node, settingsDigest: string): Pick<NodeStatus, 'State' | 'Problem'> {
   if (node.Status.State !== 'ready') return { State: 'down' };
   const report = node.Description?.Internal?.Proxy;
   const Problem = report?.Problem ?? missingIngressAddress(view, node);
   if (Problem !== undefined) return { State: 'failing', Problem };
-  const [http, https] = report?.Ports ?? [];
-  return { State: http === settings.HttpPort && https === settings.HttpsPort ? 'running' : 'starting' };
+  const isCurrent = report?.SettingsDigest === settingsDigest && report.Ports.length > 0;
+  return { State: isCurrent ? 'running' : 'starting' };
 }
 
 function certificateContext(view: View): CertificateContext {

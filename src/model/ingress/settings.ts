@@ -31,6 +31,8 @@ export interface ProxySettings {
 export interface ProxyReport {
   /** The HTTP and HTTPS ports on which the proxy listens. The list is empty while it does not run. */
   readonly Ports: readonly number[];
+  /** The SHA-256 hash of `proxySettingsKey` for the settings with which the proxy runs, in hexadecimal. */
+  readonly SettingsDigest?: string;
   /** Why the proxy does not run, or runs with an outdated configuration. */
   readonly Problem?: string;
   readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
@@ -53,6 +55,12 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | unde
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
     ...(AccessLog !== undefined && { AccessLog }),
   };
+}
+
+/** Returns a text that changes with each setting that an administrator chooses. */
+export function proxySettingsKey(settings: ProxySettings): string {
+  const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog } = settings;
+  return JSON.stringify([HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog]);
 }
 
 /** Whether a node runs the proxy and receives its private keys. Engine labels never count, because nodes choose them. */

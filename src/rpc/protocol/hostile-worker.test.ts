@@ -32,6 +32,7 @@ const VALID_VALUES = [
   true,
   new Uint8Array(1),
   '/dev/fuse',
+  'a'.repeat(64),
 ];
 
 const ATTACKS = [

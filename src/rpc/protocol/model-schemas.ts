@@ -125,6 +125,7 @@ const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
 const proxyReport = object(
   { Ports: list(port, 2) },
   {
+    SettingsDigest: matching('a digest', /^[0-9a-f]{64}$/),
     Problem: proxyMessage,
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
   },

@@ -107,6 +107,28 @@ test('two labels put a running service on HTTPS on every node', async () => {
   expect(status).toBe(0);
 });
 
+test('enabling returns only when every proxy uses the new settings, and warns if nodes are trusted', async () => {
+  const headers = { 'x-forwarded-for': '192.0.2.7' };
+  const clients = () =>
+    Promise.all(
+      swarm.hosts.map(
+        async (node) => (await send({ ...secure(node, 'shop.test'), headers })).echo?.headers['x-real-ip'],
+      ),
+    );
+  const { stderr } = await ruche(`ingress enable --trusted-proxies ${plain('node1', '').host}/24`);
+  expect(await clients()).toEqual(swarm.hosts.map(() => '192.0.2.7'));
+  expect(stderr).toContain('the trusted proxies include node1');
+  expect(await ruche('ingress enable --no-trusted-proxies')).toMatchObject({ status: 0, stderr: '' });
+  expect(await clients()).not.toContain('192.0.2.7');
+});
+
+test('publishes an event for each certificate', async () => {
+  await ruche('ingress renew shop.test');
+  const format = '{{.Action}}:{{.Actor.ID}}';
+  const events = await docker(...words(`events --since 1h --until 0s --filter type=certificate --format ${format}`));
+  expect(events.split('\n')).toEqual(['issue:shop.test', 'renew:shop.test']);
+});
+
 test('rejects a host name of another stack, an invalid route and a port of the proxy', async () => {
   const rejection = async (flags: string) => (await tryDocker(...createArguments('thief', flags))).stderr;
   expect(await rejection(`${route('shop.test', 'evil')} -l ruche.http.path=/login`)).toContain(

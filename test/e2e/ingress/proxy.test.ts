@@ -160,6 +160,14 @@ test('routes by host name, wildcard and the longest path prefix', async () => {
     'a.b.shop.test/': 404,
     'other.test/': 404,
     'other.test, shop.test/': 404,
+    'shop.test:@other.test/': 404,
+    'shop.test:80@other.test/': 404,
+    'user@www.shop.test/': 404,
+    '2130706433#.shop.test/': 404,
+    '%77ww.shop.test/': 404,
+    '.shop.test/': 404,
+    'shop.test/API': 't1',
+    'shop.test//api': 't2',
     [`other.test${HEALTH_PATH}`]: 200,
   };
   const actual: Record<string, unknown> = {};
@@ -196,6 +204,13 @@ test('a client cannot forge its address or evade an allowlist, but a trusted pro
     'x-forwarded-proto': 'https',
     'x-forwarded-host': 'evil.test',
     forwarded: 'for=192.0.2.7',
+    'true-client-ip': '192.0.2.7',
+    'x-client-ip': '192.0.2.7',
+    'client-ip': '192.0.2.7',
+    'x-cluster-client-ip': '192.0.2.7',
+    'x-forwarded-prefix': '/prefix',
+    proxy: 'http://evil.test',
+    connection: 'X-Forwarded-For, X-Real-IP',
   };
   const seen = async (localAddress: string) => (await send(plain('a.test', { headers, localAddress }))).echo?.headers;
   const reported = (client: string, scheme: string) => ({
@@ -206,21 +221,57 @@ test('a client cannot forge its address or evade an allowlist, but a trusted pro
     'x-forwarded-host': 'a.test',
   });
   expect(await seen('127.0.0.8')).toEqual(reported('127.0.0.8', 'http'));
-  expect(await seen('127.0.0.9')).toEqual(reported('192.0.2.7', 'https'));
+  expect(await seen('127.0.0.9')).toEqual({ ...reported('192.0.2.7', 'https'), 'x-forwarded-prefix': '/prefix' });
   expect(await statusOf(plain('a.test', { path: '/admin', headers, localAddress: '127.0.0.9' }))).toBe(200);
-  const paths = [
-    '/admin',
-    '//admin/',
-    '/%61dmin',
-    '/x/../admin',
-    '/x/%2e%2e/admin',
-    '/admin/%zz',
-    '/admin;x',
-    '/ADMIN',
-  ];
-  const statuses = await Promise.all(paths.map((path) => statusOf(plain('a.test', { path, headers }))));
-  // Paths are case-sensitive.
-  expect(statuses).toEqual([403, 403, 403, 400, 400, 400, 403, 200]);
+  records.configure(ports);
+  await apply();
+  await expect.poll(() => seen('127.0.0.9')).toEqual(reported('127.0.0.9', 'http'));
+});
+
+test('no spelling of a path evades its allowlist', async () => {
+  const common = { host: 'a.test', port, tls: 'off' };
+  records.putService('web', common);
+  records.putService('admin', { ...common, path: '/admin', allow: '127.0.0.9' });
+  records.putService('open', { ...common, path: '/admin/open' });
+  for (const [index, service] of ['web', 'admin', 'open'].entries()) await startTask(service, index + 1);
+  await apply();
+  const expected = {
+    '/admin': 403,
+    '/%61dmin': 403,
+    '/%2fadmin': 403,
+    '/admin;x': 403,
+    '/ADMIN': 403,
+    '/admin\\x': 400,
+    '/admin%5cx': 403,
+    '//admin/': 400,
+    '//x/admin': 400,
+    '/\\x/admin': 400,
+    '/x/../admin': 400,
+    '/x/%2e%2e/admin': 400,
+    '/x\\..\\admin': 400,
+    '/admin/open/..;/x': 400,
+    '/admin/%zz': 400,
+    '/admin%00': 400,
+    '/admin/OPEN': 403,
+    '/admin/open': 't3',
+    '/Administrator': 't1',
+    '/x//y': 't1',
+  };
+  const actual: Record<string, unknown> = {};
+  for (const path of Object.keys(expected)) {
+    const { status, echo } = await send(plain('a.test', { path }));
+    actual[path] = echo?.name ?? status;
+  }
+  expect(actual).toEqual(expected);
+  expect(await serverOf(plain('a.test', { path: '/Admin', localAddress: '127.0.0.9' }))).toBe('t2');
+});
+
+test.each(['h2c', 'other, H2C', 'TLS/1.0'])('an upgrade to %s cannot open a tunnel for requests', async (upgrade) => {
+  records.putService('web', { host: 'a.test', port, tls: 'off' });
+  await startTask('web', 1);
+  await apply();
+  const { status, echo } = await send(plain('a.test', { headers: { connection: 'Upgrade', upgrade } }));
+  expect([status, echo?.headers.upgrade]).toEqual([200, undefined]);
 });
 
 test('only trusted proxies can use the PROXY protocol', async () => {
@@ -288,6 +339,22 @@ test('adds, renews and removes certificates without a reload, and a bad one affe
   proxy.updateCertificates({ put: [first] });
   await waitForStatus(secure('a.test'));
   expect(await statusOf(secure('b.test'))).toBe(0);
+});
+
+test('a rejected certificate fails no request of another host name', async () => {
+  records.putService('web', { host: 'a.test', port });
+  await startTask('web', 1);
+  proxy.updateCertificates({ put: [await certificate('a.test')] });
+  await apply();
+  const weakKey = ['-newkey', 'rsa:512', '-nodes', '-keyout', '-'];
+  const Pem = await succeed('openssl', ['req', '-x509', '-subj', '/CN=weak', ...weakKey]);
+  const load = startLoad([secure('a.test'), secure('a.test'), secure('a.test')], 0);
+  for (let count = 1; count <= 10; count++) {
+    proxy.updateCertificates({ put: [{ Host: `weak${count}.test`, Pem }] });
+    await expect.poll(() => proxy.report?.RejectedCertificates).toHaveLength(count);
+  }
+  expect((await load.stop()).failures).toEqual([]);
+  expect(proxy.report?.RejectedCertificates?.[0]?.Reason).toMatch(/^unable to load SSL certificate[^/]*$/);
 });
 
 test('no request fails while tasks are replaced and routes are added, and a WebSocket stays open', async () => {
@@ -393,6 +460,8 @@ test('carries a bidirectional HTTP/2 stream with trailers, as gRPC needs', async
     expect(String(await once(stream, 'data'))).toBe(message);
     await reload(message);
   }
+  // Browsers would otherwise put WebSockets into connections that a reload ends.
+  expect(client.remoteSettings.enableConnectProtocol).toBe(false);
   expect(await once(stream.end(), 'trailers')).toMatchObject([
     { 'grpc-status': '0' },
     expect.anything(),
@@ -442,7 +511,9 @@ test('reports a port that is in use without delaying acknowledgments, and keeps 
   await apply();
   expect(proxy.report).toEqual({ Ports: [], Problem: expect.stringContaining(`uses port ${ports.HttpsPort}`) });
   blocker.close();
-  await expect.poll(() => proxy.report).toEqual({ Ports: [ports.HttpPort, ports.HttpsPort] });
+  await expect
+    .poll(() => proxy.report)
+    .toEqual({ Ports: [ports.HttpPort, ports.HttpsPort], SettingsDigest: expect.any(String) });
 
   records.configure({ ...ports, HttpPort: port });
   await apply();
