@@ -59,6 +59,8 @@ export type {
   NodePlacement,
   NodeUsage,
   Problem,
+  RebalancePlan,
+  RebalanceStatus,
   Resilience,
   Risk,
   ServiceForecast,

@@ -83,6 +83,10 @@ export const cliError = defineErrors({
       `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
   },
   'login-browser-timeout': { kind: 'unavailable', message: () => 'the browser did not return in time; log in again' },
+  'rebalance-cancel-with-dry-run': {
+    kind: 'invalid',
+    message: () => '--cancel cannot be combined with --dry-run or --json',
+  },
   'prompt-needs-terminal': {
     kind: 'invalid',
     message: ({ option }: { option: string }) => `the standard input is not a terminal; use ${option}`,

@@ -74,6 +74,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche status': ['ruche status', 'ruche status --json | jq .Quorum'],
   'ruche top': ['ruche top', 'ruche top --context production'],
   'ruche explain': ['ruche explain web', 'ruche explain web.2', 'ruche explain --json web | jq .Problems'],
+  'ruche rebalance': ['ruche rebalance --dry-run', 'ruche rebalance --yes web api', 'ruche rebalance --cancel'],
   'ruche what-if': ['ruche what-if', 'ruche what-if --lose-label zone=a', 'ruche what-if --drain node2 --scale web=50'],
   'ruche doctor': ['ruche doctor --json'],
   'ruche network doctor': ['sudo ruche network doctor'],

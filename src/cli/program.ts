@@ -19,6 +19,7 @@ import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerPortForward } from './port-forward.ts';
+import { registerRebalance } from './rebalance.ts';
 import { createRoot } from './root.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
@@ -40,6 +41,7 @@ export function createProgram(): Command {
   registerPortForward(program);
   registerImage(program);
   registerIngress(program);
+  registerRebalance(program);
 
   program.commandsGroup('Monitor and troubleshoot:');
   registerStatus(program);

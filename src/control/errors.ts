@@ -171,6 +171,15 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: () => 'cannot predict the outcome, because the changes conflict with each other',
   },
+  'rebalance-refused': {
+    kind: 'conflict',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `cannot rebalance ${service}, because ${reason}`,
+  },
+  'rebalance-not-running': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) => `service ${service} is not being rebalanced`,
+  },
   'service-no-previous-spec': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

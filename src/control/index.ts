@@ -4,7 +4,7 @@
  *
  * - `replicated`, `global` and `jobs` decide how many tasks a service has.
  * - `update` runs rolling updates, and `restart` replaces tasks that have stopped.
- * - `enforcer` evicts tasks that no longer fit their node.
+ * - `enforcer` evicts tasks that no longer fit their node, and `rebalance` moves tasks to restore their spread.
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
  * - `volumes` records which node has the local volumes of each slot.
  * - `reaper` prunes task history, and `members` plans Raft membership.
@@ -62,17 +62,19 @@ export {
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
+export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { StagedView } from './runtime/staged-view.ts';
-export { runSteps } from './runtime/steps.ts';
+export { runSteps, runToCompletion } from './runtime/steps.ts';
 export { putIfUnchanged } from './runtime/writes.ts';
 export {
   conditionsAgainst,
   explainNode,
   explainVolumes,
   type NodeExplanation,
+  planMoves,
   type VolumeExplanation,
 } from './scheduler/index.ts';
 export {

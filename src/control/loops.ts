@@ -8,6 +8,7 @@ import { globalLoop } from './global/index.ts';
 import { globalJobLoop, replicatedJobLoop } from './jobs/index.ts';
 import { orphanLoop } from './orphan/index.ts';
 import { reapLoop } from './reaper/index.ts';
+import { rebalanceLoop } from './rebalance/index.ts';
 import { replicateLoop } from './replicated/index.ts';
 import { restartLoop } from './restart/index.ts';
 import { rootRotationLoop } from './root-rotation/index.ts';
@@ -44,6 +45,7 @@ export function serviceLoops(): readonly Loop[] {
     replicatedJobLoop(),
     globalJobLoop(),
     updateLoop(),
+    rebalanceLoop(),
     allocateLoop(),
     scheduleLoop(),
     reapLoop(),

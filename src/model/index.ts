@@ -382,6 +382,13 @@ export {
 } from './service/policies.ts';
 export { checkPortConflicts, portKey } from './service/ports.ts';
 export {
+  MAX_MOVES,
+  type Rebalance,
+  type RebalanceState,
+  rebalanceStates,
+  type TaskMove,
+} from './service/rebalance.ts';
+export {
   checkReferencesExist,
   checkUnused,
   configReferences,

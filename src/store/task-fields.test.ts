@@ -37,6 +37,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   StartBy: 3,
   HasSlot: true,
   LeaveBy: 4,
+  MoveTo: nodeId,
   Attachment: { Network, ContainerID: 'container1' },
   ByUpdate: true,
   IsRestart: true,

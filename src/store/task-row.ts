@@ -60,7 +60,7 @@ function withFixedShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, fi
 export function internalRow(internal: TaskInternal, Revision: number, AppliedAt: number): TaskInternal {
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
-  const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt;
+  const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   if ((deadline ?? origin ?? HasSlot ?? Attachment ?? internal.VolumeNotice) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };

@@ -131,6 +131,15 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SpecUnfinished: true,
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
+      Rebalance: {
+        State: 'failed',
+        Version: 1,
+        Moves: [{ Task: taskId, To: nodeId, Replacement: taskId }],
+        Planned: 2,
+        Moved: 1,
+        ChangedAt: NOW,
+        Reason: 'the new task ended',
+      },
     },
   },
   task: {
@@ -152,6 +161,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       StartBy: NOW,
       HasSlot: true,
       LeaveBy: NOW,
+      MoveTo: nodeId,
       Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
       ByUpdate: true,
       IsRestart: true,

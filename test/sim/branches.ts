@@ -26,6 +26,9 @@ export function branchCounter(world: World): Observer {
           const state = changed.after?.UpdateStatus?.State;
           if (state !== undefined && state !== changed.before?.UpdateStatus?.State)
             world.count(`branch update ${state}`);
+          const rebalancing = changed.after?.Internal.Rebalance?.State;
+          if (rebalancing !== undefined && rebalancing !== changed.before?.Internal.Rebalance?.State)
+            world.count(`branch rebalancing ${rebalancing}`);
         }
       }
     },

@@ -2,6 +2,7 @@ import { Action } from '../components/action.tsx';
 import { Badge, Bar, Card, NotFound, Notice, Page, Search, Stat, Table, useMatcher } from '../components/basics.tsx';
 import { HostControls } from '../components/lab.tsx';
 import { Managers, NodeLink, Tasks, Usage } from '../components/objects.tsx';
+import { RebalanceAction } from '../components/rebalance.tsx';
 import { USAGE_MS, useApi, V1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { bytes, cores, count, sentence, sum } from '../data/format.ts';
@@ -49,6 +50,7 @@ export function Nodes() {
       actions={
         <>
           <Search label="Filter nodes" />
+          <RebalanceAction />
           <Action label="Add a node" subject="" kind="primary" denied={denial.admin()}>
             <JoinCommands />
           </Action>

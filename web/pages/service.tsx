@@ -3,6 +3,7 @@ import { linesOf } from '../../src/client/live/transport.ts';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
+import { RebalanceNotice } from '../components/rebalance.tsx';
 import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
@@ -62,6 +63,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
                   <RolloutProgress service={service} />
                 </div>
               )}
+              <RebalanceNotice service={service} />
               <Problems path={path} version={state.label} />
               <Usage path={path} />
               <Tasks tasks={tasks} />

@@ -42,7 +42,7 @@ async function* measureLists(size: number): AsyncIterable<Point> {
     'node inspect': `/nodes/${node}`,
   };
   await using cleanup = new AsyncDisposableStack();
-  const api = cleanup.adopt(await startApi(cluster.world.view), ({ stop }) => stop());
+  const api = cleanup.adopt(await startApi(cluster.world.store), ({ stop }) => stop());
   const client = cleanup.adopt(new Client(api.socket), (opened) => opened.close());
   for (const [series, path] of Object.entries(commands)) {
     const objects = [await client.call<unknown>('GET', path)].flat().length;

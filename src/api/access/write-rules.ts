@@ -131,7 +131,8 @@ function registryOf(spec: ServiceSpec | undefined): string {
   return path.length > 0 && /[.:A-Z]|^localhost$/.test(first) ? first : '';
 }
 
-export const removeService: Rule = (context) =>
+/** Requires everything that creating the stored service would. */
+export const operateService: Rule = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
 
 export const createPayload: Rule = async (context) => {

@@ -13,6 +13,7 @@ import { feedOperation } from './feed.ts';
 import { certificateRenewalOperation, ingressOperation } from './ingress.ts';
 import { type Operation, openApiDocument } from './openapi.ts';
 import { placementOperations } from './placement.ts';
+import { rebalanceOperations } from './rebalance.ts';
 import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
 import { whatIfOperations } from './what-if.ts';
@@ -34,6 +35,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...whatIfOperations(ports),
+    ...rebalanceOperations(ports),
     ...usageOperations(ports),
     ...endpointOperations(ports, endpoint),
     ...userOperations(ports),

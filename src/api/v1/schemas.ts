@@ -3,7 +3,14 @@
  * This file depends only on TypeBox and the model, so a browser application can import its types.
  */
 import * as Type from 'typebox';
-import { conditionTypes, type TaskState, taskStateOrder, type UpdateState } from '../../model/index.ts';
+import {
+  conditionTypes,
+  MAX_MOVES,
+  rebalanceStates,
+  type TaskState,
+  taskStateOrder,
+  type UpdateState,
+} from '../../model/index.ts';
 
 const described = (description?: string) => (description === undefined ? {} : { description });
 const text = (description?: string) => Type.String(described(description));
@@ -65,6 +72,18 @@ const rollout = named('Rollout', {
   UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
 });
 
+export const rebalanceStatusSchema = named('RebalanceStatus', {
+  ServiceID: text(),
+  ServiceName: text(),
+  State: oneOf(...rebalanceStates),
+  Planned: integer('The number of moves.'),
+  Moved: integer('The number of moves that have finished.'),
+  ChangedAt: time(),
+  Reason: optional(text('Why the rebalancing ended before all moves had finished.')),
+});
+export type RebalanceStatus = Type.Static<typeof rebalanceStatusSchema>;
+export const rebalanceListSchema = list(rebalanceStatusSchema);
+
 const serviceSummary = named('ServiceSummary', {
   Kind: oneOf('service'),
   ID: text(),
@@ -86,6 +105,7 @@ const serviceSummary = named('ServiceSummary', {
     }),
   ),
   Rollout: optional(rollout),
+  Rebalance: optional(rebalanceStatusSchema),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;
 
@@ -238,6 +258,30 @@ export const resilienceSchema = named('Resilience', {
   Nodes: list(Type.Object({ ID: text(), Name: text(), Risks: list(risk) }), 'The nodes whose loss has a risk.'),
 });
 export type Resilience = Type.Static<typeof resilienceSchema>;
+
+const taskMove = { Task: text('The ID of the running task.'), To: text('The ID of the node that it moves to.') };
+
+export const rebalancePlanSchema = named('RebalancePlan', {
+  Services: list(
+    Type.Object({
+      ID: text(),
+      Name: text(),
+      Moves: list(Type.Object({ ...taskMove, Slot: integer(), FromName: text(), ToName: text() })),
+      IsPartial: flag('Whether the service has reached the limit of moves for one plan.'),
+    }),
+    'The services with tasks to move.',
+  ),
+  Skipped: list(
+    Type.Object({ ID: text(), Name: text(), Reason: text(), IsTemporary: flag() }),
+    'The services whose tasks cannot move.',
+  ),
+});
+export type RebalancePlan = Type.Static<typeof rebalancePlanSchema>;
+
+export const rebalanceRequestSchema = Type.Object(
+  { Moves: Type.Array(Type.Object(taskMove, { additionalProperties: false }), { minItems: 1, maxItems: MAX_MOVES }) },
+  { title: 'RebalanceRequest', additionalProperties: false },
+);
 
 export const certificateStatusSchema = named('IngressCertificate', {
   Source: text('acme, internal or secret:NAME.'),

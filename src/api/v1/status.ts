@@ -28,6 +28,7 @@ import { dataPathWarnings } from './data-path-warnings.ts';
 import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
+import { rebalanceWarnings } from './rebalance.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
@@ -92,6 +93,7 @@ export async function clusterStatus(
     Warnings: [
       ...brokenPaths.map((Message) => ({ Message })),
       ...ingress,
+      ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };

@@ -20,7 +20,7 @@ import type { View } from '../../store/index.ts';
 import { exitCodeOf } from '../swarm/events/task-events.ts';
 import { serviceStatus } from '../swarm/services/status.ts';
 import { stackOf, stackOfTask } from '../swarm/stacks.ts';
-import type { FeedKind, FeedObject, NodeSummary, ServiceSummary, TaskSummary } from './schemas.ts';
+import type { FeedKind, FeedObject, NodeSummary, RebalanceStatus, ServiceSummary, TaskSummary } from './schemas.ts';
 
 /** Returns the summary of an object, or `undefined` if it does not exist or is the task of a standalone container. */
 export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | undefined {
@@ -70,6 +70,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
+  const Rebalance = summarizeRebalance(view, service);
   return {
     Kind: 'service',
     ID,
@@ -93,6 +94,22 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
         ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
       },
     }),
+    ...(Rebalance && { Rebalance }),
+  };
+}
+
+/** Returns the current or last rebalancing of a service, if it has had one. */
+export function summarizeRebalance(view: View, { ID, Spec, Internal }: Service): RebalanceStatus | undefined {
+  if (Internal.Rebalance === undefined) return undefined;
+  const { State, Planned, Moved, ChangedAt, Reason } = Internal.Rebalance;
+  return {
+    ServiceID: ID,
+    ServiceName: Spec.Name ?? '',
+    State,
+    Planned,
+    Moved,
+    ChangedAt: timestamp(ChangedAt + clockOffsetMs(view)),
+    ...(Reason !== undefined && { Reason }),
   };
 }
 

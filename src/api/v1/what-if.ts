@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/index.ts';
 import { Forecast, type Prediction, type ReplicaOutcome, type Scenario, updateSpec } from '../../control/index.ts';
 import { isJob, type NodeId, nameOf, type Permissions, type Service, timestamp } from '../../model/index.ts';
@@ -22,10 +21,8 @@ import {
   type WhatIf,
   whatIfSchema,
 } from './schemas.ts';
+import { runInSlices } from './slices.ts';
 import { describePrediction, findRisks } from './what-if-report.ts';
-
-/** An analysis yields to the event loop after this time, in milliseconds. */
-const SLICE_MS = 5;
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_ANALYSES = 2;
@@ -101,19 +98,6 @@ export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
       ),
     },
   ];
-}
-
-/** Runs the steps, and lets heartbeats and other requests run in between. The first step runs synchronously. */
-async function runInSlices<Result>(steps: Generator<undefined, Result>, signal: AbortSignal): Promise<Result> {
-  let sliceStart = performance.now();
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    if (performance.now() - sliceStart < SLICE_MS) continue;
-    await nextTurn();
-    signal.throwIfAborted();
-    sliceStart = performance.now();
-  }
 }
 
 /** All services compete for the nodes, but a user learns only what happens to their own. */

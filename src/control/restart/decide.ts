@@ -41,7 +41,7 @@ import {
   withObservedStatus,
   withPrecondition,
 } from '../tasks/index.ts';
-import { decideCanceledMigration, decideMigration, hasSuccessor } from './migration.ts';
+import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
 import { findCompletion, shouldRestart, taskSpec } from './policy.ts';
 
 /** Minimum restart delay after two consecutive rejections. Users do not notice it, but it protects the Raft log. */
@@ -60,7 +60,7 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
   const isTerminated = isTerminal(task.Status.State);
   const lostNode = task.NodeID !== undefined && isInvalidNode(node);
-  if (!isTerminated && !lostNode && isMigrating(task)) return decideCanceledMigration(view, service, task, context);
+  if (!isTerminated && !lostNode && isMigrating(task)) return decideOptionalMigration(view, service, task, context);
   if (!isTerminated && !lostNode) return startDelayedTask(view, service, task, context);
   const isDown = node?.Status.State === 'down';
   const evictAt = node === undefined ? 0 : evictionTime(view, service, node, task);

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { drainPolicy, isTerminal, type Service, type Task } from '../../model/index.ts';
+import { drainPolicy, isTerminal, type NodeId, type Service, type Task, type TaskId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
@@ -23,6 +23,7 @@ import {
 import { shouldRestart } from './policy.ts';
 
 const MIGRATING_MESSAGE = 'draining: stopping once the replacement task is running';
+const REBALANCING_MESSAGE = 'rebalancing: stopping once the replacement task is running';
 /** The message that the agent reports for a running task. */
 const RUNNING_MESSAGE = 'started';
 
@@ -53,17 +54,23 @@ export function decideMigration(view: View, service: Service, task: Task, contex
 }
 
 /**
- * Handles a migrating task whose node is no longer drained. The task stays and its replacement is shut down, unless the
- * replacement is already running or the task has an outdated spec.
+ * Handles a migrating task whose node is not drained. It stops if its replacement runs, and it waits while a
+ * rebalancing moves it or an update replaces it. Otherwise the migration is canceled, and the replacement is shut down.
  */
-export function decideCanceledMigration(view: View, service: Service, task: Task, context: LoopContext): Decision {
+export function decideOptionalMigration(view: View, service: Service, task: Task, context: LoopContext): Decision {
   const others = tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(
     (other) => other.ID !== task.ID && isLive(other),
   );
   const isReplaced = others.some((other) => isKnownToRun(view, other) && !isOnDrained(view, other));
-  const isExpired = context.now >= (task.Internal.LeaveBy ?? context.now);
-  if (isReplaced || (isExpired && others.length > 0)) return { transactions: stopTask(task, 'shutdown') };
-  if (others.length > 0 && isDirty(view, service, task)) return { transactions: [], recheckAt: task.Internal.LeaveBy };
+  if (isReplaced) return { transactions: stopTask(task, 'shutdown') };
+  if (isBeingMoved(service, task, others)) return settled;
+  const awaitsUpdate = isDirty(view, service, task) && others.some(({ Internal }) => Internal.MoveTo === undefined);
+  if (awaitsUpdate) {
+    const { LeaveBy = context.now } = task.Internal;
+    return context.now < LeaveBy
+      ? { transactions: [], recheckAt: LeaveBy }
+      : { transactions: stopTask(task, 'shutdown') };
+  }
   const { LeaveBy: _deadline, ...internal } = task.Internal;
   const restored = { ...withStatusMessage(task, RUNNING_MESSAGE, undefined), Internal: internal };
   return {
@@ -73,6 +80,34 @@ export function decideCanceledMigration(view: View, service: Service, task: Task
         changes: [put(restored), ...others.map((other) => put(withDesiredState(other, 'shutdown')))],
       },
     ],
+  };
+}
+
+/** Returns whether the service's rebalancing still waits for one of `others` to take over from the task. */
+function isBeingMoved({ Version, Internal: { Rebalance } }: Service, task: Task, others: readonly Task[]): boolean {
+  if (Rebalance?.State !== 'moving' || Rebalance.Version !== Version.Index) return false;
+  const replacementId = Rebalance.Moves.find((move) => move.Task === task.ID)?.Replacement;
+  return others.some(({ ID }) => ID === replacementId);
+}
+
+/**
+ * Starts the migration of a running task for a rebalancing. The caller must record the replacement on the service in
+ * the same transaction, or else the migration is canceled.
+ *
+ * @param move.leaveBy The store time at which the task stops in any case, if its node is drained in the meantime.
+ */
+export function startMove(
+  service: Service,
+  task: Task,
+  move: { readonly to: NodeId; readonly leaveBy: Instant },
+  context: LoopContext,
+): { readonly transaction: Transaction; readonly replacementId: TaskId } {
+  const updated = withStatusMessage(task, REBALANCING_MESSAGE, undefined);
+  const migrating = { ...updated, Internal: { ...task.Internal, LeaveBy: move.leaveBy } };
+  const creation = createTask(service, { slotRef: slotRefOf(task), moveTo: move.to }, context);
+  return {
+    transaction: { preconditions: [taskUnchanged(task)], changes: [put(migrating), creation] },
+    replacementId: creation.object.ID,
   };
 }
 

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
 import { AssertionFailed } from '../../base/index.ts';
+import type { NodeId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { affinityLoop } from '../affinity/index.ts';
 import { VIOLATION_GRACE_MS } from '../affinity/loop.ts';
@@ -14,6 +15,8 @@ import { globalJobLoop, replicatedJobLoop } from '../jobs/index.ts';
 import { serviceLoops } from '../loops.ts';
 import { orphanLoop } from '../orphan/index.ts';
 import { reapLoop } from '../reaper/index.ts';
+import { rebalanceLoop } from '../rebalance/index.ts';
+import { withPlan } from '../rebalance/writes.ts';
 import { replicateLoop } from '../replicated/index.ts';
 import { restartLoop } from '../restart/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
@@ -158,7 +161,7 @@ test('the cases cover every service loop', () => {
       // The eviction pause loop has no per-object decisions.
       .filter((name) => name !== 'eviction-pause')
       // These loops do not act in their first pass, so they have their own tests below.
-      .filter((name) => !['stuck-tasks', 'isolation', 'affinity'].includes(name))
+      .filter((name) => !['stuck-tasks', 'isolation', 'affinity', 'rebalance'].includes(name))
       .sort(),
   );
 });
@@ -234,6 +237,27 @@ test('tasks that violate an affinity rule are still moved while one service cann
   runSteps(loop.start(view));
   expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'affinity', key: 'bad' }]);
   expect(runPasses(loop, view, NOW + VIOLATION_GRACE_MS).decided).toContain('"shutdown"');
+});
+
+test('a service is still rebalanced while the tasks of another cannot be read', () => {
+  const input: ClusterInput = {
+    nodes: 2,
+    storeTime: NOW,
+    services: ['bad', 'good'].map((id) => ({ id, name: id })),
+    tasks: ['bad', 'good'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' })),
+  };
+  const store = cluster(input);
+  const plans = Array.from(store.list('service'), (service) => {
+    const moves = Array.from(store.tasksOfService(service.ID), ({ ID }) => ({ Task: ID, To: 'node2' as NodeId }));
+    return withPlan(service, moves, NOW);
+  });
+  store.apply(store.index + 1, { version: 1, epoch: 1, storeTime: NOW, transactions: plans });
+  const view = broken(store, { loop: rebalanceLoop, input, bad: 'bad', good: 'good' });
+  const loop = rebalanceLoop();
+  runSteps(loop.start(view));
+  const { reports, decided } = runPasses(loop, view, NOW);
+  expect(reports).toMatchObject([{ loop: 'rebalance', key: 'bad' }]);
+  expect(decided).toContain('"MoveTo":"node2"');
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {

@@ -15,7 +15,7 @@ import type { Chooser } from './chooser.ts';
 import { hasCapacity, isEligible } from './filters.ts';
 import type { NodeSet } from './node-set.ts';
 import { spreadValue } from './partition.ts';
-import { type Request, requestKey, withTolerated } from './request.ts';
+import { type Request, requestKey, type ServiceStates, withTolerated } from './request.ts';
 
 interface Surroundings {
   readonly view: View;
@@ -137,7 +137,7 @@ export class AffinityChooser implements Chooser {
   }
 
   #check(relations: Relations): AffinityCheck {
-    return new AffinityCheck(this.#pass.view, relations, locateInNodeSet(this.#pass.nodeSet));
+    return new AffinityCheck(this.#pass.view, relations, locateInServiceStates(this.#pass.nodeSet.services));
   }
 }
 
@@ -173,9 +173,10 @@ function fitsOn(demands: readonly Demand[], nodes: readonly Candidate[]): boolea
   }
 }
 
-function locateInNodeSet(nodeSet: NodeSet): Locate {
+/** Locates tasks by the scheduler's own counts, which include its latest assignments. */
+export function locateInServiceStates(services: ServiceStates): Locate {
   return (serviceId) => {
-    const state = nodeSet.services.get(serviceId);
+    const state = services.get(serviceId);
     if (state === undefined) return [];
     return [...state.activeByNode()]
       .filter(([candidate]) => !candidate.isRemoved)
@@ -183,7 +184,8 @@ function locateInNodeSet(nodeSet: NodeSet): Locate {
   };
 }
 
-function compareInOrder(a: readonly number[], b: readonly number[]): number {
+/** Compares two lists of numbers by their first difference. Elements of `b` beyond the length of `a` are ignored. */
+export function compareInOrder(a: readonly number[], b: readonly number[]): number {
   for (const [index, value] of a.entries()) if (value !== b[index]) return value - (b[index] ?? 0);
   return 0;
 }

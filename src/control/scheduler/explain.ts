@@ -13,6 +13,7 @@ import { AffinityCheck, locateInStore, relationsOf } from '../affinity/index.ts'
 import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
+import { hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
 import { type Request, requestKey, ServiceStates, withTolerated } from './request.ts';
@@ -79,16 +80,33 @@ export function fitsOnNode(
   remains: (other: Task) => boolean,
   tolerated = conditionsOf(node).length === 0 ? [] : cachedToleratedConditions(view),
 ): boolean {
-  const candidate = new Candidate(node);
-  const services = new ServiceStates();
-  for (const other of view.tasksOfNode(node.ID)) {
-    const entry = remains(other) ? createEntry(view, other, services) : undefined;
-    if (entry !== undefined) candidate.reserve(entry);
-  }
+  const { candidate, services } = loadCandidate(view, node, remains);
   const request = services.requestForTask(view, task);
   if (request === undefined || rejectionReasons(candidate, withTolerated(request, tolerated)).length > 0) return false;
   const { affinity } = withAffinity(view, request, (other) => other.ID !== task.ID && remains(other));
   return affinity?.blocking(node) === undefined;
+}
+
+/** Reports whether a node without conditions could take `count` more tasks like this one, all at the same time. */
+export function hasRoomFor(view: View, node: Node, task: Task, count: number): boolean {
+  if (!fitsOnNode(view, node, task, () => true, [])) return false;
+  const { candidate, services } = loadCandidate(view, node, () => true);
+  const request = services.requestForTask(view, task);
+  for (let placed = 0; placed < count; placed++) {
+    if (request === undefined || !hasCapacity(candidate, request)) return false;
+    candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
+  }
+  return true;
+}
+
+function loadCandidate(view: View, node: Node, remains: (task: Task) => boolean) {
+  const candidate = new Candidate(node);
+  const services = new ServiceStates();
+  for (const task of view.tasksOfNode(node.ID)) {
+    const entry = remains(task) ? createEntry(view, task, services) : undefined;
+    if (entry !== undefined) candidate.reserve(entry);
+  }
+  return { candidate, services };
 }
 
 /** Adds the state of the service's affinity rules to a request, counting only the tasks that `counts` selects. */

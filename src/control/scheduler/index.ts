@@ -3,11 +3,13 @@
  * node's reservations incrementally and rebuilds them from the store when leadership changes. It never moves or
  * preempts a task.
  */
+export { type PlannedMove, planMoves } from './balance.ts';
 export {
   conditionsAgainst,
   explainNode,
   explainVolumes,
   fitsOnNode,
+  hasRoomFor,
   type NodeExplanation,
   type VolumeExplanation,
 } from './explain.ts';

@@ -234,7 +234,7 @@ export class NodeSet {
 /** Reports whether a task may be a start-first replacement that is not running yet. It does not read the slot. */
 export function mayOverlapPredecessor(task: Task): boolean {
   const { Internal, Slot, Status } = task;
-  if ((Internal.ByUpdate ?? Internal.IsRestart) === undefined) return false;
+  if ((Internal.ByUpdate ?? Internal.IsRestart ?? Internal.MoveTo) === undefined) return false;
   return Slot > 0 && isLive(task) && compareStates(Status.State, 'running') < 0;
 }
 

@@ -1,11 +1,11 @@
 import type { ConditionType, ServiceId, Task } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
-import { describeGroup, type Relations } from '../affinity/index.ts';
+import { AffinityCheck, describeGroup, type Relations } from '../affinity/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
 import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
 import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
-import { AffinityChooser } from './affinity-chooser.ts';
+import { AffinityChooser, locateInServiceStates } from './affinity-chooser.ts';
 import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
 import { type Chooser, type ChooserCache, ServiceChooser } from './chooser.ts';
@@ -36,6 +36,34 @@ export interface SchedulingPass {
 
 /** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
 export function placeGroup(pass: SchedulingPass, group: Group): Decision {
+  const moves = placeMoves(pass, group);
+  if (moves === undefined) return placeByRank(pass, group);
+  return { transactions: moves, more: group.size > 0 };
+}
+
+/**
+ * Assigns the first tasks of a group to the nodes that a rebalancing has chosen for them. Returns `undefined` if the
+ * first task has no such node, or if that node cannot take it.
+ */
+function placeMoves(pass: SchedulingPass, group: Group): Transaction[] | undefined {
+  const { view, nodeSet } = pass;
+  const { request } = group;
+  let transactions: Transaction[] | undefined;
+  for (;;) {
+    const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
+    const candidate = task?.Internal.MoveTo && nodeSet.candidate(task.Internal.MoveTo);
+    if (!task || !candidate || !isEligible(candidate, request) || !hasCapacity(candidate, request)) return transactions;
+    const relations = pass.relationsOf(request.service.id);
+    const affinity = relations && new AffinityCheck(view, relations, locateInServiceStates(nodeSet.services));
+    if (affinity?.blocking(candidate.node) !== undefined) return transactions;
+    const conditions = pass.pendingReleases.preconditions(candidate, request);
+    transactions ??= [];
+    transactions.push(assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, conditions));
+    group.dequeue();
+  }
+}
+
+function placeByRank(pass: SchedulingPass, group: Group): Decision {
   if (pass.relationsOf(group.request.service.id) === undefined)
     return withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser, MAX_CHANGES_PER_PASS));
   // Each choice under affinity rules scans the nodes, so a pass makes fewer of them in a large cluster.

@@ -12,7 +12,7 @@ export {
   toleratedConditions,
 } from './conditions.ts';
 export { isDirty } from './dirty.ts';
-export { canMigrateStartFirst, isMigrating } from './migration.ts';
+export { canMigrateStartFirst, hasFixedHostPort, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
 export {

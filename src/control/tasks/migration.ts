@@ -3,6 +3,7 @@ import {
   localVolumeMounts,
   type Node,
   type Service,
+  type ServiceSpec,
   type Task,
   volumeAffinityOf,
 } from '../../model/index.ts';
@@ -31,10 +32,14 @@ export function canMigrateStartFirst(service: Service, task: Task, node: Node | 
 
 function isPinned({ Spec }: Service): boolean {
   if (volumeAffinityOf(Spec) === 'require' && localVolumeMounts(Spec.TaskTemplate).length > 0) return true;
-  const hasHostPort = (Spec.EndpointSpec?.Ports ?? []).some(
+  const namesNode = constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
+  return namesNode || hasFixedHostPort(Spec);
+}
+
+export function hasFixedHostPort({ EndpointSpec }: ServiceSpec): boolean {
+  return (EndpointSpec?.Ports ?? []).some(
     ({ PublishMode, PublishedPort = 0 }) => PublishMode === 'host' && PublishedPort !== 0,
   );
-  return hasHostPort || constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
 }
 
 function identifiesNode(key: string): boolean {

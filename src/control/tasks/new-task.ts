@@ -1,5 +1,14 @@
 import type { Instant } from '../../base/index.ts';
-import { type DesiredState, isJob, type Node, newId, type Service, type Task, type TaskId } from '../../model/index.ts';
+import {
+  type DesiredState,
+  isJob,
+  type Node,
+  type NodeId,
+  newId,
+  type Service,
+  type Task,
+  type TaskId,
+} from '../../model/index.ts';
 import { type Change, MAX_CHANGES, type Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import type { SlotRef } from './slot.ts';
@@ -20,6 +29,8 @@ export interface NewTask {
   readonly byUpdate?: boolean;
   /** True if the task uses up a restart attempt. */
   readonly isRestart?: boolean;
+  /** The node that a rebalancing has chosen for the task. */
+  readonly moveTo?: NodeId;
 }
 
 /** Returns the desired state of a task whose start delay is over: `complete` for jobs and `running` otherwise. */
@@ -57,9 +68,9 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
 /** Returns the change that creates a task from the service's current spec. A global task already has its node. */
 export function createTask(
   service: Service,
-  { slotRef, startDelay, byUpdate, isRestart }: NewTask,
+  { slotRef, startDelay, byUpdate, isRestart, moveTo }: NewTask,
   context: LoopContext,
-): Change {
+): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
   const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
   const task: Task = {
@@ -82,6 +93,7 @@ export function createTask(
       ...(startDelay?.startBy === undefined ? {} : { StartBy: startDelay.startBy }),
       ...(byUpdate === true ? { ByUpdate: true } : {}),
       ...(isRestart === true ? { IsRestart: true } : {}),
+      ...(moveTo === undefined ? {} : { MoveTo: moveTo }),
       ...(byUpdate === true || isRestart === true ? { CreatedAt: context.now } : {}),
       ...(service.JobStatus !== undefined && slotRef.kind === 'slot' ? { HasSlot: true } : {}),
     },

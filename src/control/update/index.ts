@@ -12,4 +12,4 @@ export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';
 export { rollBackSpec, updateSpec } from './spec-change.ts';
-export { isRolling, isUpdateUnfinished } from './status.ts';
+export { isPaused, isRolling, isUpdateUnfinished } from './status.ts';

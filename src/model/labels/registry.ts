@@ -128,6 +128,15 @@ export const labelRegistry = {
     description:
       'Runs the tasks only on the nodes that run these services of the same stack. It takes `@zone` and `:prefer` as ruche.placement.apart does. Services that require each other are placed and moved as one group.',
   },
+  'ruche.rebalance': {
+    scope: 'service',
+    type: choiceType(['manual', 'auto', 'never']),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: 'manual',
+    description:
+      'Controls when running tasks move to restore their spread. With manual, only ruche rebalance moves them. With auto, they also move once a node has been available for 5 minutes. With never, they stay.',
+  },
   'ruche.unreachable.timeout': {
     scope: 'service',
     type: durationType,

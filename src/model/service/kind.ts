@@ -41,6 +41,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     ...((service.Internal.Image ?? service.Internal.PreviousImage)
       ? [{ name: 'a pinned image', level: LEVEL_0_3 } as const]
       : []),
+    ...(service.Internal.Rebalance === undefined ? [] : [{ name: 'rebalancing', level: LEVEL_0_3 } as const]),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {
@@ -61,7 +62,11 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
     // The resolutions of image tags that the current and the previous spec wait for.
     imageRequest: ({ Internal }) => distinctKeys([Internal.Image, Internal.PreviousImage].map(imageRequestOf)),
-    has: ({ Spec }) => distinctKeys(affinityRules(Spec).length > 0 ? ['affinity'] : undefined),
+    has: ({ Spec, Internal }) =>
+      distinctKeys([
+        affinityRules(Spec).length > 0 ? 'affinity' : undefined,
+        (Internal.Rebalance ?? Spec.Labels?.['ruche.rebalance']) === undefined ? undefined : 'rebalance',
+      ]),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),
   },
@@ -76,6 +81,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       ...changedAttribute('replicas', replicasOf(before), replicasOf(after)),
       // A new spec clears the update status. Swarm does not report that as a state change.
       ...(after.UpdateStatus && changedAttribute('updatestate', before.UpdateStatus?.State, after.UpdateStatus.State)),
+      ...changedAttribute('rebalancestate', before.Internal.Rebalance?.State, after.Internal.Rebalance?.State),
     }),
   },
   countInMetrics: true,

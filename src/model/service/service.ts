@@ -2,6 +2,7 @@ import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
+import type { Rebalance } from './rebalance.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 
 export type UpdateState =
@@ -52,6 +53,7 @@ export interface ServiceInternal extends InternalMeta {
   readonly PreviousSpecUnfinished?: true;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
+  readonly Rebalance?: Rebalance;
 }
 
 /** The rollout state that is persisted so that the failure ratio is counted across leader changes. */

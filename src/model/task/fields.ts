@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_2 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -46,6 +46,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   StartBy: LEVEL_0_2,
   HasSlot: LEVEL_0_2,
   LeaveBy: LEVEL_0_2,
+  MoveTo: LEVEL_0_3,
   Attachment: LEVEL_0_2,
   ByUpdate: LEVEL_0_2,
   IsRestart: LEVEL_0_2,

@@ -70,8 +70,13 @@ export interface TaskInternal extends InternalMeta {
   readonly StartBy?: Instant;
   /** Set on tasks of replicated jobs. Their slots start at 0, so they would otherwise look like global tasks. */
   readonly HasSlot?: true;
-  /** The task leaves its drained node once another task in the slot is running, or at this store time at the latest. */
+  /**
+   * The task stops once another task in the slot is running, because its node is drained or its service is being
+   * rebalanced. On a drained node, it stops at this store time at the latest.
+   */
   readonly LeaveBy?: Instant;
+  /** For a replacement that a rebalancing created: the node that the scheduler tries first. */
+  readonly MoveTo?: NodeId;
   /** Set if the task attaches a standalone container to one network. Such a task belongs to no service. */
   readonly Attachment?: TaskAttachment;
   /**

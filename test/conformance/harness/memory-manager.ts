@@ -16,14 +16,15 @@ export class MemoryManager implements ManagerPort {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #self: NodeId;
-  readonly #store = new Store();
+  readonly #store: Store;
   readonly #loops = createLoops();
   readonly #listeners = new Set<(commit: Commit) => void>();
   #isStopped = false;
   #isStepScheduled = false;
   #cancelTimer: Cancel = () => undefined;
 
-  constructor(clock: Clock, random: Random, self: NodeId) {
+  constructor(clock: Clock, random: Random, self: NodeId, store = new Store()) {
+    this.#store = store;
     this.#clock = clock;
     this.#random = random;
     this.#self = self;
@@ -73,7 +74,7 @@ export class MemoryManager implements ManagerPort {
 
   #apply(transactions: readonly Transaction[]): readonly Outcome[] {
     const entry = { version: 1 as const, epoch: 1, storeTime: this.#clock.now(), transactions };
-    const { commit, outcomes } = this.#store.apply(Math.max(FIRST_INDEX, this.view().index + 1), entry);
+    const { commit, outcomes } = this.#store.apply(Math.max(FIRST_INDEX, this.#store.index + 1), entry);
     for (const loop of this.#loops) loop.mark(commit);
     for (const listener of this.#listeners) listener(commit);
     this.#scheduleStep();

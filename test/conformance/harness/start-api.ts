@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type ApiPorts, createApi } from '../../../src/api/index.ts';
 import type { Clock, Random } from '../../../src/base/index.ts';
 import { type NodeId, timestamp } from '../../../src/model/index.ts';
-import type { View } from '../../../src/store/index.ts';
+import type { Store } from '../../../src/store/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { MemoryManager } from './memory-manager.ts';
 import { OneNodeSwarm } from './one-node-swarm.ts';
@@ -24,9 +24,9 @@ const wallClock: Clock = {
 
 /**
  * Starts the API on a temporary socket, for a node that is not in a swarm. Logged warnings and errors are collected in
- * `faults`. If `view` is given, the node is a read-only manager that serves that state.
+ * `faults`. If `store` is given, the node is a manager that serves that state and runs no control loops.
  */
-export async function startApi(view?: View): Promise<{
+export async function startApi(store?: Store): Promise<{
   readonly socket: string;
   readonly request: SendRequest;
   readonly faults: readonly string[];
@@ -37,9 +37,9 @@ export async function startApi(view?: View): Promise<{
   // Use a fixed seed. The recording looks up names as short as `ov`, which could match the prefix of a random ID.
   const random = new SeededRandom(1);
   const swarm = new OneNodeSwarm(wallClock, random, 'vm');
-  if (view !== undefined) {
-    const manager = new MemoryManager(wallClock, random, 'manager' as NodeId);
-    manager.view = () => view;
+  if (store !== undefined) {
+    const manager = new MemoryManager(wallClock, random, 'manager' as NodeId, store);
+    manager.stop();
     swarm.manager = () => manager;
   }
   const faults: string[] = [];

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Traffic } from '../../support/traffic/traffic.ts';
 
@@ -15,7 +16,7 @@ afterAll(async () => {
   }
 });
 
-test('no request fails while a service is scaled, updated and drained', async () => {
+test('no request fails while a service is scaled, updated, drained and rebalanced', async () => {
   const load = await Traffic.start(swarm, 2, 50);
   traffic = load;
   const docker = (line: string) => load.docker('node1', ...line.split(' '));
@@ -25,10 +26,17 @@ test('no request fails while a service is scaled, updated and drained', async ()
   await load.waitForConvergence(4);
   await docker('node update --availability drain node3');
   await load.waitForConvergence(4);
+  await docker('node update --availability active node3');
+  const rebalance = () =>
+    succeed(process.execPath, ['dist/ruche.mjs', 'rebalance', '--yes', 'served', '--socket', swarm.socketOf('node2')]);
+  expect(await rebalance()).toMatch(/^served\.\d +node[12] +node3$[\s\S]+served: moved (\d) of \1 task/m);
+  const nodes = await docker('service ps served --filter desired-state=running --format {{.Node}}');
+  expect(new Set(nodes.trim().split('\n')).size).toBe(3);
+  expect(await rebalance()).toContain('The tasks are balanced.');
   await docker('service scale -d served=2');
   await load.waitForConvergence(2);
   const { keepAlive, new: newConnections, lookups } = await load.stop();
   expect([keepAlive.failures, newConnections.failures, lookups.failures]).toEqual([[], [], []]);
   expect(keepAlive.all.length).toBeGreaterThan(100);
   expect(newConnections.all.length).toBeGreaterThan(100);
-}, 180_000);
+}, 240_000);

@@ -22,8 +22,8 @@ export function hasSlot({ Internal, Slot }: Task): boolean {
  * Returns whether a replacement may start before the old task has stopped, according to the current or the previous
  * spec.
  */
-export function mayStartFirst({ Spec, PreviousSpec }: Service): boolean {
-  if (drainPolicy(Spec).order === 'start-first') return true;
+export function mayStartFirst({ Spec, PreviousSpec, Internal }: Service): boolean {
+  if (Internal.Rebalance !== undefined || drainPolicy(Spec).order === 'start-first') return true;
   return [Spec.UpdateConfig, Spec.RollbackConfig, PreviousSpec?.UpdateConfig, PreviousSpec?.RollbackConfig].some(
     (config) => config?.Order === 'start-first',
   );

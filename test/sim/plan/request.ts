@@ -72,6 +72,8 @@ export const requestSchema = Type.Union([
   /** Changes only labels, which must not restart any task. */
   request('relabel', { service }),
   request('force', { service }),
+  /** Plans the moves of the service as `ruche rebalance` does, and starts them. */
+  request('rebalance', { service }),
   request('rollback', { service }),
   request('remove', { service }),
   /** Without `subnet`, the cluster allocates one. */

@@ -52,6 +52,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
   const placementRandom = randomStream(seed, 'places');
   const secretRandom = randomStream(seed, 'secrets');
   const volumeRandom = randomStream(seed, 'volumes');
+  const rebalanceRandom = randomStream(seed, 'rebalancing');
   const services = new Map<string, ServiceParams>();
   const drained = new Set<string>();
   const state: GeneratorState = { workers: hosts.workers, services, random, drainRandom };
@@ -79,6 +80,9 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
     if (withProbability(networkRandom, 0.1)) events.push({ atMs: atMs + 100, request: networkRequest(networkRandom) });
     if (withProbability(placementRandom, 0.08))
       events.push({ atMs: atMs + 50, request: labelRequest(hosts.workers, placementRandom) });
+    const replicated = [...services].flatMap(([name, { mode }]) => (mode === 'replicated' ? [name] : []));
+    const moved = withProbability(rebalanceRandom, 0.5) ? pick(rebalanceRandom, replicated) : undefined;
+    if (moved !== undefined) events.push({ atMs: atMs + 150, request: { kind: 'rebalance', service: moved } });
   }
   return events;
 }

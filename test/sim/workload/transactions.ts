@@ -2,13 +2,16 @@ import {
   controlError,
   demoteNode,
   nodeRemoval,
+  planMoves,
+  rebalanceStart,
+  runToCompletion,
   serviceCreation,
   serviceRemoval,
   serviceRollback,
   serviceUpdate,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import type { Node, Service, ServiceSpec } from '../../../src/model/index.ts';
+import { MAX_MOVES, type Node, type Service, type ServiceSpec, type TaskMove } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request, ServiceParams } from '../plan/request.ts';
 import { networkTransaction } from './networks.ts';
@@ -52,6 +55,8 @@ export function buildTransaction(
       return update(request.service, {});
     case 'force':
       return update(request.service, {}, 1);
+    case 'rebalance':
+      return rebalance(view, getServiceByName(view, request.service), context);
     case 'rollback':
       return serviceRollback(view, getServiceByName(view, request.service), context.now).transaction;
     case 'remove':
@@ -65,6 +70,24 @@ export function buildTransaction(
     case 'label':
       return changeNode(view, request.node, ({ Labels }) => ({ Labels: { ...Labels, [DISK_LABEL]: request.disk } }));
   }
+}
+
+/** A client can send any moves, so a service that is balanced gets some that the planner would not choose. */
+function rebalance(view: View, service: Service, { now }: WriteContext): Transaction {
+  const plans = runToCompletion(planMoves(view, { services: [service], now, maxMoves: MAX_MOVES }));
+  const moves = (plans.get(service.ID) ?? []).map(({ task, to }) => ({ Task: task.ID, To: to.ID }));
+  const chosen = moves.length > 0 ? moves : movesToNextNode(view, service);
+  if (chosen.length === 0) throw controlError('rebalance-refused', { service: service.ID, reason: 'it has no task' });
+  return rebalanceStart(view, service, chosen, now);
+}
+
+function movesToNextNode(view: View, service: Service): readonly TaskMove[] {
+  const nodes = Array.from(view.list('node'), ({ ID }) => ID).sort();
+  const running = [...view.tasksOfService(service.ID)].filter(({ DesiredState }) => DesiredState === 'running');
+  return running.slice(0, 3).flatMap(({ ID, NodeID }) => {
+    const To = NodeID && nodes[(nodes.indexOf(NodeID) + 1) % nodes.length];
+    return To === undefined ? [] : [{ Task: ID, To }];
+  });
 }
 
 function changeRole(view: View, node: Node, to: Node['Spec']['Role']): Transaction {

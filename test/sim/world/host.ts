@@ -1,6 +1,6 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
-import type { EndpointRecord, NodeId, NodeRole } from '../../../src/model/index.ts';
+import type { EndpointRecord, NodeId, NodeRole, RucheVersion } from '../../../src/model/index.ts';
 import type { RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
@@ -16,7 +16,7 @@ import { healthyLink, type Link } from './link.ts';
 import { LoadBalancers } from './load-balancers.ts';
 import { StartGate } from './start-gate.ts';
 import type { DiskFaultState } from './timed-disk.ts';
-import { versionForLevel } from './versions.ts';
+import { initialVersion } from './versions.ts';
 
 export interface HostOptions {
   readonly name: string;
@@ -44,7 +44,7 @@ export class Host {
   /** Whether the daemon runs a manager, according to the role in its member file. */
   isManager: boolean;
   /** The installed version of Ruche. */
-  version = versionForLevel(1);
+  version: RucheVersion;
   /** A pending force-new-cluster, from a backup or from the existing WAL. Cleared when the manager has started. */
   forceNewCluster: { readonly epoch: number; readonly backup: Backup | undefined } | undefined;
   /** The role in which the host rejoins after its node is removed. */
@@ -92,6 +92,7 @@ export class Host {
     this.name = name;
     this.nodeId = nodeId;
     this.isManager = isManager;
+    this.version = initialVersion(seed);
     this.certificate = { role: this.role, fingerprint: nodeId };
     this.#timeline = timeline;
     this.#random = random;

@@ -1,4 +1,4 @@
-import type { RucheVersion } from '../../../src/model/index.ts';
+import { featureLevels, type RucheVersion } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
@@ -9,6 +9,14 @@ export const versionForLevel = (level: number): RucheVersion => ({
   OldestLevel: Math.max(1, level - 1),
   NewestLevel: level,
 });
+
+/**
+ * Returns the version that all hosts of a run start with. Most runs have the current one, so that they can use all
+ * features. Every fifth has the previous one, at which the control loops must not use anything newer.
+ */
+export function initialVersion(seed: number): RucheVersion {
+  return versionForLevel(seed % 5 === 0 ? featureLevels.OldestLevel : featureLevels.NewestLevel);
+}
 
 /**
  * Returns the next version once the cluster has reached the installed version's feature level. Until then, it returns

@@ -1,0 +1,137 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { RebalancePlan, RebalanceStatus } from '../api/index.ts';
+import { formatList, messageOf } from '../base/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
+import { prompt } from './access/prompt.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { alignColumns, paint, plural, printable } from './output.ts';
+
+interface RebalanceOptions extends ConnectionOptions {
+  readonly dryRun?: true;
+  readonly yes?: true;
+  readonly detach?: true;
+  readonly cancel?: true;
+  readonly json?: true;
+}
+
+const POLL_MS = 1_000;
+
+/** How long the command keeps asking for the progress without an answer, for example while a leader is elected. */
+const MAX_OUTAGE_MS = 60_000;
+
+const print = (line: string) => process.stdout.write(`${line}\n`);
+
+export function registerRebalance(program: Command): void {
+  withConnection(program.command('rebalance'))
+    .description('Move running tasks to restore their spread, for example after a node has returned')
+    .argument('[service...]', 'The services to move. The default is all that you operate')
+    .option('--dry-run', 'Show the moves without making them')
+    .option('--json', 'Like --dry-run, but print the moves as JSON')
+    .option('-y, --yes', 'Do not ask for confirmation')
+    .option('-d, --detach', 'Do not wait until the tasks have moved')
+    .option('--cancel', 'Cancel the remaining moves of a rebalancing')
+    .action(async (services: readonly string[], options: RebalanceOptions) => {
+      if (options.cancel && (options.dryRun || options.json)) throw cliError('rebalance-cancel-with-dry-run');
+      const daemon = await resolveDaemon(options);
+      const hasSucceeded = options.cancel ? await cancel(daemon, services) : await rebalance(daemon, services, options);
+      if (!hasSucceeded) process.exitCode = 1;
+    });
+}
+
+/** Returns false if a planned move was not made, or if a service that the user named could not be considered. */
+async function rebalance(daemon: DaemonAddress, names: readonly string[], options: RebalanceOptions): Promise<boolean> {
+  // This request also tells the user if the daemon is too old.
+  await listRebalancings(daemon);
+  const query = new URLSearchParams(names.map((name): [string, string] => ['service', name]));
+  const plan = await fetchApi<RebalancePlan>(daemon, `/ruche/v1/rebalance/plan?${query}`, { timeoutMs: 0 });
+  print(options.json ? JSON.stringify(plan, undefined, 2) : formatPlan(plan));
+  const coversRequest = names.length === 0 || plan.Skipped.length === 0;
+  if (options.dryRun || options.json || plan.Services.length === 0) return coversRequest;
+  if (!options.yes && !/^y(es)?$/i.test((await prompt('\nMove these tasks? [y/N] ', '--yes')).trim())) return false;
+
+  const started: RebalancePlan['Services'] = [];
+  for (const service of plan.Services) {
+    const body = { Moves: service.Moves.map(({ Task, To }) => ({ Task, To })) };
+    const response = await callApi(daemon, `/ruche/v1/services/${service.ID}/rebalance`, { body });
+    if (response.ok) started.push(service);
+    else print(paint('red', printable(`${service.Name}: ${messageOf(responseError(response))}`)));
+  }
+  if (started.length === 0) return false;
+  print('\nThe cluster moves the tasks, even if this command ends. To stop it, run: ruche rebalance --cancel');
+  const hasFinished = options.detach || (await follow(daemon, started));
+  return hasFinished && coversRequest && started.length === plan.Services.length;
+}
+
+function formatPlan({ Services, Skipped }: RebalancePlan): string {
+  const rows = Services.flatMap(({ Name, Moves }) =>
+    Moves.map(({ Slot, FromName, ToName }) => [`${Name}.${Slot}`, FromName, ToName]),
+  );
+  const nothing = Skipped.length === 0 ? 'The tasks are balanced.' : 'No task of the other services needs to move.';
+  const moves = rows.length === 0 ? [nothing] : alignColumns([['TASK', 'FROM', 'TO'], ...rows]);
+  const skipped = Array.from(
+    Map.groupBy(Skipped, ({ Reason }) => Reason),
+    ([reason, services]) => printable(`Skipping ${formatList(services.map(({ Name }) => Name))}: ${reason}.`),
+  );
+  const partial = Services.filter(({ IsPartial }) => IsPartial).map(({ Name, Moves }) =>
+    printable(`One run moves at most ${Moves.length} tasks of ${Name}. Run the command again afterward.`),
+  );
+  const sections = [skipped, moves, partial].filter((lines) => lines.length > 0);
+  return sections.map((lines) => lines.join('\n')).join('\n\n');
+}
+
+/** Prints the progress until all services have ended. Returns whether all of their moves were made. */
+async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']): Promise<boolean> {
+  const unfinished = new Map(services.map(({ ID, Name }) => [ID, { name: Name, moved: 0 }]));
+  let hasSucceeded = true;
+  while (unfinished.size > 0) {
+    await sleep(POLL_MS);
+    const statuses = new Map((await listPatiently(daemon)).map((status) => [status.ServiceID, status]));
+    for (const [id, progress] of unfinished) {
+      const status = statuses.get(id);
+      if (status !== undefined && status.Moved > progress.moved) {
+        progress.moved = status.Moved;
+        print(printable(`${progress.name}: moved ${status.Moved} of ${plural(status.Planned, 'task')}`));
+      }
+      if (status?.State === 'moving') continue;
+      unfinished.delete(id);
+      if (status?.State === 'completed') continue;
+      hasSucceeded = false;
+      const reason = status?.Reason ?? 'the service was removed';
+      print(paint('red', printable(`${progress.name}: the rebalancing stopped, because ${reason}`)));
+    }
+  }
+  return hasSucceeded;
+}
+
+function listRebalancings(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
+  return fetchApi(daemon, '/ruche/v1/rebalance', { since: '0.3' });
+}
+
+async function listPatiently(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
+  const giveUpAt = Date.now() + MAX_OUTAGE_MS;
+  for (;;) {
+    try {
+      return await listRebalancings(daemon);
+    } catch (error) {
+      if (Date.now() > giveUpAt) throw error;
+      await sleep(POLL_MS);
+    }
+  }
+}
+
+/** Returns false if any cancellation was rejected. */
+async function cancel(daemon: DaemonAddress, names: readonly string[]): Promise<boolean> {
+  const moving = (await listRebalancings(daemon)).filter(({ State }) => State === 'moving');
+  const targets = names.length > 0 ? names : moving.map(({ ServiceName }) => ServiceName);
+  if (targets.length === 0) print('No service is being rebalanced.');
+  let hasSucceeded = true;
+  for (const name of targets) {
+    const path = `/ruche/v1/services/${encodeURIComponent(name)}/rebalance/cancel`;
+    const response = await callApi(daemon, path, { method: 'POST' });
+    hasSucceeded &&= response.ok;
+    print(printable(`${name}: ${response.ok ? 'canceled' : messageOf(responseError(response))}`));
+  }
+  return hasSucceeded;
+}

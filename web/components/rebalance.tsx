@@ -1,0 +1,64 @@
+import { post, useApi, V1 } from '../data/api.ts';
+import { count } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import type { RebalancePlan, ServiceSummary } from '../data/types.ts';
+import { Action, Confirm } from './action.tsx';
+import { Loading, Notice, Table } from './basics.tsx';
+
+/** How long a service's page reports a rebalancing that stopped early, in milliseconds. */
+const REPORTED_MS = 60 * 60_000;
+
+export const RebalanceAction = () => (
+  <Action label="Rebalance" subject="" denied={denial.create()}>
+    <PlanForm />
+  </Action>
+);
+
+function PlanForm() {
+  // With a version, the plan is not cached after the dialog closes.
+  const { data, error } = useApi<RebalancePlan>(`${V1}/rebalance/plan`, { version: 'dialog' });
+  if (data === undefined) return <Loading error={error} />;
+  const rows = data.Services.flatMap(({ Name, Moves }) => Moves.map((move) => ({ ...move, ID: move.Task, Name })));
+  const start = async () => {
+    for (const { ID, Moves } of data.Services)
+      await post(`${V1}/services/${ID}/rebalance`, { Moves: Moves.map(({ Task, To }) => ({ Task, To })) });
+  };
+  return (
+    <Confirm verb="Move tasks" command="ruche rebalance" run={start} isDisabled={rows.length === 0}>
+      Each new task starts before the old one stops. The page of a service shows its progress.
+      <Table
+        rows={rows}
+        empty="No task needs to move."
+        columns={{
+          Task: ({ Name, Slot }) => `${Name}.${Slot}`,
+          From: ({ FromName }) => FromName,
+          To: ({ ToName }) => ToName,
+        }}
+      />
+      {data.Skipped.length > 0 && (
+        <details>
+          <summary>Skipping {count(data.Skipped.length, 'service')}</summary>
+          {data.Skipped.map(({ ID, Name, Reason }) => (
+            <p key={ID} className="muted">
+              {Name}: {Reason}.
+            </p>
+          ))}
+        </details>
+      )}
+    </Confirm>
+  );
+}
+
+/** Shows the progress of a service's rebalancing, or why it has recently stopped. */
+export function RebalanceNotice({ service: { Rebalance } }: { service: ServiceSummary }) {
+  if (Rebalance === undefined || Rebalance.State === 'completed') return undefined;
+  const { State, Moved, Planned, Reason, ChangedAt } = Rebalance;
+  const progress = `${Moved} of ${count(Planned, 'move')}`;
+  if (State === 'moving') return <Notice tone="busy">The rebalancing has finished {progress}.</Notice>;
+  if (Date.now() - Date.parse(ChangedAt) > REPORTED_MS) return undefined;
+  return (
+    <Notice tone="warn">
+      The rebalancing stopped after {progress}, because {Reason}.
+    </Notice>
+  );
+}
