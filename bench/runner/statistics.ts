@@ -2,7 +2,7 @@
 export interface Result {
   readonly bench: string;
   readonly case: string;
-  readonly unit: 'ms' | '1/s' | 'B' | 'MB' | 'MB/s' | 'objects' | 'requests' | 'events';
+  readonly unit: 'ms' | 'µs' | '1/s' | 'B' | 'MB' | 'MB/s' | 'objects' | 'requests' | 'events';
   readonly n: number;
   readonly min: number;
   readonly median: number;
