@@ -23,6 +23,7 @@ engine.addImage('busybox:latest');
 const node: NodeEngine = {
   engine,
   archives: engine,
+  imageLookup: engine,
   network: noNetwork,
   apiBackend: { handlersFor: () => undefined },
   info: { info: async () => ({}) as never },

@@ -336,7 +336,7 @@ describe('images', () => {
     expect([world.count('pull'), world.running().length]).toEqual([1, 3]);
   });
 
-  test('delays a local image only once and briefly when the registry does not respond', async () => {
+  test('does not wait for a registry if the image was built on the node', async () => {
     const world = new AgentWorld();
     world.engine.registry = 'hangs';
     world.manager.assign(complete(1, [task('t1')]));
@@ -346,6 +346,36 @@ describe('images', () => {
     world.manager.assign(increment(1, 2, { tasks: [task('t2')] }));
     await world.advance(50);
     expect(world.running()).toHaveLength(2);
+  });
+
+  test('a task waits for the pin, says so, and never uses the local image of its tag', async () => {
+    const world = new AgentWorld();
+    world.engine.registry = 'down';
+    const Digest = `sha256:${'1'.repeat(64)}`;
+    world.manager.assign(complete(1, [task('t1')], [{ ...template(), Image: { State: 'resolving', Request: 'r1' } }]));
+    await world.start();
+    await world.advance(3000);
+    expect(world.running()).toEqual([]);
+    expect(world.manager.statusOf('t1')?.Err).toContain(`waiting for the managers to resolve ${IMAGE}`);
+    const Image = { State: 'pinned', Pin: { Source: 'registry', Digest } } as const;
+    world.manager.assign(increment(1, 2, { templates: [{ ...template(), Image }] }));
+    await world.advance(3000);
+    expect(world.manager.statusOf('t1')).toMatchObject({ State: 'rejected', Err: expect.stringContaining(Digest) });
+  });
+
+  test("creates the container from the pinned image of the node's architecture", async () => {
+    const world = new AgentWorld();
+    const [foreign, own] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
+    world.engine.addImage(own);
+    const Images = [
+      { ID: foreign, Architecture: 'arm64' },
+      { ID: own, Architecture: 'amd64' },
+    ];
+    const Image = { State: 'pinned', Pin: { Source: 'cluster', Images } } as const;
+    world.manager.assign(complete(1, [task('t1')], [{ ...template({ Image: 'built:1' }), Image }]));
+    await world.start();
+    await world.advance(3000);
+    expect([world.count('pull'), world.running().length]).toEqual([0, 1]);
   });
 
   test('skips the pull for a local image that is pinned by digest, or when local images are preferred', async () => {

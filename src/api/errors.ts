@@ -324,6 +324,11 @@ export const apiError = defineErrors({
       `${object} ${id} is ambiguous (${matches} matches found)${candidates === undefined ? '' : `: use one of these IDs: ${formatList(candidates)}`}`,
   },
   'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
+  'image-in-cluster': {
+    kind: 'notFound',
+    message: ({ image }: { image: string }) =>
+      `image ${image} was built or loaded in the cluster, so it is not looked up in a registry: push or pull the name to use the registry`,
+  },
   'registry-auth-from': { kind: 'internal', message: () => 'unsupported registryAuthFrom value' },
   'rollback-option': {
     kind: 'internal',

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
+import type { ImageResolver } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
@@ -289,6 +290,8 @@ export interface ApiPorts {
   readonly logs: LogsPort;
   readonly backup: BackupPort;
   readonly usage: UsagePort;
+  /** Resolves an image tag to a pin without writing anything. It works only on a manager. */
+  readonly images?: ImageResolver;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;

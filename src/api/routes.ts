@@ -13,6 +13,7 @@ import { networkRoutes } from './swarm/networks/routes.ts';
 import { nodeRoutes } from './swarm/nodes.ts';
 import { pluginRoutes } from './swarm/plugins.ts';
 import { secretAndConfigRoutes } from './swarm/secrets-and-configs.ts';
+import { withClusterImageCheck } from './swarm/services/images.ts';
 import { serviceRoutes } from './swarm/services/routes.ts';
 import { systemRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
@@ -20,7 +21,7 @@ import { v1Routes } from './v1/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
-  const engine = engineRoutes(ports.engine);
+  const engine = engineRoutes(ports.engine).map((route) => withClusterImageCheck(ports, route));
   return [
     ...systemRoutes(ports),
     ...eventRoutes(ports, journal),

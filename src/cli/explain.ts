@@ -74,7 +74,7 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
   ].join('\n\n');
 }
 
-function formatHeadline({ Service, Task }: Explanation): string {
+function formatHeadline({ Service, Task, Image }: Explanation): string {
   if (Service === undefined)
     return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`);
   const { Name, Mode, RunningTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
@@ -83,7 +83,8 @@ function formatHeadline({ Service, Task }: Explanation): string {
     : `${RunningTasks} of ${plural(DesiredTasks, 'task')} running`;
   const rollout =
     Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
-  return paint('bold', `Service ${Name}: ${counts}`) + rollout;
+  const image = Image === undefined ? '' : `\nImage: ${printable(Image)}`;
+  return paint('bold', `Service ${Name}: ${counts}`) + image + rollout;
 }
 
 function formatProblem({ Reason, Message, Hint, Current, Count, Task, Logs, LogsError }: Problem): string {

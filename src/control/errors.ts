@@ -153,6 +153,11 @@ export const controlError = defineErrors({
     rpc: 'AlreadyExists',
     message: ({ name }: { name: string }) => `name conflicts with an existing object: service ${name} already exists`,
   },
+  'image-watch-without-tag': {
+    kind: 'invalid',
+    message: ({ image }: { image: string }) =>
+      `the label ruche.image.watch needs an image with a tag, but ${image} has none: add the tag, or remove the label`,
+  },
   'service-rename': {
     kind: 'notImplemented',
     rpc: 'Unimplemented',

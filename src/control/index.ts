@@ -39,6 +39,7 @@ export {
   type Scenario,
   type ServiceOutcome,
 } from './forecast/index.ts';
+export { type ImageQuery, type ImageResolver, imageJobs } from './images/index.ts';
 export {
   type AcmeOrder,
   type CertificateIssuer,
@@ -92,7 +93,9 @@ export {
   findNetworkExact,
   ingressNetwork,
   isNetworkUsed,
+  lastPinOfTag,
   type NetworkLookup,
+  needsResolution,
   networkCreation,
   payloadCreation,
   payloadRemoval,

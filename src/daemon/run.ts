@@ -126,6 +126,7 @@ async function start(
     logs: swarm,
     backup: backupPort(swarm, wall, random),
     usage: swarm,
+    images: swarm.imageResolver,
     engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
     containers: localContainers(node.engine),

@@ -31,6 +31,7 @@ export type {
   ResolveBindSource,
 } from './interface/engine.ts';
 export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
+export { type ImageLookup, type TaggedImage, toTaggedImage } from './interface/image-lookup.ts';
 export type { CommitRequest, ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
 export type {
   ContainerNetworking,

@@ -6,7 +6,15 @@
  *   is never retried here.
  * - No step blocks the event loop for more than 20 ms. Every queue is bounded and rejects work when it is full.
  */
-export { type AcmeOrder, type CertificateIssuer, certificateJobs, type LeaderJob } from '../control/index.ts';
+export {
+  type AcmeOrder,
+  type CertificateIssuer,
+  certificateJobs,
+  type ImageQuery,
+  type ImageResolver,
+  imageJobs,
+  type LeaderJob,
+} from '../control/index.ts';
 export { Attachments } from './attachments.ts';
 export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';
 export { type QueryManager, subscribedNetworks } from './dispatcher/index.ts';

@@ -328,9 +328,11 @@ export { haveSameContainers, isEquivalentSpec } from './service/equivalence.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   type ClusterImage,
+  currentPinOf,
   type ImagePin,
   imageReferenceOf,
   imageRequestOf,
+  isFromRegistry,
   isMutableReference,
   isSameImage,
   normalImageTag,
@@ -338,6 +340,7 @@ export {
   pinnedReference,
   pinOf,
   type ServiceImage,
+  tagOfReference,
 } from './service/image.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
 export {

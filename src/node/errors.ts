@@ -37,6 +37,15 @@ export const nodeError = defineErrors({
     kind: 'notFound',
     message: ({ image }: { image: string }) => `image ${image} came from a registry; pull it from there`,
   },
+  'image-origin-unavailable': {
+    kind: 'unavailable',
+    message: ({ nodeId }: { nodeId: string }) =>
+      `node ${nodeId}, on which the image was built or loaded, is not an available manager: build or tag the image on another manager`,
+  },
+  'image-digest-unsupported': {
+    kind: 'invalid',
+    message: ({ image }: { image: string }) => `the registry did not return a SHA-256 digest for ${image}`,
+  },
   'image-transfer-failed': {
     kind: 'unavailable',
     retryable: true,

@@ -128,6 +128,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       PreviousCredentials: { RegistryAuth: 'previous auth' },
       Image: { State: 'pinned', Pin: { Source: 'registry', Digest: `sha256:${'a'.repeat(64)}` } },
       PreviousImage: { State: 'resolving', Request: 'request1' },
+      RolledBackImages: [`sha256:${'b'.repeat(64)}`],
+      ImageWatchError: 'access denied',
       SpecUnfinished: true,
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },

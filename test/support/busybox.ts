@@ -39,7 +39,7 @@ function splitReference(image: string): { repo: string; tag: string } {
 let archive: Promise<Buffer> | undefined;
 
 /** Returns the root file system archive, which is built once per test process. */
-function rootArchive(): Promise<Buffer> {
+export function rootArchive(): Promise<Buffer> {
   archive ??= buildArchive();
   return archive;
 }

@@ -10,7 +10,6 @@ import {
   FAILED_PULL_TTL_MS,
   type FetchImage,
   ImagePuller,
-  LOCAL_BUILD_TIMEOUT_MS,
   PULL_STALL_MS,
   REGISTRY_TIMEOUT_MS,
 } from './image-puller.ts';
@@ -44,9 +43,10 @@ function createPuller(
   };
   const options = { engine, clock, queue: new WorkQueue(1, clock), log, prefersLocalImages: false };
   const images = new ImagePuller({ ...options, fetch: fetchAndStore });
-  const ensure = () => {
-    const state = { outcome: 'waiting' };
-    images.ensure('app:1', undefined, signal).then(
+  const ensure = (version = '1') => {
+    const state = { outcome: 'waiting', notices: [] as unknown[] };
+    const notify = (text: string | undefined) => void state.notices.push(text);
+    images.ensure('app:1', undefined, signal, { version, onWaiting: notify, onFallback: notify }).then(
       () => {
         state.outcome = 'available';
       },
@@ -64,25 +64,38 @@ const pulled: EngineImage = { id: 'sha256:a', repoDigests: ['app@sha256:b'] };
 
 describe('an image that exists locally', () => {
   test.each([
-    ['was built locally', builtLocally, LOCAL_BUILD_TIMEOUT_MS],
-    ['came from a registry', pulled, REGISTRY_TIMEOUT_MS],
-  ])('and %s waits for an unresponsive registry until the timeout, then skips pulls temporarily', async (_how, local, timeoutMs) => {
-    const { clock, pulls, ensure } = createPuller(local);
+    ['was built locally', builtLocally],
+    ['was pulled under another name', { ...pulled, repoDigests: ['other@sha256:b'] }],
+  ])('and %s is used without contacting a registry', async (_how, local) => {
+    const { pulls, ensure } = createPuller(local);
+    const task = ensure();
+    await settled();
+    expect([task.outcome, pulls.length]).toEqual(['available', 0]);
+  });
+
+  test('waits for a slow registry, and says so', async () => {
+    const { clock, pulls, ensure } = createPuller(pulled);
+    const task = ensure();
+    await settled();
+    clock.advance(PULL_STALL_MS - 1);
+    await settled();
+    expect(task).toEqual({ outcome: 'waiting', notices: ['waiting for the registry of app:1'] });
+    pulls[0]?.onProgress?.({ status: 'Pulling from app' });
+    pulls[0]?.resolve(pulled);
+    await settled();
+    expect(task).toEqual({ outcome: 'available', notices: [expect.any(String), undefined] });
+  });
+
+  test('is used with a warning after a failed pull, which only another version repeats at once', async () => {
+    const { pulls, ensure } = createPuller(pulled);
     const first = ensure();
     await settled();
-    clock.advance(timeoutMs - 1);
+    pulls[0]?.reject(new Error('access denied'));
     await settled();
-    expect(first.outcome).toBe('waiting');
-    clock.advance(1);
+    const [second, updated] = [ensure(), ensure('2')];
     await settled();
-    const second = ensure();
-    await settled();
-    expect([first.outcome, second.outcome, pulls.length]).toEqual(['available', 'available', 1]);
-    clock.advance(FAILED_PULL_TTL_MS + PULL_STALL_MS);
-    await settled();
-    const third = ensure();
-    await settled();
-    expect([third.outcome, pulls.length]).toEqual(['waiting', 2]);
+    const warned = { outcome: 'available', notices: [expect.stringMatching(/may be outdated.*access denied/)] };
+    expect([first, second, updated.outcome, pulls.length]).toEqual([warned, warned, 'waiting', 2]);
   });
 
   test('logs a failed pull once for all waiting tasks, and again after the failure expires', async () => {

@@ -1,6 +1,6 @@
 import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import { type Engine, type EngineImage, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
-import type { PullCredentials } from '../../model/index.ts';
+import { isFromRegistry, isMutableReference, type PullCredentials } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -10,11 +10,9 @@ import type { WorkQueue } from '../task/work-queue.ts';
 export const PULL_STALL_MS = 120_000;
 /** Maximum duration of a pull, in milliseconds. This allows for 10 GB at 3 MB/s. */
 const PULL_TIMEOUT_MS = 3_600_000;
-/** How long a task waits for the registry's first response before it uses a previously pulled local image. */
+/** If the registry has not responded after this many milliseconds, a missing image is also requested from the managers. */
 export const REGISTRY_TIMEOUT_MS = 2000;
-/** The same timeout for an image that has no registry digest because it was built, loaded or imported locally. */
-export const LOCAL_BUILD_TIMEOUT_MS = 250;
-/** After a failed pull, tasks use the local image without contacting the registry for this many milliseconds. */
+/** After a failed pull, tasks of the same service version use the local image for this many milliseconds. */
 export const FAILED_PULL_TTL_MS = 60_000;
 const FIND_TIMEOUT_MS = 30_000;
 const MAX_CONCURRENT_FETCHES = 3;
@@ -44,6 +42,19 @@ export type OnImagePulled = (reference: string, image: EngineImage, previous: En
 
 export type FetchImage = (reference: string, signal: AbortSignal) => Promise<PeerFetchResult>;
 
+/** Receives the texts that a task's status shows about its image. */
+export interface PullObserver {
+  /** Called with `undefined` when the wait is over. */
+  readonly onWaiting: (text: string | undefined) => void;
+  /** Called if the task is going to use a local image that the registry did not confirm. */
+  readonly onFallback: (text: string) => void;
+}
+
+interface PullContext extends Partial<PullObserver> {
+  /** Identifies the task's service version. A new version always tries the registry, even if a pull has just failed. */
+  readonly version?: string;
+}
+
 interface FetchOutcome {
   readonly localImage: EngineImage | undefined;
   /** The reason that the transfer from another node failed. */
@@ -53,11 +64,11 @@ interface FetchOutcome {
 /**
  * Makes images available on this node.
  *
- * As in Docker Swarm, a tag is pulled every time because it may have moved, a digest or ID that exists locally is not
- * pulled, and a failed pull is ignored if the image exists locally.
+ * A digest or an ID is used if it exists locally, and no other image ever takes its place. The cluster pins most tags to
+ * one of those. Any other tag is pulled every time, because it may have moved, unless the node has built or loaded an
+ * image of that name. If such a pull fails, the local copy is used as in Docker Swarm, but the task reports it.
  *
- * Unlike in Docker Swarm, an unreachable registry delays a task with a local image only once and only briefly, tasks
- * that need the same image share one pull, and an image that no registry provides is fetched from another node.
+ * Tasks that need the same image share one pull, and an image that no registry provides is fetched from another node.
  */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
@@ -66,7 +77,7 @@ export class ImagePuller {
   /** Fetches have their own limit, because pulls from an unresponsive registry can occupy all pull slots. */
   readonly #fetching = new Semaphore(MAX_CONCURRENT_FETCHES);
   readonly #fetches = new Map<string, Promise<PeerFetchResult>>();
-  readonly #failedAt = new Map<string, Instant>();
+  readonly #failures = new Map<string, { readonly at: Instant; readonly reason: string }>();
   readonly #closing = new AbortController();
   /** Pulls and fetches in flight. They can continue briefly after they are aborted. */
   readonly #inFlight = new Set<Promise<unknown>>();
@@ -81,32 +92,43 @@ export class ImagePuller {
    * @throws {RucheError} `no-such-image` if the image cannot be obtained, or a retryable error if the engine is
    *   unavailable.
    */
-  async ensure(reference: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<void> {
+  async ensure(
+    reference: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+    { version = '', onWaiting, onFallback }: PullContext = {},
+  ): Promise<void> {
     const local = await this.#find(reference, signal);
-    if (local !== undefined && this.#canSkipPull(reference)) return;
+    if (local !== undefined && this.#canSkipPull(reference, local)) return;
     if (isImageId(reference)) {
       const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
       if (localImage !== undefined) return;
       throw agentError('no-such-image', { image: reference, transfer });
     }
+    const failureKey = `${reference}\n${version}`;
+    const reportFallback = (reason: string) =>
+      onFallback?.(`using the node's copy of ${reference}, which may be outdated, because the pull failed: ${reason}`);
+    const recentFailure = this.#recentFailure(failureKey);
+    if (local !== undefined && recentFailure !== undefined) return reportFallback(recentFailure);
     try {
-      await this.#pull(reference, credentials, local, signal);
-      this.#failedAt.delete(reference);
+      await this.#pull(reference, credentials, local, signal, onWaiting);
+      this.#failures.delete(failureKey);
     } catch (cause) {
       if (signal.aborted || this.#closing.signal.aborted) throw cause;
+      const reason = messageOf(cause);
       // Thousands of tasks may have waited for the same pull, so log the failure only once.
-      const isLogged = this.#failedRecently(reference);
-      this.#rememberFailure(reference);
+      const isLogged = this.#recentFailure(failureKey) !== undefined;
+      this.#rememberFailure(failureKey, reason);
       // A concurrent pull may have stored the image in the meantime.
       const existing = local ?? (await this.#find(reference, signal));
       const { localImage, transfer }: FetchOutcome =
         existing === undefined ? await this.#fetchFromPeer(reference, signal) : { localImage: existing };
-      const fields = { image: reference, isLocal: localImage !== undefined, reason: messageOf(cause) };
+      const fields = { image: reference, isLocal: localImage !== undefined, reason };
       // A locally built image is not in any registry, so a failed pull is expected.
       const isExpected = localImage?.repoDigests.length === 0;
       if (!isLogged) this.#options.log[isExpected ? 'info' : 'warn'](fields, 'pull failed');
-      if (localImage === undefined)
-        throw agentError('no-such-image', { image: reference, reason: fields.reason, transfer, cause });
+      if (localImage === undefined) throw agentError('no-such-image', { image: reference, reason, transfer, cause });
+      if (local !== undefined) reportFallback(reason);
     }
   }
 
@@ -116,14 +138,17 @@ export class ImagePuller {
     await Promise.allSettled(this.#inFlight);
   }
 
-  #canSkipPull(reference: string): boolean {
+  #canSkipPull(reference: string, local: EngineImage): boolean {
     const { prefersLocalImages } = this.#options;
-    return prefersLocalImages || isImageId(reference) || reference.includes('@') || this.#failedRecently(reference);
+    return prefersLocalImages || !isMutableReference(reference) || !isFromRegistry(reference, local.repoDigests);
   }
 
-  #failedRecently(reference: string): boolean {
-    const failedAt = this.#failedAt.get(reference);
-    return failedAt !== undefined && this.#options.clock.now() - failedAt < FAILED_PULL_TTL_MS;
+  /** Returns why a pull failed, if that was recently. */
+  #recentFailure(key: string): string | undefined {
+    const failure = this.#failures.get(key);
+    return failure !== undefined && this.#options.clock.now() - failure.at < FAILED_PULL_TTL_MS
+      ? failure.reason
+      : undefined;
   }
 
   /**
@@ -155,20 +180,19 @@ export class ImagePuller {
     credentials: PullCredentials | undefined,
     local: EngineImage | undefined,
     signal: AbortSignal,
+    onWaiting: PullObserver['onWaiting'] | undefined,
   ): Promise<void> {
     const { clock } = this.#options;
     const pull = this.#sharedPull(reference, credentials, local);
     const what = `pulling ${reference}`;
-    const timeoutMs = local?.repoDigests.length === 0 ? LOCAL_BUILD_TIMEOUT_MS : REGISTRY_TIMEOUT_MS;
-    const responded = withDeadline(clock, { what, timeoutMs, signal }, () =>
+    const responded = withDeadline(clock, { what, timeoutMs: REGISTRY_TIMEOUT_MS, signal }, () =>
       Promise.race([pull.firstResponse, pull.done]),
     );
-    if (local !== undefined) await responded;
-    else if (
-      !(await meetsDeadline(responded)) &&
-      (await this.#fetchFromPeer(reference, signal)).localImage !== undefined
-    )
-      return;
+    if (!(await meetsDeadline(responded))) {
+      onWaiting?.(`waiting for the registry of ${reference}`);
+      void pull.firstResponse.then(() => onWaiting?.(undefined));
+      if (local === undefined && (await this.#fetchFromPeer(reference, signal)).localImage !== undefined) return;
+    }
     // Aborting ends only this wait. As in Docker Swarm, the pull continues so that later tasks can use it.
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);
   }
@@ -254,11 +278,11 @@ export class ImagePuller {
     return work;
   }
 
-  #rememberFailure(reference: string): void {
-    this.#failedAt.delete(reference);
-    this.#failedAt.set(reference, this.#options.clock.now());
-    const oldest = this.#failedAt.keys().next().value;
-    if (this.#failedAt.size > MAX_FAILED_PULLS && oldest !== undefined) this.#failedAt.delete(oldest);
+  #rememberFailure(key: string, reason: string): void {
+    this.#failures.delete(key);
+    this.#failures.set(key, { at: this.#options.clock.now(), reason });
+    const oldest = this.#failures.keys().next().value;
+    if (this.#failures.size > MAX_FAILED_PULLS && oldest !== undefined) this.#failures.delete(oldest);
   }
 }
 

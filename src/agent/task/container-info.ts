@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/index.ts';
+import { type ContainerInspect, parseImageId } from '../../engine/index.ts';
 import {
   type ContainerId,
   type ContainerStatus,
@@ -13,6 +13,8 @@ import { type HealthInfo, toHealthInfo } from './health.ts';
 export interface ContainerInfo extends HealthInfo {
   readonly id: ContainerId;
   readonly phase: 'created' | 'running' | 'exited';
+  /** The `sha256:…` ID of the image. Absent until the container has been inspected. */
+  readonly imageId?: string;
   readonly pid: number;
   readonly exitCode: number;
   /** The engine's error message for the exit, or an empty string if there is none. */
@@ -27,8 +29,10 @@ export interface ContainerInfo extends HealthInfo {
 export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const { State } = inspect;
   const ports = reportedPorts(inspect);
+  const imageId = parseImageId(inspect.Image);
   return {
     id: inspect.Id,
+    ...(imageId === undefined ? {} : { imageId }),
     phase: phaseOf(inspect),
     pid: State.Pid,
     exitCode: State.ExitCode,

@@ -17,6 +17,10 @@ export type TaskEvent =
   | { readonly kind: 'done'; readonly token: number; readonly container: ContainerInfo | undefined }
   /** A step failed. `temporary` means that a retry may succeed. */
   | { readonly kind: 'failed'; readonly token: number; readonly text: string; readonly temporary: boolean }
+  /** A step is waiting for something that users should know about. Without `text`, that wait is over. */
+  | { readonly kind: 'waiting'; readonly token: number; readonly text: string | undefined }
+  /** The pull failed, and the task uses the node's copy of its tag. `text` is shown to users. */
+  | { readonly kind: 'imageFallback'; readonly text: string }
   /** The engine is not responding. `text` is shown to users. */
   | { readonly kind: 'engineLost'; readonly text: string }
   /** The endpoint is drained: no node sends new connections to the task. */
@@ -45,6 +49,8 @@ export interface TaskPolicy {
   readonly restartsOffline: boolean;
   /** Whether the task receives traffic through load balancers, so that its endpoint must be drained before it stops. */
   readonly isLoadBalanced: boolean;
+  /** Set if the image tag is not known to be pinned. The node then reports the image, so that managers can compare replicas. */
+  readonly reportsImage?: true;
 }
 
 /** The state of one task on this node. It is immutable: each event produces a new value. */
@@ -56,6 +62,8 @@ export interface TaskMachine {
   /** Whether the engine has listed its containers at least once. */
   readonly isListed: boolean;
   readonly hasImage: boolean;
+  /** Why the task's image may be outdated. */
+  readonly imageWarning: string | undefined;
   readonly container: ContainerInfo | undefined;
   /** Whether a step failed or was canceled partway, leaving the container's state unknown. */
   readonly needsInspect: boolean;

@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  type ContainerStatus,
   compareStates,
   interruptionMessages,
   isTerminal,
@@ -134,8 +135,25 @@ function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Ins
   // A previous agent process may have marked the task as failing, which removes it from load balancers, and crashed
   // before stopping it.
   const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
-  if (!isFailing || stopCause !== undefined) return undefined;
+  if (!isFailing || stopCause !== undefined) return reportMissingImage(machine, container);
   return { ...machine, stopCause: UNHEALTHY, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
+}
+
+/** Adds the image to the status of a task that an earlier version of the agent started. */
+function reportMissingImage(machine: TaskMachine, container: ContainerInfo): TaskMachine | undefined {
+  const { policy, status } = machine;
+  if (!policy.reportsImage || container.imageId === undefined || status.ContainerStatus?.ImageID !== undefined)
+    return undefined;
+  return { ...machine, status: { ...status, ContainerStatus: statusOfContainer(machine, container) } };
+}
+
+function statusOfContainer({ policy, imageWarning }: TaskMachine, container: ContainerInfo): ContainerStatus {
+  if (!policy.reportsImage) return containerStatus(container);
+  return {
+    ...containerStatus(container),
+    ...(container.imageId !== undefined && { ImageID: container.imageId }),
+    ...(imageWarning !== undefined && { ImageWarning: imageWarning }),
+  };
 }
 
 function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefined {
@@ -210,7 +228,7 @@ function transition(machine: TaskMachine, state: TaskState, { message, error, at
       Message: message,
       ...(error === undefined ? {} : { Err: error }),
       ...(hasContainerStatus
-        ? { ContainerStatus: container === undefined ? removedStatus : containerStatus(container) }
+        ? { ContainerStatus: container === undefined ? removedStatus : statusOfContainer(machine, container) }
         : {}),
       ...(container?.ports === undefined ? {} : { PortStatus: { Ports: container.ports } }),
     },

@@ -2,6 +2,7 @@ import { assert, backoffDelay, type Instant } from '../../base/index.ts';
 import {
   compareStates,
   type DesiredState,
+  isMutableReference,
   isTerminal,
   restartPolicy,
   type TaskStatus,
@@ -41,6 +42,7 @@ export function newTask(start: {
     isRemoved: false,
     isListed: false,
     hasImage: false,
+    imageWarning: start.status.ContainerStatus?.ImageWarning,
     container: undefined,
     needsInspect: false,
     step: undefined,
@@ -120,6 +122,11 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return applyDone(machine, event.token, event.container, now);
     case 'failed':
       return applyFailed(machine, { ...event, text: truncateError(event.text) }, now);
+    case 'waiting':
+      if (machine.step?.token !== event.token) return machine;
+      return { ...machine, blockedReason: event.text && truncateError(event.text) };
+    case 'imageFallback':
+      return { ...machine, imageWarning: truncateError(event.text) };
     case 'engineLost':
       return isTerminal(machine.status.State) ? machine : { ...machine, blockedReason: truncateError(event.text) };
     case 'drained':
@@ -230,7 +237,10 @@ export function taskPolicy(
   template: TaskTemplate | undefined,
   hasLoadBalancers: boolean,
 ): TaskPolicy {
+  const isUnpinned =
+    template?.Image?.State !== 'pinned' && isMutableReference(template?.Spec.ContainerSpec?.Image ?? '');
   return {
+    ...(isUnpinned && { reportsImage: true }),
     restartsOffline: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
     isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };

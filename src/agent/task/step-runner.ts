@@ -7,6 +7,8 @@ import {
   type NetworkId,
   type NodeDescription,
   payloadFiles,
+  pinnedReference,
+  pinOf,
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
@@ -27,7 +29,7 @@ import {
 import { withDeadline } from '../deadline.ts';
 import type { AddDevices, ContainerWithDevices, HostPortBinding, TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
-import type { ImagePuller } from '../images/image-puller.ts';
+import type { ImagePuller, PullObserver } from '../images/image-puller.ts';
 import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
 import type { StepKind } from './events.ts';
 import type { WorkQueue } from './work-queue.ts';
@@ -61,6 +63,7 @@ export interface StepTarget {
   readonly container: ContainerInfo | undefined;
   /** Whether the container will be removed right after it stops, so its exit status is not needed. */
   readonly isToBeRemoved: boolean;
+  readonly observer?: PullObserver;
 }
 
 type SandboxRequest = readonly [networks: readonly NetworkId[], ports: readonly HostPortBinding[], signal: AbortSignal];
@@ -169,9 +172,18 @@ export class StepRunner {
     );
   }
 
-  async #pull({ task, template }: StepTarget, signal: AbortSignal): Promise<void> {
-    const image = requireTemplate(task, template).Spec.ContainerSpec?.Image ?? '';
-    await this.#options.images.ensure(image, template?.Credentials, signal);
+  async #pull({ task, template, observer }: StepTarget, signal: AbortSignal): Promise<void> {
+    const image = await this.#exactImage(requireTemplate(task, template), signal);
+    const version = `${task.ServiceID}/${task.SpecVersion}`;
+    await this.#options.images.ensure(image, template?.Credentials, signal, { ...observer, version });
+  }
+
+  /** Returns the digest or ID that the template's tag is pinned to, or its reference if there is no pin. */
+  async #exactImage({ Spec, Image }: TaskTemplate, signal: AbortSignal): Promise<string> {
+    const reference = Spec.ContainerSpec?.Image ?? '';
+    const pin = pinOf(Image);
+    if (pin === undefined) return reference;
+    return pinnedReference(reference, pin, (await this.#options.describe(signal)).Platform?.Architecture);
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
@@ -223,7 +235,13 @@ export class StepRunner {
   ): Promise<ContainerInfo> {
     const { clock, engine, network } = this.#options;
     const endpoints = network.endpoints(target.task);
+    const template = requireTemplate(target.task, target.template);
+    const image = await this.#exactImage(template, signal);
+    // An ID would hide the image's name in `docker ps`, so the engine gets both.
+    const isPinnedById = pinOf(template.Image)?.Source === 'cluster';
+    const pinned = isPinnedById ? create : { ...create, Image: image };
     const options = {
+      ...(isPinnedById && { imageId: image }),
       ...(sandbox?.path !== undefined && { networkNamespace: sandbox.path }),
       ...(sandbox?.addresses !== undefined && { addresses: sandbox.addresses }),
       ...(sandbox?.networks !== undefined && { networks: sandbox.networks }),
@@ -233,7 +251,7 @@ export class StepRunner {
     const deadline = { what: `creating container ${name}`, timeoutMs: CREATE_TIMEOUT_MS, signal };
     try {
       const id = await withDeadline(clock, deadline, (inner) =>
-        engine.createContainer(name, this.#withServiceDns(target.task, create, sandbox), { ...options, signal: inner }),
+        engine.createContainer(name, this.#withServiceDns(target.task, pinned, sandbox), { ...options, signal: inner }),
       );
       return createdContainerInfo(id);
     } catch (error) {

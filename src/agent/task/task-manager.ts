@@ -7,6 +7,7 @@ import {
   type NetworkId,
   type NodeId,
   type TaskId,
+  type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 import { ContainerIndex } from '../container/container-index.ts';
@@ -14,6 +15,8 @@ import { ContainerInspector } from '../container/inspector.ts';
 import { stopGraceMs } from '../container/spec.ts';
 import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
+import type { PullObserver } from '../images/image-puller.ts';
+import { isResolving, ResolutionWaiters } from '../images/resolution-waiters.ts';
 import { AssignmentCache } from '../session/assignment-cache.ts';
 import type { PayloadCache } from '../session/payload-cache.ts';
 import { isReassigned } from '../session/reconcile.ts';
@@ -68,6 +71,7 @@ export class TaskManager {
   readonly #cleanup: TaskCleanup;
   readonly #inspector: ContainerInspector;
   readonly #assignments: AssignmentCache;
+  readonly #resolutions: ResolutionWaiters;
   /** The part of the task manager's state that is persisted. */
   readonly state: StateSource;
   readonly starts: StartProgress;
@@ -86,6 +90,7 @@ export class TaskManager {
   constructor(options: TaskManagerOptions) {
     this.#options = options;
     this.starts = new StartProgress(options.clock);
+    this.#resolutions = new ResolutionWaiters(options.clock);
     this.#durability = new Durability(options.clock, options.save);
     const common = { ...options, stopping: this.#stopping };
     this.#cleanup = new TaskCleanup(common);
@@ -209,6 +214,7 @@ export class TaskManager {
     this.#updateDataPlane();
     for (const task of assignments.tasks) this.#assignTask(task, assignments.kind === 'complete');
     for (const id of decision.removed) this.#unassign(id);
+    if (assignments.templates.length > 0) this.#resolutions.recheck();
     if (assignments.kind === 'complete' && decision.isLast) {
       for (const id of [...this.#entries.keys()]) if (!this.#assignments.tasks.has(id)) this.#unassign(id);
       if (!wasComplete)
@@ -372,12 +378,21 @@ export class TaskManager {
     entry.stepAbort = controller;
     const { task, template, machine } = entry;
     const { container } = machine;
-    const subject: StepTarget = { task, template, container, isToBeRemoved: isToBeRemoved(machine) };
     const { signal } = controller;
+    const observer: PullObserver = {
+      onWaiting: (text) => this.#dispatch(entry, { kind: 'waiting', token, text }),
+      onFallback: (text) => this.#dispatch(entry, { kind: 'imageFallback', text }),
+    };
+    const subject: StepTarget = { task, template, container, isToBeRemoved: isToBeRemoved(machine), observer };
+    const runStep = () =>
+      isResolving(template) && (step === 'pull' || step === 'create')
+        ? this.#waitForImage(entry, observer, signal).then((resolved) =>
+            runner.run(step, { ...subject, template: resolved }, signal),
+          )
+        : runner.run(step, subject, signal);
     // Persist the task first. Otherwise, the next agent process would remove the new container as stale.
     const isReady = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
-    const work =
-      isReady === undefined ? runner.run(step, subject, signal) : isReady.then(() => runner.run(step, subject, signal));
+    const work = isReady === undefined ? runStep() : isReady.then(runStep);
     const isStartStep = step === 'create' || step === 'start';
     if (isStartStep) this.starts.begin(task.ID, step, template);
     work.then(
@@ -393,6 +408,14 @@ export class TaskManager {
         this.#dispatch(entry, { kind: 'failed', token, text: messageOf(error), temporary });
       },
     );
+  }
+
+  /** Waits until the leader has resolved a task's image tag, and gives the task the template with the outcome. */
+  async #waitForImage(entry: TaskEntry, { onWaiting }: PullObserver, signal: AbortSignal): Promise<TaskTemplate> {
+    const template = await this.#resolutions.wait(() => this.#assignments.templateOf(entry.task), onWaiting, signal);
+    entry.template = template;
+    onWaiting(undefined);
+    return template;
   }
 
   #forget(entry: TaskEntry): void {

@@ -7,6 +7,7 @@ import type { ApiPorts } from '../ports.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { consistentView, requireManager } from '../swarm/manager-access.ts';
 import { findNewestTask } from './find-task.ts';
+import { describeImage, imageProblems } from './image-problems.ts';
 import type { Operation } from './openapi.ts';
 import { serviceProblems, taskProblems } from './problems.ts';
 import { type Explanation, explanationSchema, type Problem } from './schemas.ts';
@@ -29,9 +30,11 @@ export function explainOperations(ports: ApiPorts): readonly Operation[] {
         const view = await consistentView(ports.swarm, exchange.signal);
         const service = findObject(view, 'service', exchange.param('id'));
         const Service = summarizeService(view, service);
+        const problems = [...serviceProblems(view, service, now()), ...imageProblems(view, service)];
         return json({
           Service,
-          ...(await withLogs(ports, view, serviceProblems(view, service, now()), exchange.signal)),
+          ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
+          ...(await withLogs(ports, view, problems, exchange.signal)),
         });
       }),
     },

@@ -187,6 +187,7 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
 
 function classifyError(Message: string): Cause {
   if (Message.includes('unhealthy container')) return { Reason: 'health', Message };
+  if (/^waiting for the (managers to resolve|registry of) /.test(Message)) return { Reason: 'waiting', Message };
   if (/^(No such image|pulling )/.test(Message))
     return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
   if (!/^(task: non-zero exit|No such container|the container exited)/.test(Message))

@@ -184,6 +184,7 @@ export type Problem = Type.Static<typeof problem>;
 export const explanationSchema = named('Explanation', {
   Service: optional(serviceSummary),
   Task: optional(taskSummary),
+  Image: optional(text("The service's image, and what its tag is pinned to.")),
   Problems: list(problem),
   OmittedProblems: integer('The number of problems beyond the limit of the list.'),
 });

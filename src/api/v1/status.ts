@@ -25,6 +25,7 @@ import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
+import { imageProblems } from './image-problems.ts';
 import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
@@ -158,7 +159,7 @@ async function serviceStatuses(
   return { Services, Rollouts: Rollouts.sort(byName) };
 }
 
-/** Returns an entry for a service that is missing tasks, is in a crash loop or violates its affinity, or none. */
+/** Returns an entry for a service that is missing tasks, is in a crash loop, violates its affinity or may run a wrong image. */
 function unconverged(
   view: View,
   service: Service,
@@ -170,6 +171,8 @@ function unconverged(
   if (loop !== undefined) return [{ Service, Problem: loop }];
   const misplacement = isShort ? undefined : misplacementOf(view, service);
   if (misplacement !== undefined) return [{ Service, Problem: misplacement }];
+  const [imageProblem] = isShort || isJob(service.Spec) ? [] : imageProblems(view, service);
+  if (imageProblem !== undefined) return [{ Service, Problem: imageProblem }];
   // The counts of other modes do not reveal every failure.
   if (Service.Mode === 'replicated' && !isShort) return [];
   const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);

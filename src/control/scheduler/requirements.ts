@@ -12,6 +12,7 @@ import {
   maxReplicasPerNode,
   type Network,
   parseConstraints,
+  pinOf,
   reservations,
   type TaskSpec,
   type TaskTemplate,
@@ -59,6 +60,7 @@ interface PlacementInputs {
   readonly hostPorts: readonly string[];
   readonly hostNeeds: HostNeeds | undefined;
   readonly networkNeeds: NetworkRequirements;
+  readonly imageArchitectures: readonly string[];
 }
 
 /** Number of distinct requirement sets that are cached. A miss costs one comparison of 0.1 to 0.4 µs per entry. */
@@ -96,6 +98,7 @@ function isSame(a: PlacementInputs, b: PlacementInputs): boolean {
     a.hasLocalVolumes === b.hasLocalVolumes &&
     equalCanonical(a.hostPorts, b.hostPorts) &&
     equalCanonical(a.hostNeeds, b.hostNeeds) &&
+    equalCanonical(a.imageArchitectures, b.imageArchitectures) &&
     equalCanonical(a.networkNeeds, b.networkNeeds)
   );
 }
@@ -131,7 +134,8 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
   const { Resources, Placement, LogDriver, ContainerSpec } = Spec;
   const hostNeeds = hostNeedsOf(ContainerSpec);
   const specified = hostNeeds ?? Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
-  if (specified === undefined && networkNeeds === noNetworks) return undefined;
+  const imageArchitectures = pinnedArchitectures(template);
+  if (specified === undefined && networkNeeds === noNetworks && imageArchitectures.length === 0) return undefined;
   return {
     spec: Spec,
     volumeDrivers: volumeDrivers(template),
@@ -141,16 +145,31 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
     ),
     hostNeeds,
     networkNeeds,
+    imageArchitectures,
   };
+}
+
+/**
+ * Returns the architectures of an image that was built or loaded in the cluster, or none if any node may run it. The
+ * names of 32-bit architectures vary too much to compare them, and 64-bit nodes often run such images.
+ */
+function pinnedArchitectures({ Image }: TaskTemplate): readonly string[] {
+  const pin = pinOf(Image);
+  if (pin?.Source !== 'cluster') return none;
+  const architectures = pin.Images.map(({ Architecture = '' }) => Architecture);
+  return architectures.every((name) => name === 'amd64' || name === 'arm64') ? architectures : none;
 }
 
 function parseRequirements(inputs: PlacementInputs): Requirements {
   const { spec, volumeDrivers, hasLocalVolumes, hostPorts, hostNeeds, networkNeeds } = inputs;
   const { Placement } = spec;
   const reserved = reservations(spec);
+  // The spec may still have the platforms that the docker CLI found for an earlier image from a registry.
+  const imagePlatforms = inputs.imageArchitectures.map((Architecture) => ({ Architecture, OS: 'linux' }));
+  const platforms = imagePlatforms.length > 0 ? imagePlatforms : Placement?.Platforms;
   const staticRequirements: StaticRequirements = {
     constraints: Placement?.Constraints === undefined ? none : parseConstraints(Placement.Constraints),
-    platforms: flatMapShared(Placement?.Platforms, ({ Architecture, OS }) => [
+    platforms: flatMapShared(platforms, ({ Architecture, OS }) => [
       { architecture: canonicalArchitecture(Architecture ?? ''), os: OS ?? '' },
     ]),
     volumeDrivers,

@@ -17,6 +17,7 @@ import {
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
 import { isDirty, isLive } from '../tasks/index.ts';
+import { withRolledBackImage } from './rolled-back-images.ts';
 import { isPaused, isRolling, isSpecProcessed } from './status.ts';
 
 /** A spec that a client sent, with the registry credentials for its image. */
@@ -69,7 +70,8 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
     isRollbackTarget(view, service, now) ? {} : { PreviousSpecUnfinished: true },
   );
   const UpdateStatus = { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' } as const;
-  return newVersion(isJob(previousSpec) ? swapped : { ...swapped, UpdateStatus }, service, now);
+  const restored = withRolledBackImage(swapped, service);
+  return newVersion(isJob(previousSpec) ? restored : { ...restored, UpdateStatus }, service, now);
 }
 
 /**
@@ -123,6 +125,7 @@ function withSpecs(
     PreviousCredentials: _previousCredentials,
     Image: _image,
     PreviousImage: _previousImage,
+    ImageWatchError: _watchError,
     Rollout: _rollout,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,

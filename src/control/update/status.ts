@@ -3,6 +3,7 @@ import type { Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
 import { timestampOf } from '../tasks/index.ts';
+import { withRolledBackImage } from './rolled-back-images.ts';
 
 /** Reports whether an update or rollback is in progress. */
 export function isRolling(service: Service): boolean {
@@ -122,7 +123,7 @@ export function rollBack(service: Service, message: string, context: LoopContext
   };
   return {
     preconditions: [unchanged('service', service)],
-    changes: [{ kind: 'put', table: 'service', object: restored, newVersion: true }],
+    changes: [{ kind: 'put', table: 'service', object: withRolledBackImage(restored, service), newVersion: true }],
   };
 }
 

@@ -1,11 +1,13 @@
 import type { Random } from '../../base/index.ts';
 import {
+  currentPinOf,
   hasFeatureLevel,
   haveSameContainers,
   type ImagePin,
   imageReferenceOf,
   isMutableReference,
   LEVEL_0_3,
+  labelValue,
   newId,
   normalImageTag,
   pinDigest,
@@ -13,8 +15,10 @@ import {
   type Service,
   type ServiceImage,
   type ServiceSpec,
+  tagOfReference,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { controlError } from '../errors.ts';
 
 /** What the caller of a write knows about the image tag of its spec. Both are ignored for a digest or an image ID. */
 export interface KnownImage {
@@ -29,6 +33,7 @@ export interface KnownImage {
  * another reference and for a forced update. Any other update keeps the pin.
  *
  * @param service The stored service, or undefined if it is being created.
+ * @throws {RucheError} If the spec has `ruche.image.watch`, but its image has no tag.
  */
 export function chooseImage(
   view: View,
@@ -37,15 +42,19 @@ export function chooseImage(
   known: KnownImage,
   random: Random,
 ): ServiceImage | undefined {
-  if (!hasFeatureLevel(view, LEVEL_0_3) || !isMutableReference(imageReferenceOf(spec))) return undefined;
+  const reference = imageReferenceOf(spec);
+  if (labelValue(spec, 'ruche.image.watch') !== undefined && tagOfReference(reference) === undefined)
+    throw controlError('image-watch-without-tag', { image: reference });
+  if (!hasFeatureLevel(view, LEVEL_0_3) || !isMutableReference(reference)) return undefined;
   if (known.pin !== undefined) return { State: 'pinned', Pin: known.pin };
   if (service !== undefined && !needsResolution(service, spec)) return service.Internal.Image;
   if (known.latestPin !== undefined) return { State: 'pinned', Pin: known.latestPin };
-  const LastPin = service && lastPinOfTag(service, imageReferenceOf(spec));
+  const LastPin = service && lastPinOfTag(service, reference);
   return { State: 'resolving', Request: newId(random), ...(LastPin && { LastPin }) };
 }
 
-function needsResolution(service: Service, spec: ServiceSpec): boolean {
+/** Reports whether an update to this spec resolves its tag again. */
+export function needsResolution(service: Service, spec: ServiceSpec): boolean {
   const before = service.Spec;
   if (imageReferenceOf(before) !== imageReferenceOf(spec)) return true;
   if ((before.TaskTemplate?.ForceUpdate ?? 0) !== (spec.TaskTemplate?.ForceUpdate ?? 0)) return true;
@@ -57,12 +66,11 @@ function needsResolution(service: Service, spec: ServiceSpec): boolean {
 }
 
 /** Returns what a service last ran under the tag of `reference`, whether the cluster or the client pinned it. */
-function lastPinOfTag({ Spec, Internal: { Image } }: Service, reference: string): ImagePin | undefined {
-  const current = imageReferenceOf(Spec);
-  if (normalImageTag(current) !== normalImageTag(reference)) return undefined;
-  const Digest = /:[^/@]+@(sha256:[0-9a-f]{64})$/.exec(current)?.[1];
-  if (Digest !== undefined) return { Source: 'registry', Digest };
-  return Image?.State === 'resolving' ? Image.LastPin : pinOf(Image);
+export function lastPinOfTag(service: Service, reference: string): ImagePin | undefined {
+  const tag = tagOfReference(imageReferenceOf(service.Spec));
+  if (tag === undefined || normalImageTag(tag) !== normalImageTag(reference)) return undefined;
+  const { Image } = service.Internal;
+  return Image?.State === 'resolving' ? Image.LastPin : currentPinOf(service);
 }
 
 /** Warns if an update keeps a pin although the tag has moved, because the user has probably just rebuilt the image. */

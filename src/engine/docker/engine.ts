@@ -1,6 +1,11 @@
 import { Readable } from 'node:stream';
 import { RucheError } from '../../base/index.ts';
-import { type ContainerId, LOG_ATTRIBUTE_OPTIONS, type NodeDescription } from '../../model/index.ts';
+import {
+  type ContainerId,
+  LOG_ATTRIBUTE_OPTIONS,
+  type NodeDescription,
+  type PullCredentials,
+} from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../interface/archives.ts';
 import type {
@@ -19,6 +24,7 @@ import type {
   PullOptions,
   ResolveBindSource,
 } from '../interface/engine.ts';
+import { type ImageLookup, type TaggedImage, type TagInspect, toTaggedImage } from '../interface/image-lookup.ts';
 import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { conflictOf, toConnectionError } from './connection-errors.ts';
@@ -43,7 +49,7 @@ const STARTS_PER_CORE = 2;
 const MAX_CONCURRENT_STARTS = 32;
 
 /** Implements `Engine` with the Docker Engine API. It caches no container state, so all clients see the same state. */
-export class DockerEngine implements Engine, ImageArchives {
+export class DockerEngine implements Engine, ImageArchives, ImageLookup {
   readonly kind = 'docker';
   readonly startParallelism: number;
   readonly #connection: EngineConnection;
@@ -119,6 +125,26 @@ export class DockerEngine implements Engine, ImageArchives {
     };
   }
 
+  async describeTag(reference: string, signal: AbortSignal): Promise<TaggedImage | undefined> {
+    // Without a tag, the engine would also match the name against image ID prefixes.
+    const path = `/images/${encodePathSegment(withDefaultTag(reference))}/json`;
+    const timeoutMs = this.#deadlines.queryMs;
+    const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
+    return found === undefined ? undefined : toTaggedImage(found as TagInspect); // The Engine API defines this shape.
+  }
+
+  async registryDigest(
+    reference: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const path = `/distribution/${encodePathSegment(withDefaultTag(reference))}/json`;
+    const headers = credentials === undefined ? {} : { 'x-registry-auth': credentials.RegistryAuth };
+    const timeoutMs = this.#deadlines.pullStartMs;
+    const found = await this.#connection.call({ method: 'GET', path, headers, timeoutMs, signal });
+    return (found as { readonly Descriptor: { readonly digest: string } }).Descriptor.digest; // As the Engine API defines it.
+  }
+
   async pullImage(reference: string, options: PullOptions): Promise<EngineImage> {
     const { credentials, onProgress, signal } = options;
     const name = withDefaultTag(reference);
@@ -166,6 +192,19 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
+    const { imageId, signal } = options;
+    if (imageId === undefined) return this.#create(name, create, options);
+    // The engine has no separate field for the name that `docker ps` shows, so the tag is used while it is correct.
+    if ((await this.findImage(create.Image, signal))?.id === imageId) {
+      const id = await this.#create(name, create, options);
+      if ((await this.inspectContainer(id, signal))?.Image === imageId) return id;
+      // The tag has moved in the meantime.
+      await this.removeContainer(id, signal);
+    }
+    return this.#create(name, { ...create, Image: imageId }, options);
+  }
+
+  async #create(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     const { networkNamespace, endpoints = [], signal } = options;
     if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
     const { negotiated } = await this.#connection.versions(signal);

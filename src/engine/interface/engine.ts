@@ -60,6 +60,8 @@ export interface Engine {
 }
 
 export interface CreateOptions {
+  /** The ID of the image to use. The container shows `Image` as its image's name, wherever that tag points now. */
+  readonly imageId?: string;
   /** The path of the network namespace that the container joins. The Docker Engine does not support this. */
   readonly networkNamespace?: string;
   /** The container's IP addresses in that namespace. Its hostname resolves to them, or else to loopback. */

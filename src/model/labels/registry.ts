@@ -85,6 +85,14 @@ export const labelRegistry = {
       'Sets how long a task on a drained node waits for its replacement to start running. After this time, the task is stopped anyway.',
   },
   ...ingressLabels,
+  'ruche.image.watch': {
+    scope: 'service',
+    type: positiveDurationType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      "Checks the tag of the service's image at this interval, and starts a rolling update when the tag refers to another image. An image that was rolled back is not deployed again.",
+  },
   'ruche.lb': {
     scope: 'service',
     type: choiceType(balancingAlgorithms),

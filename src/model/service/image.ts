@@ -1,4 +1,6 @@
 import { assert } from '../../base/index.ts';
+import type { NodeId } from '../ids.ts';
+import type { Service } from './service.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /** The content that an image tag stood for when the cluster resolved it. */
@@ -6,7 +8,13 @@ export type ImagePin =
   /** `Digest` identifies a manifest or a multi-platform index in the registry that the tag names. */
   | { readonly Source: 'registry'; readonly Digest: string }
   /** The image was built or loaded in the cluster. `Images` has one entry for each architecture, and at least one. */
-  | { readonly Source: 'cluster'; readonly Images: readonly ClusterImage[] };
+  | { readonly Source: 'cluster'; readonly Images: readonly ClusterImage[]; readonly Origin?: ImageOrigin };
+
+/** The manager on which an image had its tag, and the wall-clock time in milliseconds at which it was tagged there. */
+export interface ImageOrigin {
+  readonly NodeID: NodeId;
+  readonly TaggedAt: number;
+}
 
 export interface ClusterImage {
   /** The `sha256:…` digest of the image's configuration. */
@@ -46,6 +54,23 @@ export function isMutableReference(reference: string): boolean {
 export function normalImageTag(reference: string): string {
   const name = reference.replace(/@.*/, '').replace(/^((index\.)?docker\.io\/)?(library\/)?/, '');
   return /:[^/]+$/.test(name) ? name : `${name}:latest`;
+}
+
+/** Returns a reference without its digest, or undefined if it consists of a digest or an image ID and has no tag. */
+export function tagOfReference(reference: string): string | undefined {
+  return isMutableReference(reference) ? reference : /^([^@]+:[^/@]+)@/.exec(reference)?.[1];
+}
+
+/** Reports whether a local image with these repo digests was pulled from the repository of `reference`, or pushed to it. */
+export function isFromRegistry(reference: string, repoDigests: readonly string[]): boolean {
+  const repositoryOf = (name: string) => normalImageTag(name).replace(/:[^/]+$/, '');
+  return repoDigests.some((digest) => repositoryOf(digest) === repositoryOf(reference));
+}
+
+/** Returns what the current spec of a service runs, whether the cluster pinned it or the client appended a digest. */
+export function currentPinOf({ Spec, Internal }: Service): ImagePin | undefined {
+  const Digest = /@(sha256:[0-9a-f]{64})$/.exec(imageReferenceOf(Spec))?.[1];
+  return Digest === undefined ? pinOf(Internal.Image) : { Source: 'registry', Digest };
 }
 
 export function pinOf(image: ServiceImage | undefined): ImagePin | undefined {

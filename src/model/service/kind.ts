@@ -2,13 +2,13 @@ import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
-import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
+import { changedAttribute, distinctKeys, type EventAttributes, type Kind } from '../kind.ts';
 import { labelFeatures } from '../labels/check.ts';
 import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { nameKey } from '../names.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
-import { imageRequestOf } from './image.ts';
+import { imageRequestOf, pinDigest, pinOf } from './image.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
 import type { Service } from './service.ts';
@@ -66,6 +66,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       distinctKeys([
         affinityRules(Spec).length > 0 ? 'affinity' : undefined,
         (Internal.Rebalance ?? Spec.Labels?.['ruche.rebalance']) === undefined ? undefined : 'rebalance',
+        (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
+        Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
       ]),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),
@@ -78,6 +80,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   events: {
     attributes: (before, after) => ({
       ...changedAttribute('image', containerOf(before)?.Image, containerOf(after)?.Image),
+      ...pinAttributes(before, after),
       ...changedAttribute('replicas', replicasOf(before), replicasOf(after)),
       // A new spec clears the update status. Swarm does not report that as a state change.
       ...(after.UpdateStatus && changedAttribute('updatestate', before.UpdateStatus?.State, after.UpdateStatus.State)),
@@ -90,6 +93,13 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
 const containerOf = (service: Service) => service.Spec.TaskTemplate?.ContainerSpec;
 const replicasOf = (service: Service) => service.Spec.Mode?.Replicated?.Replicas?.toString();
 const isIngress = (port: PortConfig) => port.PublishMode !== 'host';
+
+/** Reports a tag that has moved, which the attribute `image` does not reveal. */
+function pinAttributes(before: Service, after: Service): EventAttributes {
+  const [old, current] = [pinOf(before.Internal.Image), pinOf(after.Internal.Image)];
+  if (old === undefined || current === undefined || containerOf(before)?.Image !== containerOf(after)?.Image) return {};
+  return changedAttribute('imagedigest', pinDigest(old), pinDigest(current));
+}
 
 function publishedPorts({ Spec, Endpoint }: Service): readonly PortConfig[] {
   return [...fixedPorts(Spec.EndpointSpec?.Ports), ...fixedPorts(Endpoint?.Ports)];

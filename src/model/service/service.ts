@@ -47,6 +47,10 @@ export interface ServiceInternal extends InternalMeta {
   readonly Image?: ServiceImage;
   /** The same for `PreviousSpec`, so that a rollback restores the image and not only its name. */
   readonly PreviousImage?: ServiceImage;
+  /** The digests that rollbacks have left, oldest first. `ruche.image.watch` does not deploy them again. */
+  readonly RolledBackImages?: readonly string[];
+  /** Why the last check of `ruche.image.watch` failed. */
+  readonly ImageWatchError?: string;
   /** The spec was sent again after its rollout had failed or before it finished, which cleared `UpdateStatus`. */
   readonly SpecUnfinished?: true;
   /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */

@@ -9,6 +9,7 @@ import type { Network } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
 import { taskSpecView } from '../service/kind.ts';
 import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/service-spec.ts';
+import type { TaskTemplate } from '../task-template/task-template.ts';
 import { taskFeatures } from './fields.ts';
 import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 
@@ -37,14 +38,25 @@ export const taskKind: Kind<Task, 'startAfter'> = {
     const { Attachment } = task.Internal;
     const Spec =
       Attachment === undefined ? template && sharedTaskSpec(template.Spec, apiMinor) : attachmentSpec(Attachment);
-    return toApiObject(taskApiSchema, { ...task, Spec, Status: statusView(task), NetworksAttachments }, apiMinor);
+    return toApiObject(
+      taskApiSchema,
+      { ...task, Spec, Status: statusView(task, template), NetworksAttachments },
+      apiMinor,
+    );
   },
 };
 
-/** Reports a move away from a local volume as an error, because `docker service ps` prints no other message. */
-function statusView({ Status, Internal: { VolumeNotice } }: Task): Task['Status'] {
-  if (VolumeNotice?.Kind !== 'moved') return Status;
-  return { ...Status, Err: Status.Err ? `${Status.Err}; ${VolumeNotice.Message}` : VolumeNotice.Message };
+/**
+ * Reports a move away from a local volume, and an image that may be outdated, as errors. `docker service ps` prints no
+ * other message.
+ */
+function statusView({ Status, Internal: { VolumeNotice } }: Task, template: TaskTemplate | undefined): Task['Status'] {
+  const move = VolumeNotice?.Kind === 'moved' ? VolumeNotice.Message : undefined;
+  const imageWarning =
+    template?.Image?.State === 'pinned' ? template.Image.Warning : Status.ContainerStatus?.ImageWarning;
+  if (move === undefined && imageWarning === undefined) return Status;
+  const messages = [Status.Err, move, imageWarning].filter((message) => message !== undefined && message !== '');
+  return { ...Status, Err: messages.join('; ') };
 }
 
 const ipamOptionsSchema = struct('IPAMOptions', {

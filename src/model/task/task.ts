@@ -10,6 +10,13 @@ export interface ContainerStatus {
   readonly ContainerID: ContainerId;
   readonly PID?: number;
   readonly ExitCode?: number;
+  /**
+   * The `sha256:…` ID of the container's image. Nodes report it only for a tag that the cluster has not pinned. It needs
+   * no feature level, because every version stores unknown fields of this object. The API does not expose it.
+   */
+  readonly ImageID?: string;
+  /** Set if the node could not pull such a tag and used its local copy. The API reports it as the task's error. */
+  readonly ImageWarning?: string;
 }
 
 export interface TaskStatus {

@@ -1,7 +1,7 @@
 import { isRetryable } from '../../base/index.ts';
 import { parseImageId } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import { type NodeId, normalImageTag, pinOf, type ServiceImage, type ServiceSpec } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { imageNeeded, type Peers, rpcError } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
@@ -10,24 +10,27 @@ type ImageSource = Pick<Manager, 'view' | 'readBarrier'>;
 
 /**
  * Reports whether a service's current spec, or the spec that a rollback would restore, names one of these references.
- * A spec that is pinned to a digest matches by that digest. Scans all services.
+ * A spec that is pinned matches by its digest or image ID. Scans all services.
  */
 export function isImageNeeded(view: View, references: readonly string[]): boolean {
   const keys = new Set(references.map(keyOf));
-  for (const { Spec, PreviousSpec } of view.list('service'))
-    for (const spec of [Spec, PreviousSpec]) {
-      const image = spec?.TaskTemplate?.ContainerSpec?.Image;
-      if (image !== undefined && keys.has(keyOf(image))) return true;
-    }
+  for (const { Spec, PreviousSpec, Internal } of view.list('service')) {
+    const needed = [...keysOfVersion(Spec, Internal.Image), ...keysOfVersion(PreviousSpec, Internal.PreviousImage)];
+    if (needed.some((key) => keys.has(key))) return true;
+  }
   return false;
+}
+
+function keysOfVersion(spec: ServiceSpec | undefined, image: ServiceImage | undefined): readonly string[] {
+  const pin = pinOf(image);
+  if (pin !== undefined) return pin.Source === 'registry' ? [pin.Digest] : pin.Images.map(({ ID }) => ID);
+  const reference = spec?.TaskTemplate?.ContainerSpec?.Image;
+  return reference === undefined ? [] : [keyOf(reference)];
 }
 
 /** Returns the image ID or digest of a reference, or else its name and tag without Docker Hub's optional prefixes. */
 function keyOf(reference: string): string {
-  const digest = parseImageId(reference) ?? reference.split('@')[1];
-  if (digest !== undefined) return digest;
-  const name = reference.replace(/^((index\.)?docker\.io\/)?(library\/)?/, '');
-  return /:[^/]+$/.test(name) ? name : `${name}:latest`;
+  return parseImageId(reference) ?? reference.split('@')[1] ?? normalImageTag(reference);
 }
 
 /** Handles other nodes' queries about needed images while this node runs a manager. */

@@ -2,7 +2,7 @@ import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
 import { imageError } from '../../images/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import { type NodeId, pinOf } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { imageArchive, imageExists, imageFetch, type Peers, rpcError, type Stream } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
@@ -31,10 +31,16 @@ export function serveImages(
   manager: () => TaskSource | undefined,
 ): void {
   const sending = new Semaphore(MAX_CONCURRENT_SENDS);
-  const send = async (stream: Stream<Uint8Array, undefined>, image: string, signal: AbortSignal): Promise<void> => {
+  const send = async (
+    stream: Stream<Uint8Array, undefined>,
+    image: string,
+    signal: AbortSignal,
+    isPinned = false,
+  ): Promise<void> => {
     const found = await engine.findImage(image, signal);
     if (found === undefined) throw imageError('image-unknown', { name: image });
-    if (found.repoDigests.length > 0) throw nodeError('image-from-registry', { image });
+    // A pinned image may have been pushed since, or it may be a pulled image under a new name.
+    if (found.repoDigests.length > 0 && !isPinned) throw nodeError('image-from-registry', { image });
     await sending.run(async () => {
       for await (const chunk of archives.saveImage(image, signal)) await stream.send(chunk);
     }, signal);
@@ -51,7 +57,7 @@ export function serveImages(
       const { failure } = await search.fetch(id);
       if (failure !== undefined) throw failure;
     }
-    await send(stream, image, signal);
+    await send(stream, image, signal, nodeId !== undefined && isPinnedOnNode(localManager.view(), nodeId, image));
   });
   peers.handleCall(imageExists, async ({ image }, { signal }) => ({
     exists: (await engine.findImage(image, signal))?.repoDigests.length === 0,
@@ -75,6 +81,14 @@ async function isNeeded(localManager: TaskSource, nodeId: NodeId, image: string)
 function isAssigned(store: TaskView, nodeId: NodeId, image: string): boolean {
   for (const { ServiceID, Internal } of store.tasksOfNode(nodeId))
     if (store.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec?.Image === image) return true;
+  return isPinnedOnNode(store, nodeId, image);
+}
+
+function isPinnedOnNode(store: TaskView, nodeId: NodeId, imageId: string): boolean {
+  for (const { ServiceID, Internal } of store.tasksOfNode(nodeId)) {
+    const pin = pinOf(store.template(ServiceID, Internal.SpecVersion)?.Image);
+    if (pin?.Source === 'cluster' && pin.Images.some(({ ID }) => ID === imageId)) return true;
+  }
   return false;
 }
 

@@ -3,7 +3,7 @@ import { type Agent, agentError, createAgent, type SessionClusterInfo } from '..
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
-import type { Manager } from '../../manager/index.ts';
+import type { ImageResolver, Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
 import { hostRanges } from '../../network/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
@@ -138,6 +138,7 @@ export class ActiveMember {
           identity,
           peers,
           persist: (change) => this.#persist(change),
+          imageResolver: this.imageResolver,
           onCommit: options.onCommit,
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
@@ -232,6 +233,10 @@ export class ActiveMember {
 
   get member(): Member {
     return this.#member;
+  }
+
+  get imageResolver(): ImageResolver {
+    return this.#images.resolver;
   }
 
   get usage(): UsageExchange {

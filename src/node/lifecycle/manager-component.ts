@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
+import { type ImageResolver, type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
@@ -19,6 +19,7 @@ export interface ManagerComponentOptions {
   readonly directory: SwarmDirectory;
   readonly identity: NodeIdentity;
   readonly peers: Peers;
+  readonly imageResolver: ImageResolver;
   /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
@@ -203,7 +204,7 @@ function startThread(
 
 function openManager(
   { clock, wall, random, log, fatal, metrics, version }: MemberContext,
-  { member, identity, bootstrap, onRemoved, peers }: ManagerComponentOptions,
+  { member, identity, bootstrap, onRemoved, peers, imageResolver }: ManagerComponentOptions,
   thread: RaftThread,
   onRestored: () => void,
 ): Promise<Manager> {
@@ -230,7 +231,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
-    jobs: createLeaderJobs(wall),
+    jobs: createLeaderJobs(wall, imageResolver),
   });
 }
 

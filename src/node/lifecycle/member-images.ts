@@ -1,12 +1,16 @@
 import type { NodeId } from '../../model/index.ts';
+import { replicationError } from '../../replication/index.ts';
 import type { MemberContext } from '../context.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
+import { ManagerImageResolver } from '../images/image-resolver.ts';
 import { ImageSearch } from '../images/image-search.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** A member's part in the exchange of images. It serves images to other nodes, and fetches images from them. */
 export class MemberImages {
+  /** Only managers can use it. */
+  readonly resolver: ManagerImageResolver;
   readonly #context: MemberContext;
   readonly #nodeId: NodeId;
   readonly #connections: MemberConnections;
@@ -20,6 +24,18 @@ export class MemberImages {
     this.#search = new ImageSearch({ ...context, ...context.node, nodeId, peers, workers: () => this.#workers() });
     serveImages(peers, { ...context.node, search: this.#search }, () => connections.manager);
     serveNeededImages(peers, () => connections.manager);
+    this.resolver = new ManagerImageResolver({
+      nodeId,
+      peers,
+      lookup: context.node.imageLookup,
+      clock: context.clock,
+      log: context.log,
+      prefersLocalImages: context.configuration.preferLocalImages,
+      view: () => {
+        if (connections.manager === undefined) throw replicationError('manager-starting');
+        return connections.manager.view();
+      },
+    });
   }
 
   /** Copies an image from another node. See `fetchImage`. */

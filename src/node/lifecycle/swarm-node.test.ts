@@ -50,6 +50,7 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
   const node: NodeEngine = {
     engine,
     archives: engine,
+    imageLookup: engine,
     network: { ...noNetwork, tasks },
     apiBackend: { handlersFor: () => undefined },
     info: { info: () => Promise.reject(apiError('page-not-found')) },

@@ -20,6 +20,7 @@ import {
 } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
+import type { ImageResolver } from '../../manager/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type { Cluster, Node, NodeId, OwnHealth, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
@@ -276,6 +277,18 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     return await member.usage.query(nodeId, query);
+  }
+
+  /** Resolves image tags while this node is a manager. */
+  readonly imageResolver: ImageResolver = {
+    findInCluster: async (query, signal) => await this.#memberResolver().findInCluster(query, signal),
+    resolve: async (query, signal) => await this.#memberResolver().resolve(query, signal),
+  };
+
+  #memberResolver(): ImageResolver {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return member.imageResolver;
   }
 
   watchCommits(listener: (commit: Commit) => void): Cancel {

@@ -27,9 +27,11 @@ test('each method has the expected channel and allowed callers', () => {
     'api.tunnel bulk: manager',
     'api.viewer bulk: worker manager',
     'image.archive bulk: worker manager',
+    'image.describe control: manager',
     'image.exists control: manager',
     'image.fetch bulk: manager',
     'image.needed control: worker manager',
+    'image.resolve control: manager',
   ]);
 });
 

@@ -4,7 +4,7 @@ import { agentJoin, agentOutput, agentSession } from './agent-methods.ts';
 import { nothing, opaque, packed } from './codec.ts';
 import { logOptions, logRecord, MAX_ROOT_CERTIFICATES } from './messages.ts';
 import { callMethod, type Method, streamMethod } from './method.ts';
-import { ipAddress, networkId, nodeId, taskId } from './model-schemas.ts';
+import { imageDigest, ipAddress, networkId, nodeId, taskId } from './model-schemas.ts';
 import { bool, count, formatted, identifier, list, nonEmpty, object, oneOf, text } from './schema.ts';
 import { displayLine, pemText } from './untrusted-text.ts';
 
@@ -99,6 +99,33 @@ export const imageNeeded = callMethod({
   request: packed(object({ references: list(displayLine, 128) })),
   response: packed(object({ isNeeded: bool })),
   timeoutMs: 10_000,
+});
+
+/** Returns the image that has a tag on a manager. `taggedAt` is a wall-clock time in milliseconds. */
+export const imageDescribe = callMethod({
+  name: 'image.describe',
+  callers: ['manager'],
+  channel: 'control',
+  maxConcurrent: 256,
+  request: packed(object({ image: displayLine })),
+  response: packed(
+    object(
+      {},
+      { found: object({ id: imageDigest, architecture: displayLine, taggedAt: count, followsRegistry: bool }) },
+    ),
+  ),
+  timeoutMs: 10_000,
+});
+
+/** Looks up the digest of a tag in its registry, from the network of another manager. */
+export const imageResolve = callMethod({
+  name: 'image.resolve',
+  callers: ['manager'],
+  channel: 'control',
+  maxConcurrent: 256,
+  request: packed(object({ image: displayLine }, { credentials: object({ RegistryAuth: text }) })),
+  response: packed(object({ digest: imageDigest })),
+  timeoutMs: 60_000,
 });
 
 /** Fetches an image archive from a worker. The manager treats the archive as untrusted. */
@@ -299,7 +326,9 @@ export const clusterMethods: readonly Method[] = [
   apiTunnel,
   apiViewer,
   imageArchive,
+  imageDescribe,
   imageExists,
   imageFetch,
   imageNeeded,
+  imageResolve,
 ];

@@ -33,6 +33,7 @@ const VALID_VALUES = [
   new Uint8Array(1),
   '/dev/fuse',
   'a'.repeat(64),
+  `sha256:${'0'.repeat(64)}`,
 ];
 
 const ATTACKS = [

@@ -106,12 +106,17 @@ const portStatus = modelObject<PortConfig>(
   ),
 );
 
+export const imageDigest = matching('a SHA-256 digest', /^sha256:[0-9a-f]{64}$/);
+
 export const taskStatus = typed<TaskStatus>(
   object(
     { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: displayText },
     {
       Err: displayText,
-      ContainerStatus: object({ ContainerID: containerId }, { PID: integer, ExitCode: integer }),
+      ContainerStatus: object(
+        { ContainerID: containerId },
+        { PID: integer, ExitCode: integer, ImageID: imageDigest, ImageWarning: displayLine },
+      ),
       PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),
     },

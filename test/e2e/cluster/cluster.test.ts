@@ -107,8 +107,10 @@ test('an image that exists only on the manager runs on all nodes', async () => {
   const command = ['made-here:1', ...runUntilStopped()];
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'made-here', '--mode', 'global', ...command);
   await cluster.waitForTaskNodes('made-here', (taskNodes) => taskNodes.length === 4);
-  expect(await cluster.node('node3').dockerOk(['image', 'ls', '-q', 'made-here:1'])).toBe(
-    await cluster.docker('image', 'ls', '-q', 'busybox'),
+  const worker = cluster.node('node3');
+  const container = await worker.dockerOk(['ps', '-q', '--filter', 'name=made-here']);
+  expect(await worker.dockerOk(['inspect', '--format', '{{.Image}}', container])).toBe(
+    await cluster.docker('image', 'ls', '-q', '--no-trunc', 'busybox'),
   );
   await cluster.docker('service', 'rm', 'made-here');
 });

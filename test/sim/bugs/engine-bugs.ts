@@ -59,6 +59,20 @@ export const engineBugs: readonly Bug[] = [
     seams: () => ({ engine: (engine) => engineWith(engine, { stopContainer: () => Promise.resolve() }) }),
   },
   {
+    name: 'ignored-pin',
+    description: 'a container is created from its tag instead of the pinned digest',
+    seams: () => ({
+      engine: (engine) =>
+        engineWith(engine, {
+          createContainer: async (name, create, options) => {
+            const Image = create.Image.replace(/@.*/, '');
+            await engine.pullImage(Image, options);
+            return engine.createContainer(name, { ...create, Image }, options);
+          },
+        }),
+    }),
+  },
+  {
     name: 'forgotten-containers',
     description: 'the agent does not find its containers after a restart',
     faultPhaseMs: 30_000,

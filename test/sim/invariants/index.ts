@@ -24,6 +24,7 @@ import { noStuckTask } from './no-stuck-task.ts';
 import { noStuckWaiter } from './no-stuck-waiter.ts';
 import { nodeStatusAccurate } from './node-status-accurate.ts';
 import { oneContainerPerTask } from './one-container-per-task.ts';
+import { oneImagePerVersion } from './one-image-per-version.ts';
 import { oneTaskPerSlot } from './one-task-per-slot.ts';
 import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
@@ -46,6 +47,7 @@ import { vxlanIdCooldown } from './vxlan-id-cooldown.ts';
 export const invariants: readonly Invariant[] = [
   statesAreMonotonic,
   oneTaskPerSlot,
+  oneImagePerVersion,
   reservationsFit,
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,

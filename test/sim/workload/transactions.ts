@@ -5,15 +5,24 @@ import {
   planMoves,
   rebalanceStart,
   runToCompletion,
+  type ServiceRequest,
   serviceCreation,
   serviceRemoval,
   serviceRollback,
   serviceUpdate,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { MAX_MOVES, type Node, type Service, type ServiceSpec, type TaskMove } from '../../../src/model/index.ts';
+import {
+  imageReferenceOf,
+  MAX_MOVES,
+  type Node,
+  type Service,
+  type ServiceSpec,
+  type TaskMove,
+} from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request, ServiceParams } from '../plan/request.ts';
+import { fixedPin } from '../world/images.ts';
 import { networkTransaction } from './networks.ts';
 import { DISK_LABEL } from './placement.ts';
 import { withMissingSecrets } from './secrets.ts';
@@ -33,16 +42,12 @@ export function buildTransaction(
   const update = (name: string, overrides: Partial<ServiceParams>, force = 0) => {
     const service = getServiceByName(view, name);
     const spec = updatedSpec(service, requestNumber, overrides, force);
-    return withMissingSecrets(view, spec, (staged) =>
-      serviceUpdate(staged, service, { spec, credentials: undefined, permissions: undefined }, context),
-    );
+    return withMissingSecrets(view, spec, (staged) => serviceUpdate(staged, service, requestFor(spec), context));
   };
   switch (request.kind) {
     case 'create': {
       const spec = buildSpec(request.service, request.defaultSpec, requestNumber);
-      return withMissingSecrets(view, spec, (staged) =>
-        serviceCreation(staged, { spec, credentials: undefined, permissions: undefined }, context),
-      );
+      return withMissingSecrets(view, spec, (staged) => serviceCreation(staged, requestFor(spec), context));
     }
     case 'createNetwork':
     case 'removeNetwork':
@@ -88,6 +93,10 @@ function movesToNextNode(view: View, service: Service): readonly TaskMove[] {
     const To = NodeID && nodes[(nodes.indexOf(NodeID) + 1) % nodes.length];
     return To === undefined ? [] : [{ Task: ID, To }];
   });
+}
+
+function requestFor(spec: ServiceSpec): ServiceRequest {
+  return { spec, credentials: undefined, permissions: undefined, latestPin: fixedPin(imageReferenceOf(spec)) };
 }
 
 function changeRole(view: View, node: Node, to: Node['Spec']['Role']): Transaction {

@@ -1,4 +1,5 @@
 import type { ContainerCreate } from '../../../src/engine/index.ts';
+import type { ImagePin } from '../../../src/model/index.ts';
 import type { ContainerBehavior, SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 
@@ -21,6 +22,15 @@ const VERSIONS = 9;
 
 export function imageReference(kind: ImageKind, version: number): string {
   return `${kind}:${1 + (version % VERSIONS)}`;
+}
+
+/**
+ * Returns the pin of a tag that the API resolves before it writes. These tags never move. The leader resolves the
+ * others, which move all the time.
+ */
+export function fixedPin(image: string): ImagePin | undefined {
+  const version = /:([12])$/.exec(image)?.[1];
+  return version === undefined ? undefined : { Source: 'registry', Digest: `sha256:${version.repeat(64)}` };
 }
 
 export function imageKindOf(image: string): ImageKind | undefined {

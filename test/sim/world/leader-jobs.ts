@@ -1,5 +1,5 @@
-import { type Clock, type Random, sleep, wallTime } from '../../../src/base/index.ts';
-import { certificateJobs, type LeaderJob } from '../../../src/control/index.ts';
+import { type Clock, type Random, sleep, wallTime, withTimeout } from '../../../src/base/index.ts';
+import { certificateJobs, imageJobs, type LeaderJob } from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -10,6 +10,7 @@ export interface JobEnvironment {
 }
 
 const CERTIFICATE_VALIDITY_MS = 3_600_000;
+const REGISTRY_TIMEOUT_MS = 3_000;
 const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
@@ -21,13 +22,26 @@ export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[]
     return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
   };
   // Local cryptography takes no time, and it cannot fail.
-  return certificateJobs({
+  const certificates = certificateJobs({
     createCa: async () => ({ certificate: `CA of ${environment.nodeId}`, privateKey: 'key' }),
     issue: async (_ca, host, validityMs) => issued(host, validityMs),
     createAccountKey: async () => ({ privateKey: 'key', thumbprint: `account of ${environment.nodeId}` }),
     order: ({ host }, signal) => simulatedCall(environment, signal, () => issued(host, CERTIFICATE_VALIDITY_MS)),
     readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
   });
+  const movedTag = () => {
+    const Digest = `sha256:${Buffer.from(environment.random.bytes(32)).toString('hex')}`;
+    return { Source: 'registry', Digest } as const;
+  };
+  const images = imageJobs({
+    resolve: ({ reference }, signal) =>
+      withTimeout(
+        environment.clock,
+        { what: `resolving ${reference}`, timeoutMs: REGISTRY_TIMEOUT_MS, signal },
+        (inner) => simulatedCall(environment, inner, movedTag),
+      ),
+  });
+  return [...certificates, ...images];
 }
 
 /** Simulates a call to an outside server, which takes time, and sometimes fails or hangs until `signal` aborts. */

@@ -25,7 +25,7 @@ export class TestRegistry {
   readonly #manifests = new Map<string, { readonly type: string; readonly bytes: Buffer }>();
 
   private constructor() {
-    this.#server = createServer((request, response) => this.#handleRequest(request, response));
+    this.#server = createServer((request, response) => this.handle(request, response));
   }
 
   static async start(): Promise<TestRegistry> {
@@ -59,12 +59,13 @@ export class TestRegistry {
     tag: string,
     layers: ReadonlyArray<{ readonly blob: Buffer; readonly plain: Buffer }>,
     platform: object = LINUX,
+    runConfig: object = {},
   ) {
     const config = Buffer.from(
       JSON.stringify({
         ...platform,
         created: '2024-05-06T07:08:09Z',
-        config: { Cmd: ['sh'], Env: ['PATH=/bin'] },
+        config: { Cmd: ['sh'], Env: ['PATH=/bin'], ...runConfig },
         rootfs: { type: 'layers', diff_ids: layers.map(({ plain }) => computeDigest(plain)) },
         history: layers.map((_, at) => ({ created: '2024-05-06T07:08:09Z', created_by: `step ${at}` })),
       }),
@@ -93,7 +94,8 @@ export class TestRegistry {
     return digest;
   }
 
-  #handleRequest(request: IncomingMessage, response: ServerResponse): void {
+  /** Responds to a request. An interceptor can call this to continue a request that it has held back. */
+  handle(request: IncomingMessage, response: ServerResponse): void {
     const path = request.url ?? '';
     const { authorization, range } = request.headers;
     this.requests.push({ method: request.method ?? '', path, authorization, range });

@@ -44,6 +44,7 @@ export class TestNodes {
     const node: NodeEngine = {
       engine,
       archives: engine,
+      imageLookup: engine,
       network: noNetwork,
       apiBackend: { handlersFor: () => undefined },
       info: { info: notFound },

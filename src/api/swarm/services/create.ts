@@ -3,6 +3,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commitWrite } from '../commit-write.ts';
+import { findLatestPin } from './images.ts';
 import { networkLookup, readServiceSpec, registryCredentials } from './spec.ts';
 
 /** First API minor version whose create response includes `Warnings` even if there are none. */
@@ -15,6 +16,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
     credentials: registryCredentials(exchange),
     permissions: exchange.identity?.permissions,
     findNetwork: networkLookup(exchange),
+    latestPin: await findLatestPin(ports, spec, exchange),
   };
   const { id, name, warnings } = await commitWrite(ports, exchange, 'the service', (view, context) =>
     serviceCreation(view, request, context),

@@ -8,6 +8,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { commitWrite } from '../commit-write.ts';
 import { findSubject } from '../lookup.ts';
 import { requireManager } from '../manager-access.ts';
+import { findLatestPin } from './images.ts';
 import { networkLookup, readServiceSpec, registryCredentials } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
@@ -23,6 +24,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
   acceptServiceSpec({ ...spec, Name: spec.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
   const permissions = exchange.identity?.permissions;
   const findNetwork = networkLookup(exchange);
+  const latestPin = rollback === 'previous' ? undefined : await findLatestPin(ports, spec, exchange);
   const { warnings } = await commitWrite(ports, exchange, 'the service', (view, context) => {
     const service = findSubject(view, 'service', exchange);
     const credentials = nextCredentials(service, exchange);
@@ -34,7 +36,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
       exchange.subject = { id: service.ID, name: service.Spec.Name, ...(restoredSpec && { restoredSpec }) };
       return write;
     }
-    return serviceUpdate(view, service, { spec, credentials, permissions, findNetwork }, context);
+    return serviceUpdate(view, service, { spec, credentials, permissions, findNetwork, latestPin }, context);
   });
   return json({ Warnings: warnings.length === 0 ? null : warnings });
 }

@@ -158,9 +158,9 @@ export async function createContainer(
   const id = Buffer.from(context.random.bytes(32)).toString('hex') as ContainerId;
   const name = requestedName === '' ? `ruche_${id.slice(0, 12)}` : requestedName;
   validateName(name);
-  const image = await context.images.resolve(create.Image);
+  const image = await context.images.resolve(options.imageId ?? create.Image);
   if (image === undefined || !context.images.retain(image.id, id))
-    throw imageError('image-unknown', { name: create.Image });
+    throw imageError('image-unknown', { name: options.imageId ?? create.Image });
   let container: Container | undefined;
   const mounts: ResolvedMount[] = [];
   try {

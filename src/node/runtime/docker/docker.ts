@@ -82,6 +82,7 @@ export async function openDocker(
   return {
     engine,
     archives: engine,
+    imageLookup: engine,
     storage: {
       directories: typeof initialInfo.DockerRootDir === 'string' ? [initialInfo.DockerRootDir] : [],
       tagsOf: (id, signal) => engine.imageTags(id, signal),

@@ -5,8 +5,16 @@ import type { ApiEvent } from '../../../api/index.ts';
 import { engineVersion } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
-import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
-import { type ImageEvent, type Images, openImages, proxyFromEnvironment } from '../../../images/index.ts';
+import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
+import {
+  familiarName,
+  type ImageEvent,
+  type Images,
+  openImages,
+  parseReference,
+  proxyFromEnvironment,
+  withDefaultTag,
+} from '../../../images/index.ts';
 import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
@@ -72,6 +80,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   return {
     engine,
     archives: imageArchives(images),
+    imageLookup: imageLookup(images),
     storage: {
       directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
       tagsOf: async (id) => images.inspect(id).RepoTags,
@@ -117,6 +126,20 @@ function imageArchives(images: Images): ImageArchives {
     },
     loadImages: async (archive, signal) => {
       await images.load(toBuffers(archive), { signal });
+    },
+  };
+}
+
+function imageLookup(images: Images): ImageLookup {
+  return {
+    describeTag: async (reference) => {
+      // Without a tag, the store would also match the name against image ID prefixes.
+      const image = await images.resolve(familiarName(withDefaultTag(parseReference(reference))));
+      return image && toTaggedImage(images.inspect(image.id));
+    },
+    registryDigest: async (reference, credentials, signal) => {
+      const options = { ...(credentials && { auth: credentials.RegistryAuth }), signal };
+      return (await images.distribution(reference, options)).Descriptor.digest;
     },
   };
 }

@@ -15,6 +15,8 @@ import type {
   EngineVolume,
   PullOptions,
 } from '../../../../src/engine/interface/engine.ts';
+import type { TaggedImage } from '../../../../src/engine/interface/image-lookup.ts';
+import { computeDigest } from '../../../../src/images/digest.ts';
 import type { ContainerId, NodeDescription } from '../../../../src/model/index.ts';
 import { type ContainerBehavior, SimulatedContainer } from './container.ts';
 import { simulatedError } from './errors.ts';
@@ -111,7 +113,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
    * Adds a local image. Only an image with `fromRegistry` has a repo digest, because built and loaded images have none.
    */
   addImage(reference: string, { fromRegistry }: { readonly fromRegistry: boolean } = { fromRegistry: false }): void {
-    const digest = `sha256:${'0'.repeat(56)}${String(this.#images.size).padStart(8, '0')}`;
+    const digest = reference.startsWith('sha256:') ? reference : computeDigest(Buffer.from(reference));
     this.#images.set(reference, { id: digest, repoDigests: fromRegistry ? [`${reference}@${digest}`] : [] });
   }
 
@@ -157,7 +159,20 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
-    return this.#call('find', reference, signal, () => this.#images.get(reference));
+    return this.#call('find', reference, signal, () => this.#findImage(reference));
+  }
+
+  async describeTag(reference: string): Promise<TaggedImage | undefined> {
+    const image = this.#images.get(reference);
+    return image && { ...image, architecture: '', taggedAt: 0 };
+  }
+
+  async registryDigest(reference: string): Promise<string> {
+    throw simulatedError('simulated-error', { text: `the simulated registry has no digest for ${reference}` });
+  }
+
+  #findImage(reference: string): EngineImage | undefined {
+    return this.#images.get(reference) ?? [...this.#images.values()].find(({ id }) => id === reference);
   }
 
   findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
@@ -168,7 +183,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
     if (this.registry === 'hangs') await this.#rejectOnAbort(options.signal);
     return this.#call('pull', reference, options.signal, () => {
       if (this.registry === 'down') throw simulatedError('simulated-outage');
-      if (!this.registryImages.has(reference))
+      if (!this.registryImages.has(reference.replace(/@.*/, '')))
         throw simulatedError('simulated-error', { text: `manifest for ${reference} not found: manifest unknown` });
       options.onProgress?.({ status: `Pulling from ${reference}` });
       this.addImage(reference, { fromRegistry: true });
@@ -189,7 +204,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
   createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     return this.#call('create', name, options.signal, () => {
       if (this.container(name) !== undefined) throw engineError('container-name-taken', { name });
-      this.#requireImage(create.Image);
+      this.#requireImage(options.imageId ?? create.Image);
       const behavior = this.#behaviorFor(create, name);
       if (behavior.createError !== undefined) throw simulatedError('simulated-error', { text: behavior.createError });
       const id = (++this.#count).toString(16).padStart(64, '0') as ContainerId;
@@ -284,7 +299,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   #requireImage(reference: string): EngineImage {
-    const image = this.#images.get(reference);
+    const image = this.#findImage(reference);
     if (image === undefined) throw simulatedError('simulated-error', { text: `No such image: ${reference}` });
     return image;
   }

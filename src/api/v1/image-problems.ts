@@ -1,0 +1,98 @@
+import { formatList, unreachable } from '../../base/index.ts';
+import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
+import {
+  imageReferenceOf,
+  isMutableReference,
+  labelValue,
+  nameOf,
+  pinDigest,
+  type Service,
+  type ServiceImage,
+  type Task,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Problem } from './schemas.ts';
+
+const MAX_LISTED_IMAGES = 5;
+
+/** Describes what the image tag of a service stands for, in one line. */
+export function describeImage({ Spec }: Service, image: ServiceImage): string {
+  const reference = imageReferenceOf(Spec);
+  switch (image.State) {
+    case 'resolving':
+      return `${reference}, which the managers are resolving`;
+    case 'pinned':
+      return `${reference}, pinned to ${pinDigest(image.Pin)} from the ${image.Pin.Source}`;
+    case 'unresolved':
+      return `${reference}, which each node resolves itself, because no manager could: ${image.Reason}`;
+    default:
+      return unreachable(image);
+  }
+}
+
+/**
+ * Returns the reasons why the replicas of a service may not run the image that its tag stands for, most important first.
+ * Reads the service's tasks only if its image is not pinned.
+ */
+export function imageProblems(view: View, service: Service): Problem[] {
+  const { Image, ImageWatchError } = service.Internal;
+  const reference = imageReferenceOf(service.Spec);
+  const force = `"docker service update --force ${service.Spec.Name}"`;
+  const problems: Problem[] = [];
+  const add = (Message: string, Hint: string, Count: number) =>
+    problems.push({ Reason: 'image', Message, Hint, Current: true, Count });
+  if (Image?.State === 'pinned' && Image.Warning !== undefined)
+    add(Image.Warning, `To resolve the tag again, run ${force}.`, 0);
+  if (Image?.State !== 'pinned' && isMutableReference(reference)) {
+    const cause =
+      Image?.State === 'unresolved'
+        ? `No manager could resolve the tag (${Image.Reason}), so each node did. Fix that, and run ${force}.`
+        : `The service was created before Ruche 0.3 pinned images. Once all nodes are upgraded, run ${force}.`;
+    const tasks = [...view.tasksOfService(service.ID)].filter(
+      (task) => isKnownToRun(view, task) && !isDirty(view, service, task),
+    );
+    const differing = findDifferingTasks(view, tasks);
+    if (differing.length > 0)
+      add(
+        `the replicas run different images for ${reference}: ${describeImages(view, differing)}`,
+        cause,
+        differing.length,
+      );
+    const warnings = tasks.flatMap((task) => reportedText(task, 'ImageWarning') ?? []);
+    if (warnings[0] !== undefined) add(warnings[0], cause, warnings.length);
+  }
+  if (ImageWatchError !== undefined && labelValue(service.Spec, 'ruche.image.watch') !== undefined)
+    add(`cannot check ${reference} for updates: ${ImageWatchError}`, 'The leader keeps trying.', 0);
+  return problems;
+}
+
+/** A manager of version 0.2 stores these fields without validating them, so a worker may have sent any type. */
+function reportedText({ Status }: Task, field: 'ImageID' | 'ImageWarning'): string | undefined {
+  const value = Status.ContainerStatus?.[field];
+  return typeof value === 'string' ? value : undefined;
+}
+
+const imageIdOf = (task: Task) => reportedText(task, 'ImageID');
+
+/** Returns the tasks of each architecture that has several images. One tag has another image for each architecture. */
+function findDifferingTasks(view: View, tasks: readonly Task[]): readonly Task[] {
+  const reported = tasks.filter((task) => imageIdOf(task) !== undefined);
+  const architectureOf = ({ NodeID = '' }: { NodeID?: string }) =>
+    view.get('node', NodeID)?.Description?.Platform?.Architecture;
+  return [...Map.groupBy(reported, architectureOf).values()]
+    .filter((group) => new Set(group.map(imageIdOf)).size > 1)
+    .flat();
+}
+
+/** Returns a text such as `0123456789ab on node1 and node2; ba9876543210 on node3`. */
+function describeImages(view: View, tasks: readonly Task[]): string {
+  const hostOf = ({ NodeID = '' }: { NodeID?: string }) => {
+    const node = view.get('node', NodeID);
+    return (node && nameOf('node', node)) || NodeID;
+  };
+  const parts = Array.from(Map.groupBy(tasks, imageIdOf), ([id = '', group]) => {
+    const shortId = id.replace('sha256:', '').slice(0, 12);
+    return `${shortId} on ${formatList([...new Set(group.map(hostOf))].sort())}`;
+  });
+  return parts.sort().slice(0, MAX_LISTED_IMAGES).join('; ');
+}

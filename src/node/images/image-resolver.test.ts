@@ -1,0 +1,118 @@
+import { expect, test } from 'vitest';
+import { silentLog } from '../../../test/support/agent/world.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { World } from '../../../test/support/control/world.ts';
+import type { TaggedImage } from '../../engine/index.ts';
+import { imageError } from '../../images/index.ts';
+import { type ImagePin, type NodeId, pinDigest } from '../../model/index.ts';
+import type { Peers } from '../../rpc/index.ts';
+import { ManagerImageResolver } from './image-resolver.ts';
+
+const { signal } = new AbortController();
+const digest = (digit: string) => `sha256:${digit.repeat(64)}`;
+const built = (digit: string, taggedAt: number, ...repoDigests: string[]): TaggedImage => ({
+  id: digest(digit),
+  architecture: 'amd64',
+  taggedAt,
+  repoDigests,
+});
+const PUSHED = `app@${digest('f')}`;
+
+interface Host {
+  image?: TaggedImage;
+  /** The registry's response to this host. */
+  registry?: string | Error;
+  isUnreachable?: boolean;
+  role?: 'worker';
+}
+
+type Handler = (request: unknown, context: { signal: AbortSignal }) => unknown;
+
+/** Creates a node for each host, with a resolver. Tags are resolved on the first one. */
+function setUp(...hosts: Host[]) {
+  const world = new World();
+  const handlers = new Map<string, Handler>();
+  const registryRequests: unknown[] = [];
+  const resolvers = hosts.map((host) => {
+    const nodeId = world.addNode({ role: host.role ?? 'manager' }).ID;
+    const peers = {
+      handleCall: ({ name }: { name: string }, handle: Handler) =>
+        handlers.set(`${nodeId} ${name}`, host.isUnreachable ? () => Promise.reject(new Error('unreachable')) : handle),
+      call: async (target: NodeId, { name }: { name: string }, request: unknown) =>
+        handlers.get(`${target} ${name}`)?.(request, { signal }),
+    } as unknown as Peers;
+    const lookup = {
+      describeTag: async () => host.image,
+      registryDigest: async (_reference: string, credentials: unknown) => {
+        registryRequests.push(credentials);
+        const { registry = digest('e') } = host;
+        if (registry instanceof Error) throw registry;
+        return registry;
+      },
+    };
+    const options = { nodeId, peers, lookup, clock: new ManualClock(), log: silentLog, prefersLocalImages: false };
+    return new ManagerImageResolver({ ...options, view: () => world.view });
+  });
+  const query = { reference: 'app:1', stack: undefined, credentials: { RegistryAuth: 'auth' } };
+  const resolve = (lastPin?: ImagePin) => resolvers[0]?.resolve({ ...query, lastPin }, signal) ?? expect.unreachable();
+  return { resolve, registryRequests, world };
+}
+
+test.each<[string, Host[], string]>([
+  ['another manager', [{}, { image: built('1', 5) }], '1'],
+  ['the manager that tagged it last', [{ image: built('1', 5) }, { image: built('2', 6) }], '2'],
+  ['this manager, in a tie', [{ image: built('1', 0) }, { image: built('2', 0) }], '1'],
+  ['a manager that renamed a pulled image', [{ image: built('1', 5, `other@${digest('f')}`) }], '1'],
+  [
+    'a manager that built it after another pulled it',
+    [{ image: built('1', 5, PUSHED) }, { image: built('2', 6) }],
+    '2',
+  ],
+])('takes a local image from %s, and contacts no registry', async (_title, hosts, digit) => {
+  const { resolve, registryRequests } = setUp(...hosts);
+  expect([pinDigest(await resolve()), registryRequests]).toEqual([digest(digit), []]);
+});
+
+test.each<[string, Host[]]>([
+  ['only a worker has the name', [{}, { role: 'worker', image: built('1', 5) }]],
+  ['the newest image was pushed', [{ image: built('1', 5) }, { image: built('2', 6, PUSHED) }]],
+  ['another copy of the newest image was pushed', [{ image: built('1', 6) }, { image: built('1', 5, PUSHED) }]],
+])('follows the registry if %s', async (_title, hosts) => {
+  expect(await setUp(...hosts).resolve()).toEqual({ Source: 'registry', Digest: digest('e') });
+});
+
+test('lets another manager query the registry with the same credentials, but never a worker', async () => {
+  const registry = new Error('no route to host');
+  const { resolve, registryRequests } = setUp({ registry }, { registry: digest('2') });
+  expect([pinDigest(await resolve()), registryRequests]).toEqual([
+    digest('2'),
+    Array(2).fill({ RegistryAuth: 'auth' }),
+  ]);
+  await expect(setUp({ registry }, { role: 'worker' }).resolve()).rejects.toThrow('no route to host');
+});
+
+test('rejects a digest that is not a SHA-256 value', async () => {
+  await expect(setUp({ registry: 'sha256:../x' }).resolve()).rejects.toThrow('did not return a SHA-256 digest');
+});
+
+test('takes a tag that was added to a pulled image, unless the registry used to have the tag', async () => {
+  const { resolve } = setUp({ image: built('1', 5, PUSHED), registry: imageError('image-unknown', { name: 'app:1' }) });
+  expect(await resolve()).toMatchObject({ Source: 'cluster', Images: [{ ID: digest('1') }] });
+  await expect(resolve({ Source: 'registry', Digest: digest('e') })).rejects.toThrow('app:1');
+});
+
+test('replaces the build of a lost manager only with a newer image', async () => {
+  const self: Host = { image: built('1', 5) };
+  const { resolve, world, registryRequests } = setUp(self, { image: built('2', 6) });
+  const pin = await resolve();
+  world.setState([...world.view.list('node')][1]?.ID ?? expect.unreachable(), 'down');
+  await expect(resolve(pin)).rejects.toThrow('is not an available manager');
+  delete self.image;
+  await expect(resolve(pin)).rejects.toThrow('is not an available manager');
+  self.image = built('3', 7);
+  expect([pinDigest(await resolve(pin)), registryRequests]).toEqual([digest('3'), []]);
+});
+
+test('resolves a new tag although another manager does not respond', async () => {
+  expect(pinDigest(await setUp({}, { isUnreachable: true }).resolve())).toBe(digest('e'));
+});

@@ -1,0 +1,160 @@
+import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index.ts';
+import type { ImageLookup } from '../../engine/index.ts';
+import type { ImageQuery, ImageResolver } from '../../manager/index.ts';
+import { type ImagePin, isFromRegistry, type Node, type NodeId, type PullCredentials } from '../../model/index.ts';
+import { imageDescribe, imageResolve, type Peers } from '../../rpc/index.ts';
+import type { View } from '../../store/index.ts';
+import type { Log } from '../context.ts';
+import { nodeError } from '../errors.ts';
+
+export interface ManagerImageResolverOptions {
+  /** The local node's ID. */
+  readonly nodeId: NodeId;
+  readonly peers: Pick<Peers, 'call' | 'handleCall'>;
+  readonly lookup: ImageLookup;
+  readonly clock: Clock;
+  readonly log: Pick<Log, 'warn'>;
+  /** Whether this node treats the images that it has pulled like those that were built on it. */
+  readonly prefersLocalImages: boolean;
+  /** Returns the local manager's store. It throws if this node is not a running manager. */
+  readonly view: () => Pick<View, 'list'>;
+}
+
+/** The image that has a tag on one manager. */
+interface Copy {
+  readonly nodeId: NodeId;
+  readonly id: string;
+  readonly architecture: string;
+  readonly taggedAt: number;
+  /** Whether the image was pulled from the tag's repository or pushed to it. */
+  readonly followsRegistry: boolean;
+}
+
+const DIGEST = /^sha256:[0-9a-f]{64}$/;
+
+/**
+ * Resolves image tags on a manager: first among the images of the managers, and then in the registry.
+ *
+ * Workers are never queried, because a compromised worker could then choose what the other nodes run.
+ */
+export class ManagerImageResolver implements ImageResolver {
+  readonly #options: ManagerImageResolverOptions;
+
+  /** Also starts to serve the requests of the other managers. */
+  constructor(options: ManagerImageResolverOptions) {
+    this.#options = options;
+    options.peers.handleCall(imageDescribe, ({ image }, { signal }) => this.#describeLocally(image, signal));
+    options.peers.handleCall(imageResolve, async ({ image, credentials }, { signal }) => ({
+      digest: await this.#queryRegistry(image, credentials, signal),
+    }));
+  }
+
+  async findInCluster(query: ImageQuery, signal: AbortSignal): Promise<ImagePin | undefined> {
+    return (await this.#searchCluster(query, signal)).pin;
+  }
+
+  async resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
+    const { pin, registryCopy } = await this.#searchCluster(query, signal);
+    if (pin !== undefined) return pin;
+    try {
+      return { Source: 'registry', Digest: await this.#resolveInRegistry(query, signal) };
+    } catch (error) {
+      // Engines record pulls and pushes for a repository, not for a tag. A tag that the registry has never had was
+      // therefore added with `docker tag`.
+      const isLocalTag = isNotFound(error) && query.lastPin?.Source !== 'registry';
+      if (registryCopy !== undefined && isLocalTag) return clusterPin(registryCopy);
+      throw error;
+    }
+  }
+
+  /**
+   * Determines whether the cluster has an image of this name for the query's stack. If the managers have different images
+   * under the name, the one that was tagged last counts.
+   *
+   * @returns `pin` if that image was built or loaded, and `registryCopy` if it was pulled or pushed.
+   */
+  async #searchCluster(query: ImageQuery, signal: AbortSignal): Promise<{ pin?: ImagePin; registryCopy?: Copy }> {
+    const { copies, responded } = await this.#collectCopies(query.reference, signal);
+    // The sort is stable, so this manager wins a tie.
+    const [newest] = copies.toSorted((a, b) => b.taggedAt - a.taggedAt);
+    const origin = query.lastPin?.Source === 'cluster' ? query.lastPin.Origin : undefined;
+    // Without this check, the loss of a manager would replace its build with an older one, or with a registry's image.
+    if (origin !== undefined && !responded.has(origin.NodeID) && (newest?.taggedAt ?? -1) < origin.TaggedAt)
+      throw nodeError('image-origin-unavailable', { nodeId: origin.NodeID });
+    if (newest === undefined) return {};
+    const isPublished = copies.some(({ id, followsRegistry }) => id === newest.id && followsRegistry);
+    return isPublished ? { registryCopy: newest } : { pin: clusterPin(newest) };
+  }
+
+  async #collectCopies(image: string, signal: AbortSignal): Promise<{ copies: Copy[]; responded: Set<NodeId> }> {
+    const { nodeId: self, peers, log } = this.#options;
+    const responded = new Set<NodeId>();
+    const query = async (nodeId: NodeId): Promise<Copy[]> => {
+      try {
+        const { found } = await (nodeId === self
+          ? this.#describeLocally(image, signal)
+          : peers.call(nodeId, imageDescribe, { image }, { signal }));
+        responded.add(nodeId);
+        return found === undefined ? [] : [{ ...found, nodeId }];
+      } catch (error) {
+        signal.throwIfAborted();
+        log.warn({ image, manager: nodeId, reason: messageOf(error) }, "resolving a tag without a manager's images");
+        return [];
+      }
+    };
+    const copies = await Promise.all([self, ...this.#otherManagers()].map(query));
+    return { copies: copies.flat(), responded };
+  }
+
+  async #describeLocally(image: string, signal: AbortSignal): Promise<{ found?: Omit<Copy, 'nodeId'> }> {
+    const { clock, lookup, prefersLocalImages } = this.#options;
+    const deadline = { what: `looking up image ${image}`, timeoutMs: imageDescribe.timeoutMs, signal };
+    const tagged = await withTimeout(clock, deadline, (inner) => lookup.describeTag(image, inner));
+    if (tagged === undefined) return {};
+    const { id, architecture, taggedAt, repoDigests } = tagged;
+    const followsRegistry = !prefersLocalImages && isFromRegistry(image, repoDigests);
+    return { found: { id, architecture, taggedAt, followsRegistry } };
+  }
+
+  /** Queries the registry from this manager. If that fails, the others try, because they may have another route to it. */
+  async #resolveInRegistry(query: ImageQuery, signal: AbortSignal): Promise<string> {
+    const credentials = this.#credentialsFor(query);
+    try {
+      return await this.#queryRegistry(query.reference, credentials, signal);
+    } catch (error) {
+      if (signal.aborted || isNotFound(error)) throw error;
+      const request = { image: query.reference, ...(credentials && { credentials }) };
+      const calls = this.#otherManagers().map((id) => this.#options.peers.call(id, imageResolve, request, { signal }));
+      // If all fail, this manager's reason stands for theirs.
+      return (await Promise.any(calls).catch(() => Promise.reject(error))).digest;
+    }
+  }
+
+  /** Returns the credentials with which the managers look up the tag in its registry. */
+  #credentialsFor(query: ImageQuery): PullCredentials | undefined {
+    return query.credentials;
+  }
+
+  async #queryRegistry(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<string> {
+    const { clock, lookup } = this.#options;
+    const deadline = { what: `querying the registry for ${image}`, timeoutMs: imageResolve.timeoutMs, signal };
+    const digest = await withTimeout(clock, deadline, (inner) => lookup.registryDigest(image, credentials, inner));
+    if (!DIGEST.test(digest)) throw nodeError('image-digest-unsupported', { image });
+    return digest;
+  }
+
+  #otherManagers(): readonly NodeId[] {
+    const isOtherManager = ({ ID, Internal, Status }: Node) =>
+      Internal.Role === 'manager' && Status.State !== 'down' && ID !== this.#options.nodeId;
+    return [...this.#options.view().list('node')].filter(isOtherManager).map(({ ID }) => ID);
+  }
+}
+
+function clusterPin({ id, architecture, nodeId, taggedAt }: Copy): ImagePin {
+  const image = { ID: id, ...(architecture !== '' && { Architecture: architecture }) };
+  return { Source: 'cluster', Images: [image], Origin: { NodeID: nodeId, TaggedAt: taggedAt } };
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof RucheError && error.kind === 'notFound';
+}
