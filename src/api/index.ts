@@ -4,7 +4,7 @@
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
- * - `v1/` is Ruche's own API, under `/ruche/v1`.
+ * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks.
  * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
@@ -47,6 +47,7 @@ export type {
   TunnelCaller,
   TunnelsPort,
 } from './ports.ts';
+export type { DeploymentStatus, RevisionInfo, StackInfo, StackSummary, SubmissionResult } from './stacks/schemas.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
 export type {
   CertificateStatus,

@@ -29,7 +29,8 @@ export async function printDryRun(flags: ProjectFlags): Promise<void> {
   process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
 }
 
-async function readStack(flags: ProjectFlags): Promise<Stack> {
+/** Loads and translates the project in the working directory. */
+export async function readStack(flags: ProjectFlags): Promise<Stack> {
   const files = flags.file?.includes('-')
     ? withFile(localFiles, resolve('-'), await buffer(process.stdin))
     : localFiles;

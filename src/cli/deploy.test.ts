@@ -38,6 +38,6 @@ test('the JSON has the specs, but not the content of a secret', async () => {
   expect(Object.keys(secrets[0]).sort()).toEqual(['kind', 'name', 'origin', 'spec']);
 });
 
-test('the command fails without --dry-run', async () => {
-  await expect(deploy()).rejects.toThrow('not available yet');
+test('rejects a timeout that is not a duration', async () => {
+  await expect(deploy('--timeout', 'soon')).rejects.toThrow('invalid --timeout');
 });

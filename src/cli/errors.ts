@@ -145,10 +145,25 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',
   },
-  'deploy-needs-dry-run': {
+  'deploy-needs-build': {
     kind: 'invalid',
-    message: () =>
-      'deploying with this command is not available yet, and nothing was changed; check the project with --dry-run, and deploy it with: docker stack deploy',
+    message: ({ services }: { services: string }) =>
+      `this command cannot build images yet, and nothing was changed; build the images of ${services} with "docker build", and replace "build" with "image"`,
+  },
+  'stack-change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
+  'stack-revision-invalid': {
+    kind: 'invalid',
+    message: ({ text }: { text: string }) => `"${text}" is not a revision; "ruche stack history" lists their numbers`,
+  },
+  'stack-watch-failed': {
+    kind: 'unavailable',
+    message: ({ name, cause }: { name: string; cause: unknown }) =>
+      `the result of the deployment is unknown (${messageOf(cause)}); the cluster continues it, and you can follow it with: ruche stack wait ${name}`,
+  },
+  'stack-volumes-remain': {
+    kind: 'unavailable',
+    message: ({ problems }: { problems: readonly string[] }) =>
+      `the stack is removed, but some of its volumes may remain:\n  ${problems.join('\n  ')}\nYou can run the command again.`,
   },
   'export-directory-missing': {
     kind: 'notFound',

@@ -21,6 +21,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
+  'ruche stack rollback': ['ruche stack rollback shop', 'ruche stack rollback shop 4'],
+  'ruche stack rm': ['ruche stack rm shop', 'ruche stack rm --volumes shop'],
   'ruche ingress enable': [
     'ruche ingress enable',
     'ruche ingress enable --node-label ingress=true',
@@ -46,7 +48,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche token create': ['ruche token create deploy --user ci --ttl 90d'],
   'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
   'ruche deploy': [
-    'ruche deploy --dry-run',
+    'ruche deploy',
+    'ruche deploy --yes --timeout 30m',
     'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop --json',
   ],
   'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],

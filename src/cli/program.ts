@@ -21,6 +21,7 @@ import { registerMigrate } from './migrate.ts';
 import { registerPortForward } from './port-forward.ts';
 import { registerRebalance } from './rebalance.ts';
 import { createRoot } from './root.ts';
+import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
 import { version } from './version.ts';
@@ -37,6 +38,7 @@ export function createProgram(): Command {
 
   program.commandsGroup('Work with services:');
   registerDeploy(program);
+  registerStack(program);
   registerExec(program);
   registerPortForward(program);
   registerImage(program);

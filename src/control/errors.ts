@@ -185,6 +185,18 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: ({ service }: { service: string }) => `service ${service} is not being rebalanced`,
   },
+  'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'stack-busy': {
+    kind: 'conflict',
+    message: ({ name, revision }: { name: string; revision: number }) =>
+      `revision ${revision} of stack ${name} is still in progress: wait for it with "ruche stack wait ${name}", or end it with "ruche stack cancel ${name}"`,
+  },
+  'stack-revision-unknown': {
+    kind: 'notFound',
+    message: ({ name, number, kept }: { name: string; number: string; kept: string }) =>
+      `stack ${name} has no revision ${number}: the kept revisions are ${kept}`,
+  },
+  'stack-conflict': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'service-no-previous-spec': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

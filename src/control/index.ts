@@ -7,6 +7,7 @@
  * - `enforcer` evicts tasks that no longer fit their node, and `rebalance` moves tasks to restore their spread.
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
  * - `volumes` records which node has the local volumes of each slot.
+ * - `stack` deploys the revisions of stacks, and rolls them back.
  * - `reaper` prunes task history, and `members` plans Raft membership.
  *
  * `writes` is not a loop. It decides the writes that API handlers and loops have in common.
@@ -78,6 +79,24 @@ export {
   planMoves,
   type VolumeExplanation,
 } from './scheduler/index.ts';
+export {
+  acceptStackRequest,
+  type Candidate,
+  type CandidateContext,
+  cancelDeployment,
+  candidateOfRequest,
+  candidateOfRevision,
+  compareStack,
+  contentOf,
+  decideSubmission,
+  latestRecord,
+  matchesRevision,
+  removalCandidate,
+  rollbackTarget,
+  type ServiceChange,
+  type Submission,
+  servicesOfStack,
+} from './stack/index.ts';
 export {
   type AttachmentRequest,
   attach,

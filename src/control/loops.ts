@@ -15,6 +15,7 @@ import { rootRotationLoop } from './root-rotation/index.ts';
 import type { Loop } from './runtime/loop.ts';
 import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
+import { stackLoop } from './stack/index.ts';
 import { updateLoop } from './update/index.ts';
 import { volumeLocationLoop } from './volumes/index.ts';
 
@@ -22,11 +23,11 @@ import { volumeLocationLoop } from './volumes/index.ts';
  * Creates the leader's control loops in execution order.
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
- * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation and the feature level have
- * separate loops.
+ * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level and the
+ * deployments of stacks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
-  return [pipeline('services', pipelineLoops), rootRotationLoop(), featureLevelLoop()];
+  return [pipeline('services', pipelineLoops), rootRotationLoop(), featureLevelLoop(), stackLoop()];
 }
 
 /** Creates the individual loops of the service pipeline, in order. */

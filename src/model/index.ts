@@ -339,9 +339,11 @@ export {
   pinDigest,
   pinnedReference,
   pinOf,
+  registryOf,
   type ServiceImage,
   tagOfReference,
 } from './service/image.ts';
+export { presentServiceSpec } from './service/kind.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
 export {
   isShippingLogDriver,
@@ -413,6 +415,35 @@ export {
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export { acceptServiceSpec, isImageName } from './service/validate.ts';
+export { type StackRequest, stackRequestSchema } from './stack/request.ts';
+export {
+  dependencyConditions,
+  type RevisionContent,
+  type RevisionNetwork,
+  type RevisionPayload,
+  type RevisionService,
+  type ServiceDependency,
+  type StackRevision,
+  stackRevisionId,
+} from './stack/revision.ts';
+export {
+  type Deployment,
+  type DeploymentFailure,
+  type DeploymentState,
+  deploymentStates,
+  isInProgress,
+  KEPT_REVISIONS,
+  progressStates,
+  type RevisionOrigin,
+  type RevisionRecord,
+  revisionOrigins,
+  type ServiceAction,
+  type ServiceProgress,
+  type StackVolumeSite,
+  type StoredStack,
+  serviceActions,
+  stackId,
+} from './stack/stack.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
   type ContainerStatus,

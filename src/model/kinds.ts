@@ -9,6 +9,8 @@ import { networkKind } from './network/kind.ts';
 import { nodeKind } from './node/kind.ts';
 import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
+import { stackRevisionKind } from './stack/revision.ts';
+import { stackKind } from './stack/stack.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/task-template.ts';
 import { volumeKind } from './volume/volume.ts';
@@ -38,6 +40,8 @@ const registry = {
   ingressCa: ingressCaKind,
   acmeAccount: acmeAccountKind,
   certificateFailure: certificateFailureKind,
+  stack: stackKind,
+  stackRevision: stackRevisionKind,
 };
 
 type Registry = typeof registry;

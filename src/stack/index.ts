@@ -16,6 +16,7 @@ export {
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
 export { loadProject, type Project, type ProjectRequest } from './load/project.ts';
 export type { ComposeModel } from './load/schema.ts';
+export { stackRequestOf } from './translate/request.ts';
 export type {
   Stack,
   StackBuild,

@@ -189,9 +189,14 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     ID: 'secret1' as SecretId,
     ...meta,
     Spec: { Name: 'password' },
-    Internal: { Revision: 1, Data: 'c2VjcmV0' },
+    Internal: { Revision: 1, Data: 'c2VjcmV0', VersionOf: 'password' },
   },
-  config: { ID: 'config1' as ConfigId, ...meta, Spec: { Name: 'site', Data: 'Y29uZmln' }, Internal: { Revision: 1 } },
+  config: {
+    ID: 'config1' as ConfigId,
+    ...meta,
+    Spec: { Name: 'site', Data: 'Y29uZmln' },
+    Internal: { Revision: 1, VersionOf: 'site' },
+  },
   volume: {
     ID: 'volume1' as VolumeId,
     ...meta,
@@ -253,6 +258,51 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     ...meta,
     Spec: { Host: 'example.com', Origin: 'https://ca.example', Reason: 'reason', Failures: 1, RetryAt: 1_000 },
     Internal: { Revision: 1 },
+  },
+  stack: {
+    ID: 'stack:shop',
+    ...meta,
+    Spec: { Name: 'shop' },
+    Current: 1,
+    History: [
+      {
+        Number: 2,
+        Origin: 'deploy',
+        User: 'alice',
+        CreatedAt: meta.CreatedAt,
+        State: 'rolling-back',
+        RollbackTo: 1,
+        Failure: { Service: 'shop_web', Message: 'reason' },
+      },
+    ],
+    Deployment: {
+      Phase: 'rollout',
+      Services: [{ Name: 'shop_web', Action: 'update', State: 'failed', Ready: 0, Desired: 1, StartedAt: 1_000 }],
+      Rollback: [{ Name: 'shop_web', Action: 'update', State: 'waiting', Ready: 0, Desired: 1, Version: 1 }],
+      TimeoutMs: 600_000,
+      ProgressAt: 1_000,
+    },
+    Volumes: [{ Name: 'data', Service: 'shop_db', Slot: 1, NodeID: 'node1' as NodeId, Hostname: 'host1' }],
+    Internal: { Revision: 1 },
+  },
+  stackRevision: {
+    ID: 'stack:shop:1',
+    ...meta,
+    Spec: { Stack: 'shop', Number: 1 },
+    Internal: {
+      Revision: 1,
+      Content: {
+        Services: [
+          {
+            Spec: { Name: 'shop_web' },
+            DependsOn: [{ Service: 'shop_db', Condition: 'healthy' }],
+            Pin: { Source: 'registry', Digest: 'sha256:1' },
+          },
+        ],
+        Networks: [{ ID: 'network1', Name: 'shop_default', Spec: { Name: 'shop_default' } }],
+        Payloads: [{ Kind: 'secret', ID: 'secret1', Name: 'shop_key' }],
+      },
+    },
   },
   volumeLocation: {
     ID: 'service1:1',

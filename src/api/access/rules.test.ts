@@ -26,7 +26,7 @@ test('every route has a rule in rules.ts, and every rule for one endpoint has a 
 });
 
 const levels = ['anonymous', 'viewer', 'operator', 'admin'] as const;
-const stackKinds = ['service', 'secret', 'config', 'network'];
+const stackKinds = ['stack', 'service', 'secret', 'config', 'network'];
 
 /** States the documented policy independently of the rules. Whatever it does not name is for administrators. */
 function lowestLevel(route: Route): (typeof levels)[number] {
@@ -54,6 +54,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
 /** Sends a valid request for an object of the stack `shop`, and reports whether it reaches its handler. */
 async function reaches(client: RequestOptions, { method, path, resource }: Route): Promise<boolean> {
   const ids: Record<string, string> = {
+    stack: 'shop',
     service: 'shop_web',
     task: 'shop_web.1',
     container: 'shop_web.1',

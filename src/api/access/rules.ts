@@ -7,6 +7,7 @@ import type { ContainerLocator } from '../remote/locator.ts';
 import { denied } from './errors.ts';
 import type { Filter } from './filters.ts';
 import * as read from './read-rules.ts';
+import * as stack from './stack-rules.ts';
 import * as write from './write-rules.ts';
 
 export interface RuleContext {
@@ -62,6 +63,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   node: { list: anyUser, read: anyUser, update: nodes, delete: nodes },
   service: { list: read.services, read: read.service, logs: read.service, delete: write.operateService },
   task: { list: read.tasks, read: read.task, logs: read.task },
+  stack: { list: stack.list, read: stack.read, update: stack.change, delete: stack.change },
   secret: payloadRules('secret'),
   config: payloadRules('config'),
   network: {

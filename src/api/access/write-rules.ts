@@ -6,6 +6,7 @@ import {
   execCreateSchema,
   type Meta,
   networkCreateSchema,
+  registryOf,
   type Service,
   type ServiceSpec,
   secretSpecSchema,
@@ -27,13 +28,21 @@ import type { Rule, RuleContext } from './rules.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 
+/** What the checks of a spec need to know. */
+export type Authority = Pick<RuleContext, 'permissions' | 'view' | 'visible'>;
+
 /** Rules call this before they read a body, so that a viewer cannot make a manager buffer and decode one. */
-function requireOperator({ permissions }: RuleContext): void {
+function requireOperator({ permissions }: Authority): void {
   if (!permissions.operatesAnyStack) throw denied('this request requires the operator role');
 }
 
 /** Requires the operator role for the stack of a spec, and everything that the spec needs beyond that role. */
-function check(context: RuleContext, what: string, Spec: Named, requirements: Iterable<Requirement> = []): undefined {
+export function check(
+  context: Authority,
+  what: string,
+  Spec: Named,
+  requirements: Iterable<Requirement> = [],
+): undefined {
   const { permissions } = context;
   const stack = stackOf({ Spec });
   requireOperator(context);
@@ -56,8 +65,12 @@ function check(context: RuleContext, what: string, Spec: Named, requirements: It
 }
 
 /** Like `check`. It also keeps operators from taking the names that other stacks refer to. */
-function checkNew(context: RuleContext, Spec: Named, requirements: Iterable<Requirement>): undefined {
-  const what = `the ${context.exchange.route.resource}`;
+export function checkNew(
+  context: Authority,
+  what: string,
+  Spec: Named,
+  requirements: Iterable<Requirement>,
+): undefined {
   check(context, what, Spec, requirements);
   const prefix = `${stackOf({ Spec })}_`;
   if (!context.permissions.operates(undefined) && !Spec.Name?.startsWith(prefix))
@@ -65,7 +78,7 @@ function checkNew(context: RuleContext, Spec: Named, requirements: Iterable<Requ
 }
 
 /** Checks a spec that is already stored. */
-function checkService(context: RuleContext, what: string, spec: ServiceSpec): undefined {
+export function checkService(context: Authority, what: string, spec: ServiceSpec): undefined {
   check(context, what, spec, serviceRequirements(context, spec, false, spec));
 }
 
@@ -85,7 +98,7 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
 export const createService: Rule = async (context) => {
   requireOperator(context);
   const spec = await submittedService(context);
-  return checkNew(context, spec, serviceRequirements(context, spec));
+  return checkNew(context, 'the service', spec, serviceRequirements(context, spec));
 };
 
 export const updateService: Rule = async (context) => {
@@ -125,12 +138,6 @@ function checkRegistry(
     throw denied('the service has credentials for another registry; replace them with --with-registry-auth');
 }
 
-/** Returns the registry host of a service's image, or an empty string if the image names none. */
-function registryOf(spec: ServiceSpec | undefined): string {
-  const [first = '', ...path] = (spec?.TaskTemplate?.ContainerSpec?.Image ?? '').split('/');
-  return path.length > 0 && /[.:A-Z]|^localhost$/.test(first) ? first : '';
-}
-
 /** Requires everything that creating the stored service would. */
 export const operateService: Rule = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
@@ -138,7 +145,7 @@ export const operateService: Rule = (context) =>
 export const createPayload: Rule = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
-  return checkNew(context, spec, payloadRequirements(spec));
+  return checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
 };
 
 export function updatePayload(table: 'secret' | 'config'): Rule {
@@ -159,7 +166,7 @@ export const createNetwork: Rule = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
-    return checkNew(context, spec, networkRequirements(spec));
+    return checkNew(context, 'the network', spec, networkRequirements(spec));
   if (context.permissions.allows('containers')) return undefined;
   throw denied('a local network requires the admin role or the privilege containers; use --driver overlay');
 };

@@ -47,6 +47,21 @@ const service = ({ TaskTemplate, Mode, Labels = {} }: ServiceSpec): Details => (
   hosts: [...new Set(hostClaims({ Labels }).map(({ host }) => host))].join(','),
 });
 
+/** The handler reports the revision, because the body of a rollback does not say what it restores. */
+const stack: Describe = (_body, { subject, query }) => {
+  const { number, copyOf, specs = [] } = subject?.revision ?? {};
+  const services = specs.map(service);
+  const distinct = (key: string) => [...new Set(services.flatMap((details) => details[key] || []))].join(',');
+  return {
+    dryRun: query.get('dry-run') === 'true' || undefined,
+    revision: number,
+    copyOf,
+    images: distinct('image'),
+    mounts: distinct('mounts'),
+    hosts: distinct('hosts'),
+  };
+};
+
 /** An update replaces all labels, so a record without `ingress` means that the ingress has its default settings. */
 const swarm: Describe = (spec: SwarmSpec, exchange) => ({
   ...parameters('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(spec, exchange),
@@ -74,6 +89,9 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     if (query.get('rollback') !== 'previous') return service(spec);
     return { rollback: 'previous', ...service(subject?.restoredSpec ?? {}) };
   },
+  'POST /ruche/v1/stacks/{name}/deploy': stack,
+  'POST /ruche/v1/stacks/{name}/rollback': stack,
+  'DELETE /ruche/v1/stacks/{name}': stack,
   'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
   'POST /swarm/update': swarm,
   'POST /networks/{id}/connect': connection,

@@ -14,6 +14,9 @@ export const MAX_SPEC_BYTES = 2 * 1024 * 1024;
 /** The size limit for a secret (500 KiB) or a config (1000 KiB) in base64, including its spec. */
 export const MAX_DATA_BODY_BYTES = 2 * 1024 * 1024;
 
+/** The size limit for the deployment of a stack, with its secrets and configs in base64. */
+export const MAX_STACK_BYTES = 8 * 1024 * 1024;
+
 // As in Go, invalid UTF-8 becomes U+FFFD. A byte order mark is preserved so that the JSON parser rejects it, as Go's
 // does.
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });

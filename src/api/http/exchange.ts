@@ -45,6 +45,12 @@ export interface Subject {
   readonly name: string | undefined;
   /** The spec that the rollback of a service restores. */
   readonly restoredSpec?: ServiceSpec;
+  /** The revision that a request for a stack submits. */
+  readonly revision?: {
+    readonly number: number;
+    readonly copyOf: number | undefined;
+    readonly specs: readonly ServiceSpec[];
+  };
 }
 
 /** The result of routing a request. */

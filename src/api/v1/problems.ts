@@ -46,6 +46,7 @@ export function taskProblems(view: View, task: Task, now: Instant): Problem[] {
  * cause are reported together. Reads all tasks of the service.
  */
 export function serviceProblems(view: View, service: Service, now: Instant): Problem[] {
+  if (service.JobStatus?.IsSkipped) return [];
   const isPerNode = serviceModeKind(service.Spec).startsWith('global');
   const iteration = service.JobStatus?.JobIteration.Index;
   const tasks = [...view.tasksOfService(service.ID)].filter(

@@ -7,6 +7,7 @@ import { auditOperation } from '../audit/route.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
+import { stackOperations } from '../stacks/routes.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
 import { explainOperations } from './explain.ts';
 import { feedOperation } from './feed.ts';
@@ -32,6 +33,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ingressOperation(ports),
     certificateRenewalOperation(ports),
     auditOperation(ports),
+    ...stackOperations(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...whatIfOperations(ports),

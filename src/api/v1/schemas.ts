@@ -13,15 +13,16 @@ import {
 } from '../../model/index.ts';
 
 const described = (description?: string) => (description === undefined ? {} : { description });
-const text = (description?: string) => Type.String(described(description));
-const integer = (description?: string) => Type.Integer(described(description));
-const flag = (description?: string) => Type.Boolean(described(description));
-const time = (description?: string) => Type.String({ format: 'date-time', ...described(description) });
-const list = <T extends Type.TSchema>(items: T, description?: string) => Type.Array(items, described(description));
-const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>({ type: 'string', enum: values });
+export const text = (description?: string) => Type.String(described(description));
+export const integer = (description?: string) => Type.Integer(described(description));
+export const flag = (description?: string) => Type.Boolean(described(description));
+export const time = (description?: string) => Type.String({ format: 'date-time', ...described(description) });
+export const list = <T extends Type.TSchema>(items: T, description?: string) =>
+  Type.Array(items, described(description));
+export const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>({ type: 'string', enum: values });
 const optional = Type.Optional;
 /** The title becomes the name of the schema in the OpenAPI description. */
-const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
+export const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
   Type.Object(properties, { title, ...described(description) });
 
 const labels = Type.Unsafe<Readonly<Record<string, string>>>({ type: 'object', additionalProperties: text() });

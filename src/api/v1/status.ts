@@ -20,6 +20,7 @@ import { visibleView } from '../access/visibility.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts, ManagerPort } from '../ports.ts';
+import { stackProblems } from '../stacks/describe.ts';
 import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
@@ -71,7 +72,9 @@ export async function clusterStatus(
   );
   const brokenPaths = describeBrokenPaths(view);
   const ingress = ingressProblems(view, visibleView(view, permissions));
+  const stacks = stackProblems(view, permissions);
   const isDegraded =
+    stacks.length > 0 ||
     brokenPaths.length > 0 ||
     ingress.length > 0 ||
     Quorum.Managers.some(({ Reachable }) => !Reachable) ||
@@ -95,6 +98,7 @@ export async function clusterStatus(
       ...brokenPaths.map((Message) => ({ Message })),
       ...ingress,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
+      ...stacks,
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };

@@ -9,6 +9,7 @@ import {
   type Service,
   type ServiceSpec,
   STACK_LABEL,
+  stackId,
   tagOfReference,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
@@ -67,6 +68,9 @@ export function imageWatchJob(resolver: Pick<ImageResolver, 'resolve'>): LeaderJ
     record: (view, id, outcome, { now }) => {
       const service = view.get('service', id);
       if (service === undefined || isRolling(service)) return undefined;
+      // A deployment of the stack would take the update for a change by someone else, and stop. The next check repeats it.
+      const stack = view.get('stack', stackId(service.Spec.Labels?.[STACK_LABEL] ?? ''));
+      if (stack !== undefined && stack.Deployment.Phase !== 'ended') return undefined;
       if (outcome.kind === 'failed') return storeFailure(service, outcome.error);
       const checked = withoutFailures(service, outcome.result);
       if (isNewImage(service, outcome.result)) return startUpdate(view, checked, outcome.result, now);

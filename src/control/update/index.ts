@@ -11,5 +11,6 @@ export { isDirty } from '../tasks/index.ts';
 export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';
+export { withRolledBackImage } from './rolled-back-images.ts';
 export { rollBackSpec, updateSpec } from './spec-change.ts';
 export { isPaused, isRolling, isUpdateUnfinished } from './status.ts';

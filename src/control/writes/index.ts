@@ -18,4 +18,4 @@ export { payloadCreation, payloadRemoval, payloadUpdate } from './payload.ts';
 export { type ServiceRequest, serviceCreation, serviceRemoval, serviceRollback, serviceUpdate } from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
-export type { Write, WriteContext } from './write.ts';
+export { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';

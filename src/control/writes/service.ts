@@ -52,6 +52,11 @@ export interface ServiceRequest extends KnownImage {
   readonly permissions: Permissions | undefined;
   /** Resolves the spec's networks. By default, only a full ID or an exact name matches. */
   readonly findNetwork?: NetworkLookup;
+  /**
+   * Set if `spec` is in its stored form and must be written as it is. Accepting it again could enable container labels
+   * that were ignored when it was authorized.
+   */
+  readonly isAccepted?: true;
 }
 
 const SITES_KEPT_WARNING =
@@ -65,7 +70,9 @@ const SITES_KEPT_WARNING =
 export function serviceCreation(view: View, request: ServiceRequest, context: WriteContext): Write {
   const id = newId(context.random) as ServiceId; // The cast only brands the new ID.
   const name = request.spec.Name || randomName(context.random);
-  const accepted = acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
+  const accepted = request.isAccepted
+    ? request.spec
+    : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
   if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
   const spec = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
   const { credentials } = request;
@@ -108,11 +115,13 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
  */
 export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
   if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
-  const validated = acceptServiceSpec(request.spec, context.apiMinor);
+  const validated = request.isAccepted ? request.spec : acceptServiceSpec(request.spec, context.apiMinor);
   if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
-  const accepted = acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
+  const accepted = request.isAccepted
+    ? validated
+    : acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
-  const spec = keepDeclaredSites(view, service, resolved);
+  const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
   const update = { spec, credentials: request.credentials, image };
   const change = updateSpec(view, service, update, timeOfDay(view, context.now));

@@ -1,4 +1,5 @@
 import type { Static } from 'typebox';
+import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
@@ -6,9 +7,9 @@ import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
 import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
-import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
+import { type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isValidDataSize } from '../secret/payload.ts';
+import { checkTemplating, driverSchema, isValidDataSize, type PayloadInternal } from '../secret/payload.ts';
 
 /** Swarm's size limit. The data must be strictly smaller. */
 const CONFIG_LIMIT_BYTES = 1000 * 1024;
@@ -24,16 +25,16 @@ export type ConfigSpec = Static<typeof configSpecSchema>;
 export interface Config extends Meta {
   readonly ID: ConfigId;
   readonly Spec: ConfigSpec;
-  readonly Internal: InternalMeta;
+  readonly Internal: PayloadInternal;
 }
 
 const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
 
-export const configKind: Kind<Config> = {
+export const configKind: Kind<Config, 'stack'> = {
   level: LEVEL_0_2,
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
-  indexes: {},
+  indexes: { stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL] },
   present: (config, apiMinor) => toApiObject(configApiSchema, config, apiMinor),
   events: {},
   countInMetrics: true,

@@ -1,13 +1,17 @@
+import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
 import { INGRESS } from '../task-template/task-template.ts';
 import type { Network } from './network.ts';
 
-export const networkKind: Kind<Network, 'role'> = {
+export const networkKind: Kind<Network, 'role' | 'stack'> = {
   level: LEVEL_0_2,
   nameOf: (network) => network.Spec.Name,
-  indexes: { role: ({ Spec }) => (Spec.Ingress === true ? INGRESS : undefined) },
+  indexes: {
+    role: ({ Spec }) => (Spec.Ingress === true ? INGRESS : undefined),
+    stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL],
+  },
   present: presentNetwork,
   // Allocation does not change the version, but `docker network inspect` shows the subnets from then on.
   events: { isPublished: (before, after) => before.Allocated === undefined && after.Allocated !== undefined },

@@ -1,11 +1,20 @@
 import type { Config } from '../config/config.ts';
 import { modelError } from '../errors.ts';
 import { map, string, struct } from '../json/schema.ts';
+import type { InternalMeta } from '../meta.ts';
 import type { Secret } from './secret.ts';
 
 export const driverSchema = struct('Driver', { Name: string(), Options: map(string()) });
 
 export type PayloadKind = 'secret' | 'config';
+
+export interface PayloadInternal extends InternalMeta {
+  /**
+   * Set if a stack manages the object: its name in the stack, which all its versions share. The stack removes such an
+   * object when no kept revision needs it.
+   */
+  readonly VersionOf?: string;
+}
 
 /** The content of a secret or config, as it is sent to a node. The content for a given ID never changes. */
 export interface Payload {

@@ -1,4 +1,5 @@
 import type { Static } from 'typebox';
+import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
@@ -6,9 +7,9 @@ import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
 import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
-import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
+import { type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isValidDataSize } from './payload.ts';
+import { checkTemplating, driverSchema, isValidDataSize, type PayloadInternal } from './payload.ts';
 
 /** Swarm's size limit. The data must be strictly smaller. */
 const SECRET_LIMIT_BYTES = 500 * 1024;
@@ -26,7 +27,7 @@ export type SecretSpec = Static<typeof secretSpecSchema>;
 export interface Secret extends Meta {
   readonly ID: SecretId;
   readonly Spec: Omit<SecretSpec, 'Data'>;
-  readonly Internal: InternalMeta & { readonly Data?: string };
+  readonly Internal: PayloadInternal & { readonly Data?: string };
 }
 
 const secretApiSchema = struct('Secret', {
@@ -41,11 +42,11 @@ const secretApiSchema = struct('Secret', {
   ),
 });
 
-export const secretKind: Kind<Secret> = {
+export const secretKind: Kind<Secret, 'stack'> = {
   level: LEVEL_0_2,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
-  indexes: {},
+  indexes: { stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL] },
   present: (secret, apiMinor) => toApiObject(secretApiSchema, secret, apiMinor),
   events: {},
   countInMetrics: true,

@@ -115,3 +115,9 @@ export function isSameImage(a: ServiceImage | undefined, b: ServiceImage | undef
 function imageIdentity(image: ServiceImage | undefined): string | undefined {
   return image?.State === 'pinned' ? pinDigest(image.Pin) : imageRequestOf(image);
 }
+
+/** Returns the registry host of a service's image, or an empty string if the image names none. */
+export function registryOf(spec: ServiceSpec | undefined): string {
+  const [first = '', ...path] = imageReferenceOf(spec).split('/');
+  return path.length > 0 && /[.:A-Z]|^localhost$/.test(first) ? first : '';
+}

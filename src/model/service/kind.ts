@@ -1,6 +1,8 @@
+import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
-import { toApiObject } from '../json/api-form.ts';
+import { type ApiObject, toApiObject } from '../json/api-form.ts';
+import { NEWEST_MINOR } from '../json/canonical.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type EventAttributes, type Kind } from '../kind.ts';
 import { labelFeatures } from '../labels/check.ts';
@@ -22,6 +24,7 @@ import {
 } from './service-spec.ts';
 
 type ServiceIndex =
+  | 'stack'
   | 'secret'
   | 'config'
   | 'network'
@@ -45,6 +48,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {
+    stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL],
     // The IDs of the objects that the current spec references.
     secret: (service) => distinctKeys(containerOf(service)?.Secrets?.map(({ SecretID }) => SecretID)),
     config: (service) => {
@@ -119,6 +123,11 @@ const serviceApiSchema = struct('Service', {
   UpdateStatus: struct('UpdateStatus', { State: string(), StartedAt: time(), CompletedAt: time(), Message: string() }),
   JobStatus: struct('JobStatus', { JobIteration: always(versionSchema), LastExecution: time() }),
 });
+
+/** Returns a spec as the newest API version shows it in a service. */
+export function presentServiceSpec(spec: ServiceSpec): ApiObject {
+  return toApiObject(serviceSpecSchema, serviceSpecView(spec), NEWEST_MINOR);
+}
 
 /** Adds the defaults that Swarm fills in when it converts a service spec. */
 function serviceSpecView(spec: ServiceSpec): ServiceSpec {

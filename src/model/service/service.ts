@@ -79,7 +79,12 @@ export interface Service extends Meta {
   readonly Endpoint?: Endpoint;
   readonly UpdateStatus?: UpdateStatus;
   /** Only set for jobs. It identifies the current iteration, starting at 0. */
-  readonly JobStatus?: { readonly JobIteration: { readonly Index: number }; readonly LastExecution?: Timestamp };
+  readonly JobStatus?: {
+    readonly JobIteration: { readonly Index: number };
+    readonly LastExecution?: Timestamp;
+    /** The iteration starts no tasks, because the rollback of a stack restored the spec. Clients do not see this field. */
+    readonly IsSkipped?: true;
+  };
   readonly Internal: ServiceInternal;
 }
 

@@ -10,7 +10,7 @@ type ImageSource = Pick<Manager, 'view' | 'readBarrier'>;
 
 /**
  * Reports whether a service's current spec, or the spec that a rollback would restore, names one of these references.
- * A spec that is pinned matches by its digest or image ID. Scans all services.
+ * A spec that is pinned matches by its digest or image ID. Kept revisions of stacks count too. Scans all services.
  */
 export function isImageNeeded(view: View, references: readonly string[]): boolean {
   const keys = new Set(references.map(keyOf));
@@ -18,6 +18,9 @@ export function isImageNeeded(view: View, references: readonly string[]): boolea
     const needed = [...keysOfVersion(Spec, Internal.Image), ...keysOfVersion(PreviousSpec, Internal.PreviousImage)];
     if (needed.some((key) => keys.has(key))) return true;
   }
+  for (const { Internal } of view.list('stackRevision'))
+    for (const { Spec, Pin } of Internal.Content.Services)
+      if (keysOfVersion(Spec, Pin && { State: 'pinned', Pin }).some((key) => keys.has(key))) return true;
   return false;
 }
 

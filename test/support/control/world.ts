@@ -2,6 +2,7 @@ import { assert, messageOf } from '../../../src/base/index.ts';
 import { cooldownWrites, networkRemoval } from '../../../src/control/allocator/index.ts';
 import { createLoops } from '../../../src/control/loops.ts';
 import type { Loop, QuarantineReport } from '../../../src/control/runtime/loop.ts';
+import { runSteps } from '../../../src/control/runtime/steps.ts';
 import { earliest } from '../../../src/control/runtime/worklist.ts';
 import { isLive } from '../../../src/control/tasks/index.ts';
 import { rollBackSpec, updateSpec } from '../../../src/control/update/index.ts';
@@ -356,7 +357,7 @@ export class World {
   }
 
   #startLoops(): void {
-    for (const loop of this.#loops) loop.start(this.store);
+    for (const loop of this.#loops) runSteps(loop.start(this.store));
   }
 
   /**

@@ -9,6 +9,7 @@ const service = (index: number, Replicas: number, Image: string, state?: string)
     Version: { Index: index },
     Spec: { Name: 'web', Mode: { Replicated: { Replicas } }, TaskTemplate: { ContainerSpec: { Image } } },
     ...(state && { UpdateStatus: { State: state } }),
+    Internal: {},
   }) as unknown as Service; // Includes only the fields that events use.
 
 const node = (index: number, Availability: string, State: string) =>

@@ -38,7 +38,7 @@ function objectEvent({ table, id, before, after }: Changed): EventSubject | unde
     table === 'service' || table === 'network' || table === 'secret' || table === 'config'
       ? (after ?? before)
       : undefined;
-  const stack = object && stackOf(object);
+  const stack = table === 'stack' ? Attributes.name : object && stackOf(object);
   return { Type: table, Action, Actor: { ID: id, Attributes }, ...(stack && { stack }) };
 }
 

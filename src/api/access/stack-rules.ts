@@ -1,0 +1,101 @@
+/**
+ * The rules for stacks. A rule checks only the role. The specs that a request would write are known once it has been
+ * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
+ */
+import { type Candidate, servicesOfStack } from '../../control/index.ts';
+import { canonicalNetworkSpec, type NetworkSpec, type Permissions, type RevisionContent } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { MAX_STACK_BYTES } from '../http/body.ts';
+import { denied } from './errors.ts';
+import { hidden, redact } from './filters.ts';
+import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
+import type { Rule } from './rules.ts';
+import { visibleView } from './visibility.ts';
+import { type Authority, check, checkNew, checkService } from './write-rules.ts';
+
+export const list: Rule =
+  ({ permissions }) =>
+  (stack: { readonly Name: string }) =>
+    permissions.views(stack.Name) ? stack : undefined;
+
+export const read: Rule = ({ permissions, exchange }) => {
+  const name = exchange.param('name');
+  if (!permissions.views(name)) throw hidden(exchange);
+  return permissions.operates(name) ? undefined : (document: object) => redact(document);
+};
+
+export const change: Rule = async ({ permissions, exchange }) => {
+  const name = exchange.param('name');
+  if (!permissions.operates(name)) throw denied(`you are not an operator of stack ${name}`);
+  // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.
+  await exchange.readBody(MAX_STACK_BYTES);
+  return undefined;
+};
+
+/**
+ * Checks the networks that a revision would create. This comes before the revision is resolved, because the errors of a
+ * creation describe the subnets of the cluster.
+ */
+export function authorizeNetworks(
+  view: View,
+  permissions: Permissions | undefined,
+  specs: readonly NetworkSpec[],
+): void {
+  if (permissions === undefined || permissions.isAdmin) return;
+  for (const spec of specs.map((requested) => canonicalNetworkSpec(requested)))
+    if (!view.byName('network', spec.Name ?? '').some(({ Spec }) => Spec.Name === spec.Name))
+      checkNew(authorityOf(view, permissions), `network ${spec.Name}`, spec, networkRequirements(spec));
+}
+
+/**
+ * Checks everything that the deployment of a candidate can write or remove, as the Docker API would check each request.
+ * That includes unchanged services, because the deployment and its rollback may have to write them.
+ *
+ * @param view The store without the candidate's preparations.
+ * @param fallback The revision that an automatic rollback would restore. A user can make a deployment fail on purpose.
+ */
+export function authorizeCandidate(
+  view: View,
+  permissions: Permissions | undefined,
+  candidate: Candidate,
+  fallback: RevisionContent | undefined,
+): void {
+  if (permissions === undefined || permissions.isAdmin) return;
+  const { stack, content } = candidate;
+  const authority = authorityOf(candidate.view, permissions);
+  const live = servicesOfStack(view, stack);
+  for (const { Spec } of content.Services) {
+    // The spec is in its stored form, so it says itself which of its container labels take effect.
+    const requirements = serviceRequirements(authority, Spec, false, Spec);
+    (live.has(Spec.Name ?? '') ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
+  }
+  for (const { Kind, ID, Name } of content.Payloads) {
+    const created = view.get(Kind, ID) === undefined ? candidate.view.get(Kind, ID) : undefined;
+    if (created !== undefined) checkNew(authority, `${Kind} ${Name}`, created.Spec, payloadRequirements(created.Spec));
+  }
+  if (candidate.origin === 'removal')
+    for (const { Spec } of view.find('network', 'stack', stack))
+      check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
+  authorizeRollback(view, permissions, stack, fallback);
+}
+
+/** Checks the live services of a stack, which a deployment or a rollback overwrites, and the revision to return to. */
+export function authorizeRollback(
+  view: View,
+  permissions: Permissions | undefined,
+  stack: string,
+  fallback: RevisionContent | undefined,
+): void {
+  if (permissions === undefined || permissions.isAdmin) return;
+  const authority = authorityOf(view, permissions);
+  for (const [name, { Spec }] of servicesOfStack(view, stack))
+    checkService(authority, `the current spec of service ${name}`, Spec);
+  for (const { Spec } of fallback?.Services ?? []) {
+    const what = `a rollback can restore an earlier spec of service ${Spec.Name}, which`;
+    check(authority, what, Spec, serviceRequirements(authority, Spec, true, Spec));
+  }
+}
+
+function authorityOf(view: View, permissions: Permissions): Authority {
+  return { permissions, view: () => view, visible: () => visibleView(view, permissions) };
+}

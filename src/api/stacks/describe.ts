@@ -1,0 +1,94 @@
+import { contentOf, latestRecord, matchesRevision, servicesOfStack } from '../../control/index.ts';
+import {
+  type Permissions,
+  pinDigest,
+  presentServiceSpec,
+  type RevisionRecord,
+  type ServiceProgress,
+  type StoredStack,
+  stackId,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { stackOf } from '../swarm/stacks.ts';
+import type { DeploymentStatus, Revision, RevisionInfo, StackInfo, StackSummary } from './schemas.ts';
+
+/** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
+export function listStacks(view: View): StackSummary[] {
+  const labeled = Array.from(view.list('service')).flatMap((service) => stackOf(service) ?? []);
+  const stored = Array.from(view.list('stack'), ({ Spec }) => Spec.Name);
+  return [...new Set([...labeled, ...stored])].sort().map((name) => summarizeStack(view, name));
+}
+
+function summarizeStack(view: View, Name: string): StackSummary {
+  const stack = view.get('stack', stackId(Name));
+  return {
+    Name,
+    Services: servicesOfStack(view, Name).size,
+    ...(stack?.Current !== undefined && { Current: stack.Current }),
+    ...(stack && { Latest: describeRecord(latestRecord(stack)) }),
+  };
+}
+
+export function describeStack(view: View, stack: StoredStack): StackInfo {
+  const { Spec, Current, History, Volumes } = stack;
+  return {
+    ...summarizeStack(view, Spec.Name),
+    Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
+    History: History.map(describeRecord),
+    Volumes: [...Volumes],
+  };
+}
+
+/** Copies an allowlist of fields, because the content of a revision has registry credentials. */
+export function describeRevision(view: View, stack: StoredStack, record: RevisionRecord): Revision {
+  return {
+    Revision: describeRecord(record),
+    Services: contentOf(view, stack, record.Number).Services.map(({ Spec, Pin, DependsOn }) => ({
+      Spec: presentServiceSpec(Spec),
+      ...(Pin && { ImageDigest: pinDigest(Pin) }),
+      DependsOn: [...DependsOn],
+    })),
+  };
+}
+
+export function describeDeployment(stack: StoredStack, record: RevisionRecord): DeploymentStatus {
+  const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
+  return {
+    Index: stack.Internal.Revision,
+    Revision: describeRecord(record),
+    Services: (deployment?.Services ?? []).map(describeProgress),
+    Rollback: (deployment?.Rollback ?? []).map(describeProgress),
+    Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
+  };
+}
+
+/** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
+export function stackProblems(view: View, permissions: Permissions | undefined) {
+  return Array.from(view.list('stack')).flatMap((stack) => {
+    const { Name } = stack.Spec;
+    const { State, Number: revision } = latestRecord(stack);
+    if (State !== 'failed' && State !== 'rollback-failed') return [];
+    if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
+    const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
+    const advice = `see "ruche stack history ${Name}", and deploy it again or roll it back`;
+    return { Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`, Stack: Name };
+  });
+}
+
+function describeRecord({ Notes = [], ...record }: RevisionRecord): RevisionInfo {
+  return { ...record, Notes: [...Notes] };
+}
+
+function describeProgress(entry: ServiceProgress): DeploymentStatus['Services'][number] {
+  const { Name, Action, State, WaitsFor = [], Message, TaskID, Ready, Desired } = entry;
+  return {
+    Name,
+    Action,
+    State,
+    WaitsFor: [...WaitsFor],
+    ...(Message && { Message }),
+    ...(TaskID && { TaskID }),
+    Ready,
+    Desired,
+  };
+}

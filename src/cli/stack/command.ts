@@ -1,0 +1,129 @@
+import type { Command } from 'commander';
+import type { DeploymentStatus, RevisionInfo, StackInfo, StackSummary } from '../../api/index.ts';
+import { fetchApi } from '../../client/index.ts';
+import { isInProgress } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { alignColumns, printable } from '../output.ts';
+import { type RemoveFlags, removeStack } from './remove.ts';
+import { type SubmitFlags, submitAndWait, timeoutField, withSubmitOptions } from './submit.ts';
+import {
+  describeFailure,
+  describeResult,
+  followDeployment,
+  progressPrinter,
+  stackPath,
+  waitForResult,
+} from './wait.ts';
+
+type JsonOptions = ConnectionOptions & { readonly json?: true };
+
+export function registerStack(program: Command): void {
+  const stack = program.command('stack').description('List, roll back and remove stacks');
+
+  withConnection(stack.command('ls'))
+    .description('List the stacks')
+    .option('--json', 'Print the list as JSON')
+    .action(async (options: JsonOptions) => {
+      const stacks = await fetchApi<StackSummary[]>(await resolveDaemon(options), '/ruche/v1/stacks', { since: '0.3' });
+      print(options, stacks, formatStacks(stacks));
+    });
+
+  withConnection(stack.command('history'))
+    .description('Show who deployed the revisions of a stack, and how they ended')
+    .argument('<stack>', 'Name of the stack')
+    .option('--json', 'Print the history as JSON')
+    .action(async (name: string, options: JsonOptions) => {
+      const info = await fetchApi<StackInfo>(await resolveDaemon(options), stackPath(name));
+      print(options, info, formatHistory(info));
+    });
+
+  withConnection(withSubmitOptions(stack.command('rollback')))
+    .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
+    .argument('<stack>', 'Name of the stack')
+    .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
+    .option('--json', 'Print the result as JSON')
+    .action(async (name: string, revision: string | undefined, flags: SubmitFlags) => {
+      if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
+        throw cliError('stack-revision-invalid', { text: revision });
+      const body = { ...(revision && { Revision: Number(revision) }), ...timeoutField(flags) };
+      await submitAndWait(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
+    });
+
+  withConnection(stack.command('wait'))
+    .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')
+    .argument('<stack>', 'Name of the stack')
+    .option('--json', 'Print the result as JSON')
+    .action(async (name: string, options: JsonOptions) => {
+      await waitForResult(await resolveDaemon(options), name, undefined, options);
+    });
+
+  withConnection(stack.command('cancel'))
+    .description('End the deployment in progress and roll it back. During a rollback, stop that instead')
+    .argument('<stack>', 'Name of the stack')
+    .action(async (name: string, options: ConnectionOptions) => {
+      const daemon = await resolveDaemon(options);
+      const canceled = await fetchApi<DeploymentStatus>(daemon, `${stackPath(name)}/cancel`, { body: {} });
+      const { Revision } =
+        (await followDeployment(daemon, name, canceled.Revision.Number, progressPrinter())) ?? canceled;
+      process.stdout.write(`${describeResult(name, Revision).join('\n')}\n`);
+      // The command has done its job if the stack is back, or if there was nothing to return to.
+      if (Revision.State !== 'rolled-back' && Revision.RollbackTo !== undefined) process.exitCode = 1;
+    });
+
+  withConnection(stack.command('rm'))
+    .description('Remove the services, networks, secrets, configs and revisions of a stack. Its volumes stay')
+    .argument('<stack>', 'Name of the stack')
+    .option('--volumes', 'Also delete the volumes of the stack on all nodes')
+    .option('-y, --yes', 'Do not prompt before deleting volumes')
+    .action(async (name: string, flags: ConnectionOptions & RemoveFlags) => {
+      await removeStack(await resolveDaemon(flags), name, flags);
+    });
+}
+
+function print({ json }: JsonOptions, document: unknown, lines: readonly string[]): void {
+  process.stdout.write(`${json ? JSON.stringify(document, undefined, 2) : lines.join('\n')}\n`);
+}
+
+function formatStacks(stacks: readonly StackSummary[]): string[] {
+  const rows = stacks.map(({ Name, Services, Current, Latest }) => [
+    Name,
+    String(Services),
+    String(Current ?? '-'),
+    Latest === undefined ? 'not deployed with ruche deploy' : describeState(Latest),
+    Latest === undefined ? '' : formatTime(Latest.CreatedAt),
+  ]);
+  return alignColumns([['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED'], ...rows]);
+}
+
+function formatHistory({ Current, Modified, History, Latest }: StackInfo): string[] {
+  const rows = History.map((revision) => [
+    `${revision.Number}${revision.Number === Current ? '*' : ''}`,
+    formatTime(revision.CreatedAt),
+    revision.User ?? (revision.Origin === 'adopted' ? '-' : '(socket)'),
+    describeState(revision),
+    describeFailure(revision) || describeOrigin(revision),
+  ]);
+  const isDeploying = Latest !== undefined && isInProgress(Latest.State);
+  const notes = [
+    ...(Latest?.Notes ?? []).map(printable),
+    ...(Modified && !isDeploying ? [`The services differ from revision ${Current}.`] : []),
+  ];
+  const table = alignColumns([['REVISION', 'STARTED', 'USER', 'RESULT', 'DETAILS'], ...rows]);
+  return notes.length === 0 ? table : [...table, '', ...notes];
+}
+
+function describeState({ Origin, State }: RevisionInfo): string {
+  if (Origin === 'adopted') return 'adopted';
+  if (Origin === 'removal' && State !== 'failed') return State === 'succeeded' ? 'removed' : 'removing';
+  return State.replace('-', ' ');
+}
+
+function describeOrigin({ Origin, CopyOf }: RevisionInfo): string {
+  if (Origin === 'adopted') return 'the services as other commands had left them';
+  return CopyOf === undefined ? '' : `rollback to revision ${CopyOf}`;
+}
+
+function formatTime(timestamp: string): string {
+  return `${timestamp.slice(0, 19)}Z`;
+}

@@ -1,0 +1,84 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { StackInfo, SubmissionResult } from '../../api/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
+import { cliError } from '../errors.ts';
+import { printable } from '../output.ts';
+import { confirm } from './submit.ts';
+import { describeResult, followDeployment, progressPrinter, stackPath } from './wait.ts';
+
+/** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */
+const IN_USE_ATTEMPTS = 30;
+const IN_USE_DELAY_MS = 1_000;
+
+export interface RemoveFlags {
+  readonly volumes?: true;
+  readonly yes?: true;
+}
+
+/** Removes a stack and waits for its tasks to stop. Only `volumes` deletes data. */
+export async function removeStack(daemon: DaemonAddress, name: string, { volumes, yes }: RemoveFlags): Promise<void> {
+  if (volumes && !yes) await confirm(`This deletes the data in the volumes of ${name} on all nodes. Continue?`);
+  const exists = await runRemoval(daemon, name, false);
+  if (process.exitCode === 1) return;
+  // An earlier removal may have left only volumes, which the cluster does not know about.
+  const deleted = volumes ? await deleteVolumes(daemon, name) : 0;
+  if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
+  if (volumes) await runRemoval(daemon, name, true);
+  process.stdout.write(`The stack ${name} is removed.\n`);
+  const rest = await callApi(daemon, stackPath(name));
+  // The cast follows the documented response format.
+  for (const { Name, Hostname } of rest.ok ? (rest.body as StackInfo).Volumes : [])
+    process.stdout.write(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
+}
+
+/** Returns false if there is no such stack. */
+async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: boolean): Promise<boolean> {
+  const response = await callApi(daemon, `${stackPath(name)}?forget-volumes=${forgetsVolumes}`, { method: 'DELETE' });
+  if (!response.ok && response.status === 404) return false;
+  if (!response.ok) throw responseError(response);
+  const { Revision } = response.body as SubmissionResult; // The cast follows the documented response format.
+  // A stack without volumes is deleted at the end, so there may be no final status.
+  const status = await followDeployment(daemon, name, Revision, progressPrinter());
+  if (status !== undefined && status.Revision.State !== 'succeeded') {
+    process.stdout.write(`${describeResult(name, status.Revision).join('\n')}\n`);
+    process.exitCode = 1;
+  }
+  return true;
+}
+
+/** Deletes the volumes with the stack's label on every node, and returns their number. External ones have no such label. */
+async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<number> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }));
+  const problems: string[] = [];
+  let deleted = 0;
+  for (const node of await fetchApi<Node[]>(daemon, '/nodes')) {
+    const hostname = printable(nameOf('node', node));
+    const listed = await callApi(daemon, `/volumes?node=${node.ID}&filters=${filters}`);
+    if (!listed.ok) problems.push(`${hostname}: ${printable(listed.message)}`);
+    // The cast follows the Engine API format.
+    const { Volumes } = listed.ok ? (listed.body as { Volumes: readonly { Name: string }[] | null }) : { Volumes: [] };
+    for (const { Name } of Volumes ?? []) {
+      const problem = await deleteVolume(daemon, `/volumes/${encodeURIComponent(Name)}?node=${node.ID}`);
+      if (problem !== undefined) {
+        problems.push(printable(`${Name} on ${hostname}: ${problem}`));
+        continue;
+      }
+      process.stdout.write(`Deleted the volume ${printable(Name)} on ${hostname}.\n`);
+      deleted++;
+    }
+  }
+  if (problems.length > 0) throw cliError('stack-volumes-remain', { problems });
+  return deleted;
+}
+
+/** Returns the reason if the volume remains. */
+async function deleteVolume(daemon: DaemonAddress, path: string): Promise<string | undefined> {
+  for (let attempt = 1; ; attempt++) {
+    const response = await callApi(daemon, path, { method: 'DELETE' });
+    // Another node may have deleted a volume of a shared driver.
+    if (response.ok || response.status === 404) return undefined;
+    if (response.status !== 409 || attempt === IN_USE_ATTEMPTS) return response.message;
+    await delay(IN_USE_DELAY_MS);
+  }
+}

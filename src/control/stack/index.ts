@@ -1,0 +1,21 @@
+/**
+ * Deploys stacks. See docs/decisions/61-stack-deployments.md.
+ *
+ * - `request.ts` and `candidate.ts` turn a request or an old revision into the content of a new revision.
+ * - `compare.ts` compares such content with the live services. Plans and deployments both use it.
+ * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
+ * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
+ */
+export {
+  type Candidate,
+  type CandidateContext,
+  candidateOfRequest,
+  candidateOfRevision,
+  removalCandidate,
+} from './candidate.ts';
+export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+export { cancelDeployment } from './failure.ts';
+export { contentOf, latestRecord, servicesOfStack } from './find.ts';
+export { stackLoop } from './loop.ts';
+export { acceptStackRequest } from './request.ts';
+export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';

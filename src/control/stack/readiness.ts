@@ -1,0 +1,142 @@
+import type { Instant } from '../../base/index.ts';
+import {
+  desiredReplicas,
+  endedOnItsOwn,
+  isJob,
+  restartPolicy,
+  type Service,
+  type ServiceDependency,
+  serviceModeKind,
+  type Task,
+  type TaskId,
+  updatePolicy,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { finalTask, mayRunGlobal } from '../restart/index.ts';
+import { isDirty, isInCurrentIteration, isKnownToRun, isLive, newestOf, slotKeyOf } from '../tasks/index.ts';
+import { isPaused, isRolling } from '../update/index.ts';
+
+/**
+ * A replica that is retried without a limit has failed after this many attempts. One failure is not enough, because many
+ * programs exit until the services that they use accept connections.
+ */
+export const MAX_ATTEMPTS = 3;
+
+/**
+ * The stages of a replica, in order. It has `started` when its container runs, and it is `running` when it is also
+ * healthy. It is `ready` when it has run for the monitor period, or has completed.
+ */
+const stages = ['pending', 'started', 'running', 'ready'] as const;
+type Stage = (typeof stages)[number];
+
+export interface Readiness {
+  /** The stage that all replicas have reached with the current spec. */
+  readonly state: Stage | 'failed';
+  /** The number of replicas that run. For a job, only the completed ones count. */
+  readonly ready: number;
+  readonly desired: number;
+  /** What the service waits for, or why it has failed. */
+  readonly message?: string;
+  readonly taskId?: TaskId;
+  /** Set while the service waits on purpose for an unlimited time, such as for a person. The deadline does not run then. */
+  readonly suspendsDeadline?: true;
+  /** The number of tasks and nodes that were read. */
+  readonly scanned: number;
+}
+
+interface Replica {
+  readonly stage: Stage | 'failed';
+  /** The task that explains the stage. */
+  readonly task: Task | undefined;
+}
+
+/**
+ * Determines how far a service is from running its current spec. Reads all its tasks.
+ *
+ * @param since The store time from which failed attempts count.
+ */
+export function assessService(view: View, service: Service, since: Instant, now: Instant): Readiness {
+  if (service.JobStatus?.IsSkipped) return { state: 'ready', ready: 0, desired: 0, scanned: 0 };
+  const tasks = [...view.tasksOfService(service.ID)];
+  const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;
+  const relevant = tasks.filter(
+    (task) =>
+      task.DesiredState !== 'remove' && isInCurrentIteration(service, task) && (nodes?.has(task.NodeID ?? '') ?? true),
+  );
+  const slots = [...Map.groupBy(relevant, slotKeyOf).values()];
+  const replicas = slots.map((slot) => assessReplica(view, service, slot, since, now));
+  const desired = nodes?.size ?? desiredReplicas(service.Spec);
+  const countAt = (minimum: Stage) => replicas.filter(({ stage }) => hasReached(stage, minimum)).length;
+  const ready = Math.min(desired, countAt(isJob(service.Spec) ? 'ready' : 'running'));
+  const counts = { ready, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };
+
+  if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
+  const failed = replicas.find(({ stage }) => stage === 'failed');
+  if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeTask(failed.task) };
+  const stage = stages.findLast((candidate) => countAt(candidate) >= desired) ?? 'pending';
+  // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
+  const isChanging = replicas.length > desired || isRolling(service);
+  if (stage === 'ready' && !isChanging) return { ...counts, state: 'ready' };
+  if (hasReached(stage, 'running') && !isJob(service.Spec))
+    return { ...counts, state: 'running', message: 'checking that the tasks keep running' };
+  const behind = replicas.filter((replica) => !hasReached(replica.stage, 'running')).flatMap(({ task }) => task ?? []);
+  const subject = behind.find(({ Status }) => Status.Err !== undefined) ?? behind[0];
+  return { ...counts, state: stage, ...(subject && describeTask(subject)) };
+}
+
+/** Reports whether a service lets those that depend on it with this condition proceed. */
+export function meetsCondition({ state }: Readiness, condition: ServiceDependency['Condition']): boolean {
+  const stageOf = { started: 'started', healthy: 'running', completed: 'ready' } as const;
+  return hasReached(state, stageOf[condition]);
+}
+
+/** Explains why an update was paused or rolled back. The update's own message names only the ID of the failed task. */
+export function describeFailedUpdate(view: View, service: Service): Pick<Readiness, 'taskId'> & { message: string } {
+  const message = service.UpdateStatus?.Message ?? '';
+  const failed = [...view.tasksOfService(service.ID)].filter(endedOnItsOwn);
+  const task = failed.find(({ ID }) => message.includes(ID));
+  if (task !== undefined) return describeTask(task);
+  const newest = service.UpdateStatus?.State === 'rollback_completed' ? newestOf(failed) : undefined;
+  return newest === undefined ? { message } : describeTask(newest);
+}
+
+function hasReached(state: Readiness['state'], minimum: Stage): boolean {
+  return state !== 'failed' && stages.indexOf(state) >= stages.indexOf(minimum);
+}
+
+function eligibleNodes(view: View, service: Service): ReadonlySet<string> {
+  return new Set([...view.list('node')].filter((node) => mayRunGlobal(service, node)).map(({ ID }) => ID));
+}
+
+function assessReplica(view: View, service: Service, tasks: readonly Task[], since: Instant, now: Instant): Replica {
+  const isForJob = isJob(service.Spec);
+  const current = tasks.filter((task) => !isDirty(view, service, task));
+  const completion = isForJob ? tasks.find(({ Status }) => Status.State === 'complete') : undefined;
+  if (completion !== undefined) return { stage: 'ready', task: completion };
+  const final = tasks.some(isLive) ? undefined : finalTask(view, service, tasks);
+  // A service that is not restarted may exit successfully.
+  if (final !== undefined && current.includes(final))
+    return { stage: final.Status.State === 'complete' ? 'ready' : 'failed', task: final };
+
+  const live = current.filter(isLive);
+  const running = live.find((task) => isKnownToRun(view, task) && !task.Status.IsFailing);
+  const hasOldTask = tasks.some((task) => isLive(task) && !current.includes(task));
+  const isMonitored = running !== undefined && now - running.Internal.AppliedAt >= updatePolicy(service.Spec).monitorMs;
+  if (isMonitored && !isForJob && !hasOldTask) return { stage: 'ready', task: running };
+  const failures = current.filter((task) => endedOnItsOwn(task) && task.Internal.AppliedAt > since);
+  const isRetriedForever = restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts === 0;
+  if (isRetriedForever && failures.length >= MAX_ATTEMPTS) return { stage: 'failed', task: newestOf(failures) };
+  if (running !== undefined) return { stage: 'running', task: running };
+  // The agent mentions the health check only after it has started the container.
+  const started = live.find(({ Status }) => Status.State === 'starting' && Status.Message.includes('health'));
+  if (started !== undefined) return { stage: 'started', task: started };
+  return { stage: 'pending', task: newestOf(failures) ?? newestOf(live) };
+}
+
+function describeTask({ ID, Status: { State, Message, Err } }: Task): { message: string; taskId: TaskId } {
+  // This message quotes the output of the check, which the error does not.
+  if (Message.startsWith('the health check failed')) return { message: Message, taskId: ID };
+  if (Err !== undefined) return { message: Err, taskId: ID };
+  if (State === 'complete') return { message: 'the container exited with code 0', taskId: ID };
+  return { message: Message.includes('health') ? Message : `the task is in the state ${State}`, taskId: ID };
+}

@@ -1,0 +1,278 @@
+import { assert, formatList, formatMs, RucheError } from '../../base/index.ts';
+import {
+  type DeploymentFailure,
+  isJob,
+  type RevisionService,
+  type Service,
+  type ServiceProgress,
+  type StoredStack,
+  updateDeadlineMs,
+  updatePolicy,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { serviceRemoval, type WriteContext } from '../writes/index.ts';
+import type { Batch } from './batch.ts';
+import { matches } from './compare.ts';
+import { failDeployment, stopDeployment, withNote } from './failure.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
+import {
+  activeProgress,
+  isOverdue,
+  withActiveProgress,
+  withDeployment,
+  withProgressTime,
+  withState,
+} from './progress.ts';
+import { assessService, describeFailedUpdate, meetsCondition, type Readiness } from './readiness.ts';
+import { reasonOf } from './request.ts';
+import { mayHaveConvertedData } from './volumes.ts';
+import { hasStopped, writeService } from './write-service.ts';
+
+/** The errors of a write that can go away when another service of the stack gives up a port or a route. */
+export const CLAIM_CONFLICTS: readonly string[] = ['port-in-use', 'route-in-use'];
+
+/** How long a service waits for a port or a route after everything else is done. The allocator frees ports immediately. */
+const RELEASE_WAIT_MS = 5_000;
+
+/**
+ * One step of the `rollout` phase, for a deployment or for its rollback. It first observes the services that have been
+ * written. If nothing has failed, it then writes those whose dependencies are met.
+ */
+export class RolloutStep {
+  /** The number of tasks and nodes that the step has read. */
+  scanned = 0;
+  readonly #view: View;
+  readonly #stack: StoredStack;
+  readonly #batch: Batch;
+  readonly #context: WriteContext;
+  readonly #isRollback: boolean;
+  readonly #live: ReadonlyMap<string, Service>;
+  readonly #desired: ReadonlyMap<string, RevisionService>;
+  /** The services of the revision that a failure would return to. */
+  readonly #fallback: ReadonlyMap<string, RevisionService>;
+  readonly #entries: Map<string, ServiceProgress>;
+  readonly #readiness = new Map<string, Readiness>();
+  /** The services that cannot be written, because another one has their port or route. */
+  readonly #blocked = new Set<string>();
+
+  constructor(view: View, stack: StoredStack, batch: Batch, context: WriteContext) {
+    const { State, Number: latest, RollbackTo } = latestRecord(stack);
+    const servicesOf = (revision: number | undefined) => {
+      const services = revision === undefined ? [] : contentOf(view, stack, revision).Services;
+      return new Map(services.map((service) => [nameOfSpec(service.Spec), service]));
+    };
+    this.#view = view;
+    this.#stack = stack;
+    this.#batch = batch;
+    this.#context = context;
+    this.#isRollback = State === 'rolling-back';
+    this.#live = servicesOfStack(view, stack.Spec.Name);
+    this.#desired = servicesOf(this.#isRollback ? RollbackTo : latest);
+    this.#fallback = servicesOf(this.#isRollback ? undefined : RollbackTo);
+    this.#entries = new Map(activeProgress(stack).map((entry) => [entry.Name, entry]));
+  }
+
+  /** Adds the step's writes to the batch, and returns the stack as it is after them. */
+  run(): StoredStack {
+    const { now } = this.#context;
+    const foreign = this.#all().find((entry) => this.#wasChangedByOthers(entry));
+    if (foreign !== undefined) {
+      this.#set(withState(foreign, 'failed', { message: 'someone else changed or removed it during the deployment' }));
+      const note = 'The stack was not rolled back, because that would undo the other change.';
+      return stopDeployment(this.#updated(), this.#failureOf(foreign.Name), note);
+    }
+    for (const entry of this.#all()) if (entry.State === 'rolling' || entry.State === 'done') this.#observe(entry);
+    // A rollback restores as many services as it can before it gives up.
+    const failed = this.#all().find((entry) => entry.State === 'failed' && !this.#isOptional(entry.Name));
+    if (failed !== undefined && !this.#isRollback)
+      return failDeployment(this.#view, this.#updated(), this.#failureOf(failed.Name), now);
+
+    for (const entry of this.#all()) if (entry.State === 'waiting' && entry.Action !== 'remove') this.#start(entry);
+    if (this.#blocked.size > 0) this.#resolveConflicts();
+    const stack = this.#updated();
+    // The next step evaluates the writes of this one, and a failure must be decided on a view that includes them.
+    if (!this.#batch.isEmpty) return stack;
+
+    const unfinished = this.#all().filter((entry) => this.#isUnfinished(entry));
+    const culprit = unfinished.find(({ State }) => State !== 'waiting') ?? unfinished[0];
+    if (culprit !== undefined) return this.#isOverdue(stack, unfinished) ? this.#timeOut(culprit) : stack;
+    if (failed !== undefined) return failDeployment(this.#view, stack, this.#failureOf(failed.Name), now);
+    const failures = this.#all().filter(({ State }) => State === 'failed');
+    // A write that was rejected in this step is handled by the next one.
+    if (failures.some(({ Name }) => !this.#isOptional(Name))) return stack;
+    const notes = failures.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
+    return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
+  }
+
+  #wasChangedByOthers({ Name, State, Action, Version }: ServiceProgress): boolean {
+    const live = this.#live.get(Name);
+    if (State === 'failed' || hasRolledBackItself(live)) return false;
+    if (Action === 'remove') return live !== undefined && live.Version.Index !== Version;
+    return State === 'waiting' ? live?.Version.Index !== Version : !matches(live, this.#desiredOf(Name));
+  }
+
+  #observe(entry: ServiceProgress): void {
+    const { Name, StartedAt = 0 } = entry;
+    const live = this.#live.get(Name);
+    if (live === undefined || entry.Action === 'remove') return;
+    if (!matches(live, this.#desiredOf(Name))) {
+      this.#set(withState(entry, 'failed', describeFailedUpdate(this.#view, live)));
+      return;
+    }
+    const readiness = assessService(this.#view, live, StartedAt, this.#context.now);
+    this.#readiness.set(Name, readiness);
+    this.scanned += readiness.scanned;
+    // The flag is stored, because the task that proves it may be deleted before the deployment fails.
+    const hasTouchedData = entry.HasTouchedData ?? mayHaveConvertedData(this.#view, live, this.#fallback.get(Name));
+    const state = readiness.state === 'failed' ? 'failed' : readiness.state === 'ready' ? 'done' : entry.State;
+    this.#set({
+      ...withState(entry, state, readiness),
+      Ready: Math.max(entry.Ready, readiness.ready),
+      Desired: readiness.desired,
+      ...(hasTouchedData && { HasTouchedData: true }),
+    });
+  }
+
+  /** Writes a waiting service if its turn has come. An unchanged service waits too, which makes dependencies transitive. */
+  #start(entry: ServiceProgress): void {
+    const { Name, Action, RemovedID } = entry;
+    const { now } = this.#context;
+    const WaitsFor = this.#unmetDependencies(Name);
+    if (WaitsFor.length > 0) {
+      this.#set({ ...withState(entry, 'waiting', { message: `waiting for ${formatList(WaitsFor)}` }), WaitsFor });
+      return;
+    }
+    const rolling = { ...withState(entry, 'rolling'), StartedAt: now };
+    const live = this.#live.get(Name);
+    // A service can roll itself back at any time, so a rollback does not rely on its earlier comparison.
+    if (Action === 'none' && matches(live, this.#desiredOf(Name))) {
+      this.#observe(rolling);
+      return;
+    }
+    if (this.#batch.isFull) return;
+    if (Action === 'replace' && live !== undefined) {
+      this.#remove(entry, live, 'waiting');
+      return;
+    }
+    // The old and the new tasks may use the same volume.
+    if (RemovedID !== undefined && !hasStopped(this.#view, RemovedID)) return;
+    const request = {
+      live,
+      desired: this.#desiredOf(Name),
+      restarts: Action === 'restart',
+      isRollback: this.#isRollback || latestRecord(this.#stack).Origin === 'rollback',
+      volumes: this.#stack.Volumes,
+    };
+    try {
+      // The store checks all preconditions before it applies a change, so the write must not depend on the batch.
+      this.#batch.add(writeService(this.#view, request, this.#context).transaction);
+      this.#set(rolling);
+    } catch (error) {
+      if (!(error instanceof RucheError)) throw error;
+      const isConflict = CLAIM_CONFLICTS.includes(error.code);
+      if (isConflict) this.#blocked.add(Name);
+      // The error can name a service of another stack, which the viewers of this one may not see.
+      const isForeignPort = error.code === 'port-in-use' && !this.#live.has(String(error.params.service));
+      const message = isForeignPort ? `a service outside this stack uses port ${error.params.port}` : reasonOf(error);
+      this.#set(withState(entry, isConflict ? 'waiting' : 'failed', { message }));
+    }
+  }
+
+  /** Fails the blocked services once no other service can release what they need. */
+  #resolveConflicts(): void {
+    if (this.#isRollback) {
+      // A service of the failed revision may have taken over the port, so it cannot wait until the end.
+      for (const entry of this.#all()) {
+        const live = this.#live.get(entry.Name);
+        if (entry.Action === 'remove' && live !== undefined && !this.#batch.isFull)
+          this.#remove(entry, live, 'rolling');
+      }
+    }
+    const isBusy = this.#all().some(({ State, Action }) => State === 'rolling' && Action !== 'remove');
+    const { ProgressAt = Number.POSITIVE_INFINITY } = this.#updated().Deployment;
+    if (isBusy || !this.#batch.isEmpty || this.#context.now < ProgressAt + RELEASE_WAIT_MS) return;
+    for (const entry of this.#all()) if (this.#blocked.has(entry.Name)) this.#set({ ...entry, State: 'failed' });
+  }
+
+  #remove(entry: ServiceProgress, live: Service, state: ServiceProgress['State']): void {
+    this.#batch.add(serviceRemoval(this.#batch.view, live, this.#context.now));
+    const { Version: _removed, ...rest } = withState(entry, state, { message: 'the old tasks are stopping' });
+    this.#set({ ...rest, RemovedID: live.ID });
+  }
+
+  /** A rollback restores all services together, because each moment counts and the old versions have run together. */
+  #unmetDependencies(name: string): string[] {
+    if (this.#isRollback) return [];
+    const unmet = this.#desiredOf(name).DependsOn.filter(({ Service, Condition }) => {
+      if (this.#entries.get(Service)?.State === 'failed') return !this.#isOptional(Service);
+      const readiness = this.#readiness.get(Service);
+      return readiness === undefined || !meetsCondition(readiness, Condition);
+    });
+    return unmet.map(({ Service }) => Service);
+  }
+
+  /** Reports whether a service is a job that has been started, and that others wait for only with `required: false`. */
+  #isOptional(name: string): boolean {
+    if (this.#isRollback || this.#entries.get(name)?.StartedAt === undefined) return false;
+    if (!isJob(this.#desiredOf(name).Spec)) return false;
+    const waits = [...this.#desired.values()].flatMap(({ DependsOn }) => DependsOn.filter((on) => on.Service === name));
+    return waits.length > 0 && waits.every(({ Optional }) => Optional);
+  }
+
+  /** A service that was done can have lost a task since. All must be ready at the same time. */
+  #isUnfinished({ Name, Action, State }: ServiceProgress): boolean {
+    return Action !== 'remove' && State !== 'failed' && this.#readiness.get(Name)?.state !== 'ready';
+  }
+
+  #isOverdue(stack: StoredStack, unfinished: readonly ServiceProgress[]): boolean {
+    const ownWaits = unfinished.map(({ Name }) => {
+      const { Spec } = this.#desiredOf(Name);
+      const { delayMs, monitorMs } = updatePolicy(Spec);
+      const longerDeadlineMs = Math.max(0, (updateDeadlineMs(Spec) ?? 0) - stack.Deployment.TimeoutMs);
+      return delayMs + monitorMs + longerDeadlineMs;
+    });
+    return isOverdue(stack.Deployment, this.#context.now, Math.max(...ownWaits));
+  }
+
+  #timeOut(culprit: ServiceProgress): StoredStack {
+    const cause = culprit.Message === undefined ? '' : `: ${culprit.Message}`;
+    const message = `no progress for ${formatMs(this.#stack.Deployment.TimeoutMs)}${cause}`;
+    this.#set(withState(culprit, 'failed', { message, ...(culprit.TaskID && { taskId: culprit.TaskID }) }));
+    return failDeployment(this.#view, this.#updated(), this.#failureOf(culprit.Name), this.#context.now);
+  }
+
+  #updated(): StoredStack {
+    const hasProgressed = activeProgress(this.#stack).some((before) => {
+      const after = this.#entries.get(before.Name) ?? before;
+      return after.State !== before.State || after.Ready > before.Ready || after.RemovedID !== before.RemovedID;
+    });
+    const isSuspended = [...this.#readiness.values()].some(({ suspendsDeadline }) => suspendsDeadline);
+    const stack = withActiveProgress(this.#stack, this.#all());
+    const Deployment = withProgressTime(stack.Deployment, { hasProgressed, isSuspended }, this.#context.now);
+    return { ...stack, Deployment };
+  }
+
+  #failureOf(Service: string): DeploymentFailure {
+    const { Message = 'it failed', TaskID } = this.#entries.get(Service) ?? {};
+    return { Service, Message, ...(TaskID && { TaskID }) };
+  }
+
+  #desiredOf(name: string): RevisionService {
+    const desired = this.#desired.get(name);
+    assert(desired !== undefined, 'a service that is not removed is in the revision', { name });
+    return desired;
+  }
+
+  #all(): ServiceProgress[] {
+    return [...this.#entries.values()];
+  }
+
+  #set(entry: ServiceProgress): void {
+    this.#entries.set(entry.Name, entry);
+  }
+}
+
+/** A service with the failure action `rollback` changes its own spec. That is a failure, not a change by someone else. */
+function hasRolledBackItself(service: Service | undefined): boolean {
+  return service?.UpdateStatus?.State.startsWith('rollback') === true;
+}

@@ -1,0 +1,262 @@
+import { RucheError } from '../../base/index.ts';
+import {
+  isJob,
+  KEPT_REVISIONS,
+  LEVEL_0_3,
+  type RevisionContent,
+  type RevisionRecord,
+  type StackRevision,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+} from '../../model/index.ts';
+import { type Change, type Precondition, requireFeature, type Transaction, type View } from '../../store/index.ts';
+import { affinityWarnings } from '../affinity/index.ts';
+import { controlError } from '../errors.ts';
+import { StagedView } from '../runtime/staged-view.ts';
+import { unchanged } from '../runtime/writes.ts';
+import { initialMeta, timeOfDay, type WriteContext } from '../writes/index.ts';
+import { type Candidate, liveContent } from './candidate.ts';
+import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+import { describeJobs } from './failure.ts';
+import { contentOf, latestRecord, servicesOfStack } from './find.ts';
+import { initialProgress } from './progress.ts';
+import { assessService } from './readiness.ts';
+import { about } from './request.ts';
+import { CLAIM_CONFLICTS } from './rollout.ts';
+import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
+import { writeService } from './write-service.ts';
+
+/** How long a deployment may make no progress unless the user says otherwise. Kubernetes has the same default. */
+const DEFAULT_TIMEOUT_MS = 600_000;
+
+/** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
+const MAX_REHEARSAL_ROUNDS = 3;
+
+export interface SubmitOptions extends WriteContext {
+  readonly user: string | undefined;
+  /** How long the deployment may make no progress, in milliseconds. */
+  readonly timeoutMs?: number | undefined;
+  /** Makes a removal forget where the volumes are. */
+  readonly forgetsVolumes?: boolean;
+  /**
+   * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
+   *
+   * @param fallback The revision that an automatic rollback would restore.
+   */
+  readonly authorize: (fallback: RevisionContent | undefined) => void;
+}
+
+export interface Submission {
+  readonly changes: readonly ServiceChange[];
+  readonly warnings: readonly string[];
+  /** The number of the new revision, or that of the current one if there is nothing to do. */
+  readonly revision: number;
+  /**
+   * Stores the revision and starts its deployment. It is valid only once the candidate has no preparations left, and it
+   * is absent if the stack already runs the candidate.
+   */
+  readonly transaction?: Transaction;
+}
+
+/**
+ * Decides the start of a deployment. A plan is the same decision without the commit.
+ *
+ * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, or that of a service whose write
+ *   would fail.
+ */
+export function decideSubmission(candidate: Candidate, options: SubmitOptions): Submission {
+  const { view, stack: name, content, origin, copyOf } = candidate;
+  const { now, user } = options;
+  requireFeature(view, { name: 'deploying a stack', level: LEVEL_0_3 });
+  const stored = view.get('stack', stackId(name));
+  if (stored !== undefined && stored.Deployment.Phase !== 'ended')
+    throw controlError('stack-busy', { name, revision: latestRecord(stored).Number });
+  const fallback = origin === 'removal' ? undefined : chooseFallback(view, name, stored, now);
+  options.authorize(fallback?.content);
+
+  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback' });
+  if (stored !== undefined && !hasFailed(stored) && fallback?.number !== undefined) {
+    const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
+    // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
+    if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
+  }
+  const warnings = [...rehearse(view, changes, options), ...(origin === 'rollback' ? dataWarnings(view, changes) : [])];
+
+  const CreatedAt = timeOfDay(view, now);
+  const added: { readonly record: RevisionRecord; readonly content: RevisionContent }[] = [];
+  const nextNumber = () => (stored === undefined ? 0 : latestRecord(stored).Number) + added.length + 1;
+  const RollbackTo = fallback && (fallback.number ?? nextNumber());
+  if (fallback !== undefined && fallback.number === undefined) {
+    const record = { Number: nextNumber(), Origin: 'adopted', CreatedAt, State: 'succeeded' } as const;
+    added.push({ record, content: fallback.content });
+  }
+  const jobs = changes.filter(({ desired }) => isJob(desired?.Spec ?? {})).map((change) => change.name);
+  const record: RevisionRecord = {
+    Number: nextNumber(),
+    Origin: origin,
+    ...(user !== undefined && { User: user }),
+    CreatedAt,
+    State: 'deploying',
+    ...(copyOf !== undefined && { CopyOf: copyOf }),
+    ...(RollbackTo !== undefined && { RollbackTo }),
+    ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
+  };
+  added.push({ record, content });
+
+  const records = [...(stored?.History ?? []), ...added.map((revision) => revision.record)];
+  const dropped = expiredRecords(records, RollbackTo);
+  const stack: StoredStack = {
+    ID: stackId(name),
+    ...initialMeta(view, now),
+    Spec: { Name: name },
+    ...(RollbackTo !== undefined && { Current: RollbackTo }),
+    History: records.filter((kept) => !dropped.includes(kept)),
+    Deployment: {
+      Phase: 'rollout',
+      Services: changes.map(initialProgress),
+      TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      ProgressAt: now,
+      ...(options.forgetsVolumes && { ForgetsVolumes: true }),
+    },
+    Volumes: rememberVolumes(view, name, stored?.Volumes ?? []),
+    Internal: { Revision: 0 },
+  };
+  const transaction: Transaction = {
+    preconditions: [
+      stored === undefined ? { kind: 'absent', table: 'stack', id: stack.ID } : unchanged('stack', stored),
+      ...content.Networks.map(({ ID }): Precondition => ({ kind: 'exists', table: 'network', id: ID })),
+      ...content.Payloads.map(({ Kind, ID }): Precondition => ({ kind: 'exists', table: Kind, id: ID })),
+    ],
+    changes: [
+      { kind: 'put', table: 'stack', object: stack, newVersion: true },
+      ...added.map((revision): Change => {
+        const object: StackRevision = {
+          ID: stackRevisionId(name, revision.record.Number),
+          ...initialMeta(view, now),
+          Spec: { Stack: name, Number: revision.record.Number },
+          Internal: { Revision: 0, Content: revision.content },
+        };
+        return { kind: 'put', table: 'stackRevision', object };
+      }),
+      ...dropped.map(
+        (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
+      ),
+    ],
+  };
+  return { changes, warnings, revision: record.Number, transaction };
+}
+
+/**
+ * Returns the revision that a manual rollback copies. By default, that is the current one if the services differ from it,
+ * and otherwise the last one that succeeded before it.
+ *
+ * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
+ */
+export function rollbackTarget(view: View, stack: StoredStack, requested: RevisionRecord | undefined): number {
+  const { Spec, Current, History } = stack;
+  const isIntact = Current !== undefined && matchesRevision(view, Spec.Name, contentOf(view, stack, Current));
+  const isDefault = (record: RevisionRecord) =>
+    record.State === 'succeeded' && !(isIntact && record.Number === Current);
+  const target = requested ?? History.findLast(isDefault);
+  if (target !== undefined && target.Origin !== 'removal') return target.Number;
+  const reason = `stack ${Spec.Name} has no earlier revision to return to; see "ruche stack history ${Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
+}
+
+/**
+ * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other means.
+ * Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
+ */
+function chooseFallback(
+  view: View,
+  name: string,
+  stored: StoredStack | undefined,
+  now: number,
+): { readonly number: number | undefined; readonly content: RevisionContent } | undefined {
+  if (servicesOfStack(view, name).size === 0) return undefined;
+  const number = stored?.Current;
+  const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
+  if (current !== undefined && matchesRevision(view, name, current.content)) return current;
+  if (stored !== undefined && hasFailed(stored) && !isStackReady(view, name, now)) return current;
+  return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+function hasFailed(stack: StoredStack): boolean {
+  const { State } = latestRecord(stack);
+  return State === 'failed' || State === 'rollback-failed';
+}
+
+function isStackReady(view: View, name: string, now: number): boolean {
+  const services = [...servicesOfStack(view, name).values()];
+  return services.every((service) => assessService(view, service, now, now).state === 'ready');
+}
+
+/** Dependencies change no service, but a later rollback follows them. */
+function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
+  const orderOf = ({ Services }: RevisionContent) => Services.map(({ Spec, DependsOn }) => [Spec.Name, DependsOn]);
+  return JSON.stringify(orderOf(a)) === JSON.stringify(orderOf(b));
+}
+
+/** The revision that runs is kept however many deployments fail after it. */
+function expiredRecords(records: readonly RevisionRecord[], running: number | undefined): readonly RevisionRecord[] {
+  const surplus = Math.max(0, records.length - KEPT_REVISIONS);
+  return records.filter((record) => record.Number !== running).slice(0, surplus);
+}
+
+/**
+ * Decides all writes of a deployment on a copy of the state, so that a conflict is found before anything has changed.
+ *
+ * @returns The warnings of the writes.
+ */
+function rehearse(view: View, changes: readonly ServiceChange[], context: WriteContext): string[] {
+  const staged = new StagedView(view);
+  const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
+  const warnings: string[] = [];
+  const write = ({ name, action, live, desired }: ServiceChange) => {
+    if (desired === undefined) return;
+    const isReplaced = action === 'replace' && live !== undefined;
+    if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
+    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback: false, volumes: [] };
+    const written = about(`service ${name}`, () => writeService(staged, request, context));
+    // A rule can name a service that is written later.
+    const premature = affinityWarnings(staged, desired.Spec);
+    warnings.push(...written.warnings.filter((text) => !premature.includes(text)).map((text) => `${name}: ${text}`));
+    // The allocator will release the ports that the new spec no longer publishes.
+    const { Endpoint: _allocated, ...object } = written.service;
+    stage({ kind: 'put', table: 'service', object });
+  };
+
+  const written = changes.filter(({ action }) => action !== 'none' && action !== 'remove');
+  let remaining = written;
+  for (let round = 1; remaining.length > 0; round++) {
+    const blocked: ServiceChange[] = [];
+    for (const change of remaining) {
+      try {
+        write(change);
+      } catch (error) {
+        if (!(error instanceof RucheError) || !CLAIM_CONFLICTS.includes(error.code)) throw error;
+        if (round === MAX_REHEARSAL_ROUNDS) throw withRemovalAdvice(error, changes);
+        blocked.push(change);
+      }
+    }
+    remaining = blocked;
+  }
+  for (const { name, desired } of written)
+    warnings.push(...affinityWarnings(staged, desired?.Spec ?? {}).map((text) => `${name}: ${text}`));
+  return warnings;
+}
+
+/** A renamed service conflicts with its old self, which is removed only after the new one runs. */
+function withRemovalAdvice(error: RucheError, changes: readonly ServiceChange[]): RucheError {
+  const owner = changes.find(({ name, action }) => action === 'remove' && name === error.params.service);
+  if (owner === undefined) return error;
+  const advice = `a deployment removes ${owner.name} only at its end, so remove it first with "docker service rm ${owner.name}"`;
+  return controlError('stack-conflict', { reason: `${error.message}; ${advice}` });
+}
+
+function dataWarnings(view: View, changes: readonly ServiceChange[]): string[] {
+  return changes
+    .filter(({ live, desired }) => live !== undefined && mayHaveConvertedData(view, live, desired))
+    .map(({ name }) => `${name}: another image has written to its volumes, and this one may not be able to read them`);
+}

@@ -1,0 +1,113 @@
+import type { Instant } from '../../base/index.ts';
+import {
+  compareStates,
+  equalCanonical,
+  imageReferenceOf,
+  isJob,
+  isSameImage,
+  localVolumeMounts,
+  type RevisionService,
+  runningSince,
+  type Service,
+  type StackVolumeSite,
+  type Task,
+  type VolumeLocation,
+  volumeLocationId,
+} from '../../model/index.ts';
+import type { Change, View } from '../../store/index.ts';
+import { findVolumeSite } from '../volumes/index.ts';
+import { initialMeta } from '../writes/index.ts';
+import { hasPin } from './compare.ts';
+import { nameOfSpec, servicesOfStack } from './find.ts';
+
+/** The locations of a service are restored in the transaction that creates it, which limits their number. */
+const MAX_REMEMBERED_SLOT = 100;
+
+/** A stack forgets the oldest sites beyond this number, so that it stays small enough to be written at every step. */
+const MAX_SITES = 1_000;
+
+/** Adds the nodes on which a stack's services have used local volumes. Returns `known` itself if nothing is new. */
+export function rememberVolumes(
+  view: View,
+  stack: string,
+  known: readonly StackVolumeSite[],
+): readonly StackVolumeSite[] {
+  const sites = new Map(known.map((site) => [`${site.Slot} ${site.Name}`, site]));
+  for (const [Service, { ID, Spec }] of servicesOfStack(view, stack)) {
+    if (localVolumeMounts(Spec.TaskTemplate).length === 0) continue;
+    for (const Slot of view.slotsOfService(ID)) {
+      const site = Slot <= MAX_REMEMBERED_SLOT ? findVolumeSite(view, ID, Slot) : undefined;
+      if (site === undefined) continue;
+      const { NodeID, Hostname } = site;
+      for (const Name of site.Volumes) {
+        // The newest entries are last, where the limit spares them.
+        const key = `${Slot} ${Name}`;
+        if (sites.get(key)?.NodeID !== NodeID) sites.delete(key);
+        sites.set(key, { Name, Service, Slot, NodeID, Hostname });
+      }
+    }
+  }
+  const updated = [...sites.values()].slice(-MAX_SITES);
+  return equalCanonical(updated, known) ? known : updated;
+}
+
+/** Returns the writes that tie the replicas of a new service to the nodes that already have their volumes. */
+export function restoredLocations(
+  view: View,
+  service: Service,
+  sites: readonly StackVolumeSite[],
+  now: Instant,
+): readonly Change[] {
+  // The label lets the user say that the data has moved.
+  if (service.Spec.Labels?.['ruche.volume.nodes'] !== undefined) return [];
+  const sources = localVolumeMounts(service.Spec.TaskTemplate).map(({ Source = '' }) => Source);
+  // The stored names have their templates expanded, so only the name of the service can identify such a volume.
+  const hasTemplates = sources.some((source) => source.includes('{{'));
+  const own = sites.filter(
+    ({ Name, Service }) => sources.includes(Name) || (hasTemplates && Service === nameOfSpec(service.Spec)),
+  );
+  return [...Map.groupBy(own, ({ Slot }) => Slot)].flatMap(([Slot, group]): Change[] => {
+    const newest = group.at(-1);
+    if (newest === undefined) return [];
+    const object: VolumeLocation = {
+      ID: volumeLocationId(service.ID, Slot),
+      ...initialMeta(view, now),
+      ServiceID: service.ID,
+      Slot,
+      NodeID: newest.NodeID,
+      Hostname: newest.Hostname,
+      Volumes: group.filter(({ NodeID }) => NodeID === newest.NodeID).map(({ Name }) => Name),
+      TaskVersion: 0,
+      Internal: { Revision: 0 },
+    };
+    return [{ kind: 'put', table: 'volumeLocation', object }];
+  });
+}
+
+/**
+ * Reports whether returning a service to `older` could give an old program data that a newer one has converted: the
+ * images differ, both versions write to the same local volume, and a container of the live image has started.
+ */
+export function mayHaveConvertedData(view: View, live: Service, older: RevisionService | undefined): boolean {
+  if (older === undefined || isJob(older.Spec)) return false;
+  const reference = imageReferenceOf(live.Spec);
+  if (reference === imageReferenceOf(older.Spec) && hasPin(live, older)) return false;
+  const olderVolumes = new Set(localVolumeMounts(older.Spec.TaskTemplate).map(({ Source }) => Source));
+  if (!localVolumeMounts(live.Spec.TaskTemplate).some(({ Source }) => olderVolumes.has(Source))) return false;
+  return [...view.tasksOfService(live.ID)].some((task) => {
+    const template = view.template(live.ID, task.Internal.SpecVersion);
+    const hasLiveImage =
+      template?.Spec.ContainerSpec?.Image === reference && isSameImage(template.Image, live.Internal.Image);
+    return hasLiveImage && mayHaveStarted(task);
+  });
+}
+
+/** A database can convert its files and still never become healthy, so the running state is not the criterion. */
+function mayHaveStarted(task: Task): boolean {
+  const { State, ContainerStatus } = task.Status;
+  if (State === 'rejected') return false;
+  if (State === 'shutdown') return runningSince(task) !== undefined || Boolean(ContainerStatus?.ExitCode);
+  // The report of a start takes a moment to arrive.
+  if (State === 'ready') return task.DesiredState === 'running';
+  return compareStates(State, 'starting') >= 0;
+}

@@ -1,0 +1,35 @@
+import type { Static } from 'typebox';
+import { configSpecSchema } from '../config/config.ts';
+import { bool, list, string, stringEnum, struct, uint32 } from '../json/schema.ts';
+import { networkCreateSchema } from '../network/network.ts';
+import { serviceSpecSchema } from '../service/service-spec.ts';
+import { dependencyConditions } from './revision.ts';
+
+/**
+ * The body of a deployment. The specs are those of the Docker API, except that services refer to networks, secrets and
+ * configs only by name. An object that they name and that is not listed here is external.
+ */
+export const stackRequestSchema = struct('ruche.StackRequest', {
+  /** Each service must follow the services that it depends on. */
+  Services: list(
+    struct('ruche.StackService', {
+      Spec: serviceSpecSchema,
+      DependsOn: list(
+        struct('ruche.ServiceDependency', {
+          Service: string(),
+          Condition: stringEnum('string', ...dependencyConditions),
+          Optional: bool(),
+          Restart: bool(),
+        }),
+      ),
+      /** The value of Docker's header `X-Registry-Auth`. Without it, a service keeps its credentials. */
+      RegistryAuth: string(),
+    }),
+  ),
+  Networks: list(networkCreateSchema),
+  /** Secret drivers are not supported, so a secret has the fields of a config. */
+  Secrets: list(configSpecSchema),
+  Configs: list(configSpecSchema),
+  TimeoutSeconds: uint32(),
+});
+export type StackRequest = Static<typeof stackRequestSchema>;

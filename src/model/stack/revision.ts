@@ -1,0 +1,67 @@
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import type { Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { NetworkSpec } from '../network/network.ts';
+import type { PayloadKind } from '../secret/payload.ts';
+import type { ImagePin } from '../service/image.ts';
+import type { PullCredentials } from '../service/service.ts';
+import type { ServiceSpec } from '../service/service-spec.ts';
+import { stackId } from './stack.ts';
+
+export const dependencyConditions = ['started', 'healthy', 'completed'] as const;
+
+export interface ServiceDependency {
+  /** The name of an earlier service of the revision. */
+  readonly Service: string;
+  readonly Condition: (typeof dependencyConditions)[number];
+  /** If all services that wait for a job set this, its failure only causes a note. */
+  readonly Optional?: true;
+  /** The dependent service restarts whenever the tasks of the other service are replaced. */
+  readonly Restart?: true;
+}
+
+export interface RevisionService {
+  /** The spec in its stored form, which refers to other objects by ID. A deployment writes it without accepting it again. */
+  readonly Spec: ServiceSpec;
+  readonly DependsOn: readonly ServiceDependency[];
+  /** The image that the tag stood for. If it is not known at submission, it is added when the deployment ends. */
+  readonly Pin?: ImagePin;
+  readonly Credentials?: PullCredentials;
+}
+
+export interface RevisionNetwork {
+  readonly ID: string;
+  readonly Name: string;
+  /** An external network has no spec. The stack never creates or removes it. */
+  readonly Spec?: NetworkSpec;
+}
+
+/** The version of a secret or config that a revision uses. */
+export interface RevisionPayload {
+  readonly Kind: PayloadKind;
+  readonly ID: string;
+  /** The name of this version. */
+  readonly Name: string;
+  /** The stack never removes an external secret or config. */
+  readonly External?: true;
+}
+
+/** Everything that a revision runs. It contains registry credentials, so clients must not receive it as it is. */
+export interface RevisionContent {
+  /** Each service follows the services that it depends on. */
+  readonly Services: readonly RevisionService[];
+  readonly Networks: readonly RevisionNetwork[];
+  readonly Payloads: readonly RevisionPayload[];
+}
+
+/** The content of a revision is stored apart from its stack, because a deployment rewrites the stack at every step. */
+export interface StackRevision extends Meta {
+  /** The result of `stackRevisionId`. */
+  readonly ID: string;
+  readonly Spec: { readonly Stack: string; readonly Number: number };
+  readonly Internal: InternalMeta & { readonly Content: RevisionContent };
+}
+
+export const stackRevisionId = (stack: string, number: number): string => `${stackId(stack)}:${number}`;
+
+export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_3, indexes: {} };

@@ -1,0 +1,147 @@
+import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import type { NodeId, ServiceId, TaskId } from '../ids.ts';
+import { changedAttribute, type Kind } from '../kind.ts';
+import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+
+/** The number of revisions that a stack keeps. */
+export const KEPT_REVISIONS = 10;
+
+/** An `adopted` revision records services that were created or changed by other means, such as `docker stack deploy`. */
+export const revisionOrigins = ['deploy', 'rollback', 'adopted', 'removal'] as const;
+export type RevisionOrigin = (typeof revisionOrigins)[number];
+
+/**
+ * The first two states are those of a deployment in progress. After `rolled-back`, the stack runs its previous revision.
+ * After `failed` and `rollback-failed`, it may match no revision.
+ */
+export const deploymentStates = [
+  'deploying',
+  'rolling-back',
+  'succeeded',
+  'rolled-back',
+  'failed',
+  'rollback-failed',
+] as const;
+export type DeploymentState = (typeof deploymentStates)[number];
+
+/**
+ * What a deployment does to a service. `replace` removes it and creates it again, because its mode cannot be updated.
+ * `restart` replaces its tasks although its spec is unchanged, and `run` is the same for a job.
+ */
+export const serviceActions = ['none', 'create', 'update', 'replace', 'restart', 'run', 'remove'] as const;
+export type ServiceAction = (typeof serviceActions)[number];
+
+/** A service is `waiting` until the deployment writes it, and then `rolling` until its tasks are ready. */
+export const progressStates = ['waiting', 'rolling', 'done', 'failed'] as const;
+
+export interface DeploymentFailure {
+  /** The name of the service that failed. It is absent if the deployment was canceled. */
+  readonly Service?: string;
+  readonly Message: string;
+  /** The task whose log shows the cause. */
+  readonly TaskID?: TaskId;
+}
+
+/** An entry of a stack's history. The specs are in the `StackRevision` with the same number. */
+export interface RevisionRecord {
+  readonly Number: number;
+  readonly Origin: RevisionOrigin;
+  /** It is absent if the request came through a socket, which has no users. */
+  readonly User?: string;
+  readonly CreatedAt: Timestamp;
+  readonly EndedAt?: Timestamp;
+  readonly State: DeploymentState;
+  /** The revision that a manual rollback copied. */
+  readonly CopyOf?: number;
+  /** The revision that the stack returns to if this one fails. A first deployment has none. */
+  readonly RollbackTo?: number;
+  readonly Failure?: DeploymentFailure;
+  /** What else the user should know about the result, as full sentences. */
+  readonly Notes?: readonly string[];
+}
+
+export interface ServiceProgress {
+  readonly Name: string;
+  readonly Action: ServiceAction;
+  readonly State: (typeof progressStates)[number];
+  /** The dependencies whose conditions a waiting service still needs. */
+  readonly WaitsFor?: readonly string[];
+  /** What the service waits for, or why it failed. */
+  readonly Message?: string;
+  /** The task that the message is about. */
+  readonly TaskID?: TaskId;
+  /** The largest number of tasks that have run or completed so far. It never decreases, so a deployment must end. */
+  readonly Ready: number;
+  readonly Desired: number;
+  /** The `Version.Index` that a waiting service must still have. It is absent if the service must not exist. */
+  readonly Version?: number;
+  /** The service that this deployment removed, whose tasks may still be stopping. */
+  readonly RemovedID?: ServiceId;
+  /** The store time at which the service stopped waiting. Earlier task failures do not count against it. */
+  readonly StartedAt?: Instant;
+  /** Set once a task may have opened the service's local volumes with an image that the rollback would replace. */
+  readonly HasTouchedData?: true;
+}
+
+/** The state machine of a stack's newest revision. See docs/decisions/61-stack-deployments.md. */
+export interface Deployment {
+  /** A rollback starts again with `rollout`. From `removal` on, the result is decided. */
+  readonly Phase: 'rollout' | 'removal' | 'cleanup' | 'ended';
+  /** The services in the order of their dependencies. They are frozen when a rollback starts. */
+  readonly Services: readonly ServiceProgress[];
+  /** The services that an automatic rollback restores or removes. */
+  readonly Rollback?: readonly ServiceProgress[];
+  /** How long the deployment may make no progress, in milliseconds. */
+  readonly TimeoutMs: number;
+  /** The store time of the last progress. It is absent while the deadline is suspended. */
+  readonly ProgressAt?: Instant;
+  /** The state in which the revision ends after the cleanup. */
+  readonly Result?: DeploymentState;
+  /** Makes a removal forget where the volumes are, because the user has deleted them. */
+  readonly ForgetsVolumes?: true;
+}
+
+/** The node on which a replica last used a local volume. */
+export interface StackVolumeSite {
+  readonly Name: string;
+  readonly Service: string;
+  readonly Slot: number;
+  readonly NodeID: NodeId;
+  readonly Hostname: string;
+}
+
+/** A stack that `ruche deploy` manages. Its services, networks, secrets and configs are those with its stack label. */
+export interface StoredStack extends Meta {
+  /** The result of `stackId`. */
+  readonly ID: string;
+  readonly Spec: { readonly Name: string };
+  /** The last revision that ran completely. It is absent if none has since the stack's services were removed. */
+  readonly Current?: number;
+  /** The kept revisions, oldest first. It is never empty. */
+  readonly History: readonly RevisionRecord[];
+  /** The deployment of the last entry of `History`. */
+  readonly Deployment: Deployment;
+  /** These outlive the services, so that a later deployment starts each replica on the node with its data. */
+  readonly Volumes: readonly StackVolumeSite[];
+  readonly Internal: InternalMeta;
+}
+
+export const stackId = (name: string): string => `stack:${name}`;
+
+export function isInProgress(state: DeploymentState): boolean {
+  return state === 'deploying' || state === 'rolling-back';
+}
+
+export const stackKind: Kind<StoredStack> = {
+  level: LEVEL_0_3,
+  nameOf: (stack) => stack.Spec.Name,
+  indexes: {},
+  events: {
+    attributes: ({ History: before }, { History: after }) => ({
+      ...changedAttribute('revision', before.at(-1)?.Number.toString(), after.at(-1)?.Number.toString()),
+      ...changedAttribute('state', before.at(-1)?.State, after.at(-1)?.State),
+    }),
+  },
+  countInMetrics: true,
+};

@@ -1,0 +1,136 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const BUNDLE = resolve('dist/ruche.mjs');
+const SERVE = `'trap "exit 0" TERM; sleep 1000 & wait'`;
+
+/** A file that both `docker stack deploy` and `ruche deploy` accept. */
+const version3 = `
+version: "3.8"
+services:
+  db:
+    image: busybox
+    command: [sh, -c, 'trap "exit 0" TERM; test -f /data/id || hostname > /data/id; sleep 1000 & wait']
+    volumes: [data:/data]
+    secrets: [token]
+    healthcheck: {test: test -f /data/id, interval: 1s}
+volumes: {data: {}}
+secrets: {token: {file: ./token}}
+`;
+
+function application({ version = 1, migration = 'true', image = 'busybox' }): string {
+  return `
+services:
+  migrate:
+    image: busybox
+    command: [sh, -c, '${migration}']
+    depends_on: {db: {condition: service_healthy}}
+  web:
+    image: ${image}
+    command: [sh, -c, ${SERVE}]
+    environment: {VERSION: "${version}"}
+    configs: [page]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    deploy: {replicas: 2, update_config: {order: start-first, parallelism: 0, monitor: 1s}}
+configs: {page: {content: page ${version}}}
+`;
+}
+
+let swarm: LabSwarm;
+let directory: string;
+/** The manager that the clients use. */
+let host = 'node1';
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'ruche-deploy-'));
+  await writeFile(join(directory, 'token'), 'hunter2');
+  await writeFile(join(directory, 'db.yaml'), version3);
+  swarm = await LabSwarm.up('ruche-deploy', { managers: 3, workers: 0 });
+}, 300_000);
+afterAll(async () => {
+  await swarm?.down();
+  await rm(directory, { recursive: true, force: true });
+}, 120_000);
+
+const address = () => ['-H', `unix://${swarm.socketOf(host)}`];
+const docker = (...args: string[]) => succeed('docker', [...address(), ...args]);
+const ruche = (...args: string[]) => run(process.execPath, [BUNDLE, ...args, ...address()], { timeoutMs: 150_000 });
+const tasksOf = (service: string) => docker('service', 'ps', '-q', '-f', 'desired-state=running', `shop_${service}`);
+
+async function inside(service: string, script: string): Promise<string> {
+  return succeed(process.execPath, [BUNDLE, 'exec', ...address(), `shop_${service}`, 'sh', '-c', script]);
+}
+
+const served = () => inside('web', 'echo "$VERSION, $(cat /page)"');
+
+async function deployArguments(options: Parameters<typeof application>[0]): Promise<string[]> {
+  await writeFile(join(directory, 'app.yaml'), application(options));
+  return ['deploy', '--name', 'shop', ...['db.yaml', 'app.yaml'].flatMap((file) => ['-f', join(directory, file)])];
+}
+
+const deploy = async (options: Parameters<typeof application>[0]) => ruche(...(await deployArguments(options)));
+
+test('adopts, deploys, rolls back and removes a stack, with a true exit status', { timeout: 600_000 }, async () => {
+  await docker('stack', 'deploy', '-c', join(directory, 'db.yaml'), 'shop');
+  const id = await waitFor('the database runs', () => inside('db', 'cat /data/id').catch(() => undefined));
+  const [db, secrets] = [await tasksOf('db'), await docker('secret', 'ls', '-q')];
+  expect(await deploy({})).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('Revision 2 of shop is running'),
+  });
+  expect([await served(), await tasksOf('db'), await docker('secret', 'ls', '-q')]).toEqual(['1, page 1', db, secrets]);
+  expect(await deploy({})).toMatchObject({ status: 0, stdout: expect.stringContaining('unchanged') });
+
+  const web = await tasksOf('web');
+  const failedJob = await deploy({ version: 2, migration: 'exit 3' });
+  expect(failedJob).toMatchObject({
+    status: 1,
+    stdout: expect.stringContaining('shop_migrate: task: non-zero exit (3)'),
+  });
+  expect(failedJob.stdout).toContain('The stack is back at revision 2');
+  const badImage = await deploy({ version: 2, image: 'localhost:1/missing' });
+  expect(badImage).toMatchObject({ status: 1, stdout: expect.stringMatching(/failed: shop_web: .*missing/) });
+  expect([await served(), await tasksOf('web')]).toEqual(['1, page 1', web]);
+
+  // The client and the leader are both killed while the migration runs.
+  const leader = await swarm.leader();
+  host = swarm.managers.find((manager) => manager !== leader) ?? '';
+  const args = await deployArguments({ version: 2, migration: 'sleep 5' });
+  const client = spawn(process.execPath, [BUNDLE, ...args, ...address()], { stdio: ['ignore', 'pipe', 'inherit'] });
+  await once(client.stdout, 'data');
+  client.kill('SIGKILL');
+  const waiting = ruche('stack', 'wait', 'shop');
+  await waitFor('the migration runs', async () => /Running/.test(await docker('service', 'ps', 'shop_migrate')));
+  await swarm.kill(leader);
+  await swarm.start(leader);
+  expect(await waiting).toMatchObject({ status: 0, stdout: expect.stringContaining('Revision 5 of shop is running') });
+  expect(await served()).toBe('2, page 2');
+
+  expect(await ruche('stack', 'rollback', 'shop')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('A rollback does not run jobs'),
+  });
+  expect(await served()).toBe('1, page 1');
+  const { stdout: history } = await ruche('stack', 'history', 'shop');
+  expect(history).toMatch(/^1 .*adopted.*\n2 .*succeeded\n3 .*rolled back.*\n4 .*\n5 .*\n6\* .*to revision 2$/m);
+  expect(await docker('stack', 'ls')).toMatch(/shop +3/);
+
+  expect(await ruche('stack', 'rm', 'shop')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('data stays'),
+  });
+  for (const kind of ['service', 'secret', 'config']) expect(await docker(kind, 'ls', '-q')).toBe('');
+  expect((await deploy({})).status).toBe(0);
+  expect(await inside('db', 'cat /data/id')).toBe(id);
+  expect(await ruche('stack', 'rm', '--volumes', '--yes', 'shop')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('Deleted the volume shop_data'),
+  });
+  expect(JSON.parse((await ruche('stack', 'ls', '--json')).stdout)).toEqual([]);
+});

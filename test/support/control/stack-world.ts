@@ -1,0 +1,152 @@
+import { hash } from 'node:crypto';
+import { expect } from 'vitest';
+import {
+  acceptStackRequest,
+  type Candidate,
+  type CandidateContext,
+  cancelDeployment,
+  candidateOfRequest,
+  candidateOfRevision,
+  decideSubmission,
+  latestRecord,
+  removalCandidate,
+  rollbackTarget,
+  type Submission,
+  servicesOfStack,
+} from '../../../src/control/index.ts';
+import { runToCompletion } from '../../../src/control/runtime/steps.ts';
+import {
+  type ContainerSpec,
+  imageReferenceOf,
+  isInProgress,
+  LEVEL_0_3,
+  type RevisionRecord,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  type StackRequest,
+  type StoredStack,
+  stackId,
+} from '../../../src/model/index.ts';
+import { World } from './world.ts';
+
+export type RequestedService = NonNullable<StackRequest['Services']>[number];
+export const Labels = { [STACK_LABEL]: 'shop' };
+
+interface ServiceOptions extends ServiceSpec {
+  /** The keys of other services, with their conditions. */
+  readonly after?: Readonly<Record<string, 'started' | 'healthy' | 'completed'>>;
+  readonly container?: ContainerSpec;
+}
+
+/** Returns a service of the stack `shop`. */
+export function service(key: string, Image: string, options: ServiceOptions = {}): RequestedService {
+  const { after = {}, container, ...spec } = options;
+  const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { Image, ...container } };
+  return {
+    Spec: { Name: `shop_${key}`, ...spec, Labels: { ...Labels, ...spec.Labels }, TaskTemplate },
+    DependsOn: Object.entries(after).map(([other, Condition]) => ({ Service: `shop_${other}`, Condition })),
+  };
+}
+
+/** Returns a job that is not retried. */
+export function job(key: string, image: string, options: ServiceOptions = {}): RequestedService {
+  const TaskTemplate = { RestartPolicy: { Condition: 'none' } } as const;
+  return service(key, image, { Mode: { ReplicatedJob: {} }, TaskTemplate, ...options });
+}
+
+/**
+ * A cluster of three nodes that deploys the stack `shop` through the same functions as the API. The images `job:1` and
+ * `job:2` complete, `job:bad` and `crash:1` exit with 1, `missing:1` cannot be pulled, and `slow:1` takes a minute to start.
+ */
+export class StackWorld extends World {
+  constructor() {
+    super();
+    this.addNodes(3);
+    const cluster = this.view.cluster() ?? expect.unreachable('no cluster');
+    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_3 } };
+    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
+    for (const image of ['job:1', 'job:2']) this.agents.setBehavior(image, { exitsAfterMs: 3_000 });
+    for (const image of ['job:bad', 'crash:1']) this.agents.setBehavior(image, { exitsAfterMs: 1_000, exitCode: 1 });
+    this.agents.setBehavior('missing:1', { missing: true });
+    this.agents.setBehavior('slow:1', { startMs: 60_000 });
+  }
+
+  get stack(): StoredStack {
+    return this.view.get('stack', stackId('shop')) ?? expect.unreachable('no stack');
+  }
+
+  get record(): RevisionRecord {
+    return latestRecord(this.stack);
+  }
+
+  /** Returns the image of each service by its key. */
+  get images(): Record<string, string> {
+    const services = [...servicesOfStack(this.view, 'shop')];
+    return Object.fromEntries(services.map(([name, { Spec }]) => [name.replace('shop_', ''), imageReferenceOf(Spec)]));
+  }
+
+  named(key: string): Service {
+    return this.view.byName('service', `shop_${key}`)[0] ?? expect.unreachable(`no service ${key}`);
+  }
+
+  taskIds(key: string): string[] {
+    return this.tasks(this.named(key).ID).map(({ ID }) => ID);
+  }
+
+  /** Submits a deployment. This cluster resolves no tags, so each gets its pin from `digests` or from its name. */
+  start(Services: readonly RequestedService[], rest: StackRequest = {}, digests: Record<string, string> = {}) {
+    const accepted = runToCompletion(acceptStackRequest('shop', { Services, ...rest }));
+    const services = accepted.services.map((each) => {
+      const Digest = digests[imageReferenceOf(each.Spec)] ?? `sha256:${hash('sha256', imageReferenceOf(each.Spec))}`;
+      return { ...each, Pin: { Source: 'registry', Digest } as const };
+    });
+    const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
+    return this.#submit((context) => candidateOfRequest(this.view, { ...accepted, services }, context), timeoutMs);
+  }
+
+  deploy(...request: Parameters<StackWorld['start']>): RevisionRecord {
+    this.start(...request);
+    return this.finish();
+  }
+
+  rollBack(number?: number): RevisionRecord {
+    const requested = this.stack.History.find((record) => record.Number === number);
+    const target = rollbackTarget(this.view, this.stack, requested);
+    this.#submit((context) => candidateOfRevision(this.view, this.stack, target, context));
+    return this.finish();
+  }
+
+  remove(): void {
+    this.#submit(() => removalCandidate(this.view, 'shop'));
+    this.run(30);
+  }
+
+  cancel(): void {
+    this.apply([cancelDeployment(this.view, this.stack, 'bob', this.clock.now())]);
+  }
+
+  /** Runs the cluster until the deployment ends, and calls `eachSecond` on the way. */
+  finish(eachSecond?: () => void): RevisionRecord {
+    for (let seconds = 0; isInProgress(this.record.State); seconds++) {
+      expect(seconds, JSON.stringify(this.stack.Deployment)).toBeLessThan(600);
+      this.run(1);
+      eachSecond?.();
+    }
+    return this.record;
+  }
+
+  #submit(candidateOf: (context: CandidateContext) => Candidate, timeoutMs?: number): Submission {
+    const context = { now: this.clock.now(), random: this.random, permissions: undefined };
+    const decide = () => {
+      const candidate = candidateOf({ ...context, visible: (view) => view });
+      const options = { ...context, user: 'alice', timeoutMs, authorize: () => undefined };
+      return { preparations: candidate.preparations, submission: decideSubmission(candidate, options) };
+    };
+    this.apply(decide().preparations);
+    const { preparations, submission } = decide();
+    expect(preparations).toEqual([]);
+    if (submission.transaction !== undefined) this.apply([submission.transaction]);
+    return submission;
+  }
+}
