@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterPlan, generateScenario, namedPlans, type Plan, withoutMixes } from './plan/index.ts';
-import { lifecyclePlan } from './plan/named-plans.ts';
+import { lifecyclePlan, stackPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { defaultSeams } from './world/seams.ts';
 
@@ -73,6 +73,14 @@ test('restarts no task during joins, role changes, renewals, restarts and leaves
   const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
   expect(failure).toBeUndefined();
   expect([...counts.keys()]).toEqual(expect.arrayContaining(['message stopping', 'log certificate renewed']));
+});
+
+test('ends every deployment of a stack with one revision or a reason', async () => {
+  const { failure, counts } = await runScenario({
+    scenario: generateScenario({ ...stackPlan, faultPhaseMs: 60_000 }, 1),
+  });
+  expect(failure).toBeUndefined();
+  expect([...counts.keys()].join()).toContain('branch deployment');
 });
 
 test('detects stale reads when the read barrier is disabled', async () => {

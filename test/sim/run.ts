@@ -62,10 +62,11 @@ export async function runScenario(options: RunOptions): Promise<RunResult> {
   world.observers.push(...createObservers(world), branchCounter(world), convergenceMonitor, livelockDetector);
   world.onEpoch = () => world.observers.splice(0, invariants.length, ...createObservers(world));
   world.timeline.after(0, () => world.startCluster());
-  for (const { atMs, fault, request } of scenario.events) {
+  for (const { atMs, fault, request, stack } of scenario.events) {
     world.timeline.at(ms(STARTUP_MS + atMs), () => {
       if (fault !== undefined) applyFault(world, fault);
       if (request !== undefined) world.submit(request);
+      if (stack !== undefined) world.client.sendForStack(stack);
     });
   }
   await drive(world.timeline, {

@@ -12,6 +12,7 @@ import { messageBugs } from './message-bugs.ts';
 import { networkBugs } from './network-bugs.ts';
 import { placementBugs } from './placement-bugs.ts';
 import { rolloutBugs } from './rollout-bugs.ts';
+import { stackBugs } from './stack-bugs.ts';
 
 export type { Bug } from './bug.ts';
 export { emphasizeFaults } from './emphasis.ts';
@@ -29,6 +30,7 @@ export const bugs: readonly Bug[] = [
   ...clockBugs,
   ...clusterBugs,
   ...lifecycleBugs,
+  ...stackBugs,
 ];
 
 /** Returns the seams that inject the bug into the run with the given seed. */

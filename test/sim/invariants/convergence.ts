@@ -46,6 +46,8 @@ export function convergence(world: World): string | undefined {
   const supportedLevel = Math.min(...[...world.hosts.values()].map(({ version }) => version.NewestLevel));
   const level = view.cluster()?.Internal.FeatureLevel;
   if (level !== supportedLevel) return `the feature level is ${level}, but all nodes support ${supportedLevel}`;
+  for (const { Spec, Deployment } of view.list('stack'))
+    if (Deployment.Phase !== 'ended') return `stack ${Spec.Name} is still deployed: ${JSON.stringify(Deployment)}`;
   for (const service of view.list('service')) {
     const problem = findServiceProblem(view, service);
     if (problem !== undefined) return `service ${service.Spec.Name}: ${problem}`;
@@ -94,6 +96,7 @@ function findServiceProblem(view: View, service: Service): string | undefined {
  */
 function findJobProblem(view: View, service: Service): string | undefined {
   const { Condition = 'any', MaxAttempts = 0 } = service.Spec.TaskTemplate?.RestartPolicy ?? {};
+  if (service.JobStatus?.IsSkipped) return undefined;
   const retriesForever = Condition !== 'none' && Number(MaxAttempts) === 0;
   const image = service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
   const isGlobal = serviceModeKind(service.Spec) === 'global-job';

@@ -33,6 +33,7 @@ import { reservationsFit } from './reservations-fit.ts';
 import { restartsMatchPolicy } from './restarts-match-policy.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
 import { secretsWhereNeeded } from './secrets-where-needed.ts';
+import { stacksMatchRevisions } from './stacks-match-revisions.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
 import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
@@ -88,6 +89,7 @@ export const invariants: readonly Invariant[] = [
   leadershipReturns,
   readsAreCurrent,
   featureLevelSupported,
+  stacksMatchRevisions,
 ];
 
 /** Creates a fresh observer for each invariant. */

@@ -1,3 +1,4 @@
+import { LEVEL_0_3 } from '../../../src/model/index.ts';
 import { clusterPlan } from './cluster-plan.ts';
 import { defaultPlan } from './default-plan.ts';
 import type { Fault } from './fault.ts';
@@ -68,6 +69,15 @@ export const lifecyclePlan: Plan = {
   ),
 };
 
+/** Deploys, rolls back and removes stacks under the faults of a cluster with three managers. */
+export const stackPlan: Plan = {
+  ...clusterPlan(3),
+  name: 'stacks',
+  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_3 },
+  faultPhaseMs: 180_000,
+  workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
+};
+
 /**
  * Plans that reproduce incidents reported by Swarm users, for `npm run sim -- --plan NAME`. The seed varies the
  * requests and the event order.
@@ -76,6 +86,7 @@ export const namedPlans: readonly Plan[] = [
   { ...withoutMixes(defaultPlan), name: 'all-faults' },
   { ...withoutMixes(clusterPlan(3)), name: 'all-faults-multi-manager' },
   lifecyclePlan,
+  stackPlan,
   {
     ...basePlan,
     name: 'join-storm',

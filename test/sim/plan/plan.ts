@@ -2,7 +2,7 @@ import Type, { type Static } from 'typebox';
 import Value from 'typebox/value';
 import { messageOf } from '../../../src/base/index.ts';
 import { engineOperations, faultSchema, syncPoints } from './fault.ts';
-import { requestSchema } from './request.ts';
+import { requestSchema, stackActionSchema } from './request.ts';
 
 const range = Type.Tuple([Type.Integer(), Type.Integer()], { description: 'inclusive range [min, max]' });
 
@@ -52,6 +52,7 @@ const eventSchema = Type.Object(
     atMs: Type.Integer({ minimum: 0, description: 'virtual time since the cluster started, in milliseconds' }),
     fault: Type.Optional(faultSchema),
     request: Type.Optional(requestSchema),
+    stack: Type.Optional(stackActionSchema),
   },
   { additionalProperties: false },
 );
@@ -73,6 +74,8 @@ export const planSchema = Type.Object(
         /** Number of entries that managers keep after a snapshot. By default they keep few, so that snapshots are sent. */
         slowFollowerEntries: Type.Optional(Type.Integer({ minimum: 1 })),
         historyLimit: Type.Integer(),
+        /** The feature level that the hosts support at the start. The default is the first one. */
+        featureLevel: Type.Optional(Type.Integer({ minimum: 1 })),
       },
       { additionalProperties: false },
     ),
@@ -86,6 +89,8 @@ export const planSchema = Type.Object(
         services: size(10_000),
         /** Average interval between membership changes (a role change, or a removal and rejoin). */
         membershipEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Average interval between deployments, rollbacks and removals of stacks. */
+        stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
       },
       { additionalProperties: false },
     ),

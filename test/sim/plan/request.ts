@@ -95,3 +95,22 @@ export const requestSchema = Type.Union([
 ]);
 
 export type Request = Static<typeof requestSchema>;
+
+const stack = Type.String({ description: 'stack name' });
+
+/** A service of a stack. It waits for the service with the key `after` to be healthy, or to complete if that is a job. */
+const memberSchema = Type.Object(
+  { key: Type.String(), params: paramsSchema, after: Type.Optional(Type.String()) },
+  { additionalProperties: false },
+);
+
+/** A request for a stack. It can take several writes, and the control loops do the rest, so the ledger does not track it. */
+export const stackActionSchema = Type.Union([
+  request('deploy', { stack, services: Type.Array(memberSchema) }),
+  request('rollback', { stack }),
+  request('cancel', { stack }),
+  request('remove', { stack }),
+]);
+
+export type StackMember = Static<typeof memberSchema>;
+export type StackAction = Static<typeof stackActionSchema>;

@@ -2,6 +2,7 @@ import { drawFaults } from '../faults/draw.ts';
 import { randomBetween, randomStream } from '../virtual/index.ts';
 import { generateRequests } from '../workload/generate.ts';
 import { generateMembershipChanges } from '../workload/membership.ts';
+import { generateStackActions } from '../workload/stacks.ts';
 import { applyMix, withoutMixes } from './mix.ts';
 import type { Plan, ScenarioEvent, SizedPlan } from './plan.ts';
 
@@ -21,6 +22,7 @@ export function generateScenario(plan: Plan, seed: number): Scenario {
     ...drawFaults(sized, hosts, seed),
     ...generateRequests(sized, hosts, seed),
     ...generateMembershipChanges(sized, hosts, seed),
+    ...generateStackActions(sized, seed),
   ];
   return { seed, plan: sized, events: events.sort((a, b) => a.atMs - b.atMs) };
 }

@@ -1,10 +1,11 @@
 import { type ErrorCode, type Instant, type Random, RucheError } from '../../../src/base/index.ts';
 import type { Manager } from '../../../src/manager/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
-import type { Request } from '../plan/request.ts';
+import type { Request, StackAction } from '../plan/request.ts';
 import type { Process } from '../virtual/index.ts';
 import { ABSENT, type Ledger, networkValue, nodeValue } from './ledger.ts';
 import { requestLabel } from './service-spec.ts';
+import { sendStackAction } from './stacks.ts';
 import { buildTransaction } from './transactions.ts';
 
 /** Matches the number of times that the API retries after a conflict. */
@@ -52,6 +53,22 @@ export class Client {
       if (this.#inFlight.get(key) === target.manager) this.#inFlight.delete(key);
       trace('client', `${requestNumber} ${response}`);
       count(`response ${response}`);
+    });
+  }
+
+  /** Sends a request for a stack. Several may be in flight, because the cluster must refuse a second deployment itself. */
+  sendForStack(action: StackAction): void {
+    const { server, random, trace, count } = this.#options;
+    const target = server();
+    if (target === undefined) {
+      count('request without manager');
+      return;
+    }
+    const requestNumber = ++this.#requestCount;
+    trace('client', `${requestNumber} ${JSON.stringify(action)}`);
+    sendStackAction(target, action, random).then((response) => {
+      trace('client', `${requestNumber} ${response}`);
+      count(`response to ${action.kind} of a stack: ${response}`);
     });
   }
 

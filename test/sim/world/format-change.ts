@@ -28,6 +28,14 @@ export function formatChange(changed: Changed, view: View): string | undefined {
         return undefined;
       return `node ${after.Description?.Hostname} ${after.Status.State} ${after.Spec.Availability}`;
     }
+    case 'stack': {
+      const { after } = changed;
+      if (after === undefined) return `${changed.id} removed`;
+      const { Phase, Services, Rollback = Services } = after.Deployment;
+      const record = after.History.at(-1);
+      const services = Rollback.map(({ Name, Action, State, Message = '' }) => `${Name} ${Action} ${State} ${Message}`);
+      return `${changed.id} r${record?.Number} ${record?.State} ${Phase}: ${services.join('; ')}`;
+    }
     default:
       return undefined;
   }

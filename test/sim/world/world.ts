@@ -18,7 +18,7 @@ import { Network } from './network.ts';
 import type { Observer } from './observer.ts';
 import { buildNode, Registrar } from './registrar.ts';
 import type { Seams } from './seams.ts';
-import { installRequiredVersion } from './versions.ts';
+import { installRequiredVersion, versionForLevel } from './versions.ts';
 
 /** Delay before systemd restarts a daemon that has exited. */
 const RESTART_DELAY: Micros = ms(1_000);
@@ -120,6 +120,7 @@ export class World {
         },
         count,
       });
+      if (plan.cluster.featureLevel !== undefined) host.version = versionForLevel(plan.cluster.featureLevel);
       this.hosts.set(name, host);
     }
     const initialManagers = [...this.hosts.values()]

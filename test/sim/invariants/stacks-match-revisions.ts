@@ -1,0 +1,127 @@
+import {
+  isJob,
+  KEPT_REVISIONS,
+  type RevisionContent,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  type StoredStack,
+  secretReferences,
+  stackId,
+  stackRevisionId,
+} from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
+import { paramsOf } from '../workload/service-spec.ts';
+import type { Invariant } from './invariant.ts';
+
+const name = 'stacks-match-revisions';
+
+/**
+ * Checks the results of deployments without the comparison that they use themselves. `convergence` checks that every
+ * deployment ends.
+ */
+export const stacksMatchRevisions: Invariant = {
+  name,
+  description:
+    'a deployment follows its dependencies, a rollback runs no job, and the stack then has exactly one revision or a reason',
+  observe: (world) => ({
+    onCommit: ({ changes }, view) => {
+      for (const changed of changes) {
+        let problem: string | undefined;
+        if (changed.table === 'service' && changed.after !== undefined)
+          problem = findEarlyWrite(view, changed.before, changed.after);
+        if (changed.table === 'stack' && changed.after !== undefined) {
+          const { before, after } = changed;
+          const hasEnded = after.Deployment.Phase === 'ended' && before?.Deployment.Phase !== 'ended';
+          if (hasEnded) world.count(`branch deployment ${after.History.at(-1)?.State}`);
+          const isAccepted = after.Deployment.Phase === 'removal' && before?.Deployment.Phase === 'rollout';
+          problem = hasEnded ? findMismatch(view, after) : isAccepted ? findMissingRun(view, after) : undefined;
+        }
+        if (problem !== undefined) world.fail(name, problem);
+      }
+    },
+    onTick: (view) => {
+      for (const stack of view?.list('stack') ?? []) {
+        const problem = view && stack.Deployment.Phase === 'ended' ? findMismatch(view, stack) : undefined;
+        if (problem !== undefined) world.fail(name, problem);
+      }
+    },
+  }),
+};
+
+function contentOf(view: View, stack: StoredStack, number = 0): RevisionContent | undefined {
+  return view.get('stackRevision', stackRevisionId(stack.Spec.Name, number))?.Internal.Content;
+}
+
+function servicesOf(view: View, stack: StoredStack): Service[] {
+  return [...view.list('service')].filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack.Spec.Name);
+}
+
+function describe(spec: ServiceSpec): string {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  return JSON.stringify([spec.Name, container.Image, paramsOf(spec), secretReferences(container)]);
+}
+
+function findMismatch(view: View, stack: StoredStack): string | undefined {
+  const { History, Current, Spec } = stack;
+  const record = History.at(-1);
+  const subject = `stack ${Spec.Name}, revision ${record?.Number} (${record?.State})`;
+  if (record === undefined || History.length > KEPT_REVISIONS) return `${subject} keeps ${History.length} revisions`;
+  for (const kept of History) {
+    const content = contentOf(view, stack, kept.Number);
+    if (content === undefined) return `${subject} has lost revision ${kept.Number}`;
+    const lost = content.Payloads.find(({ Kind, ID }) => view.get(Kind, ID) === undefined);
+    if (lost !== undefined) return `${subject} has lost ${lost.Name} of revision ${kept.Number}`;
+  }
+  if (record.State === 'failed' || record.State === 'rollback-failed')
+    return record.Failure?.Message && record.Notes?.length ? undefined : `${subject} gives no reason`;
+  const expected = record.State === 'succeeded' ? record.Number : record.RollbackTo;
+  if (record.Origin !== 'removal' && Current !== expected) return `${subject} calls revision ${Current} current`;
+  const desired = (contentOf(view, stack, expected)?.Services ?? []).map((service) => describe(service.Spec)).sort();
+  const actual = servicesOf(view, stack).map((service) => describe(service.Spec));
+  return `${actual.sort()}` === `${desired}` ? undefined : `${subject} has ${actual} instead of ${desired}`;
+}
+
+/** Checks that a revision is accepted only after tasks of its images have run. */
+function findMissingRun(view: View, stack: StoredStack): string | undefined {
+  const record = stack.History.at(-1);
+  if (record?.State !== 'deploying') return undefined;
+  const listed = new Set(contentOf(view, stack, record.Number)?.Services.map(({ Spec }) => Spec.Name));
+  const idle = servicesOf(view, stack).find((service) => {
+    const { mode, image } = paramsOf(service.Spec);
+    // A global service has no task while all nodes are drained.
+    if (!listed.has(service.Spec.Name) || mode === 'global') return false;
+    if (isJob(service.Spec)) return !hasCompleted(view, service);
+    // A task can end between the decision and its commit.
+    return ![...view.tasksOfService(service.ID)].some(
+      ({ Status, Internal }) =>
+        view.template(service.ID, Internal.SpecVersion)?.Spec.ContainerSpec?.Image === image &&
+        (Status.State === 'running' || Internal.RanSince !== undefined),
+    );
+  });
+  return idle && `stack ${stack.Spec.Name} accepts revision ${record.Number}, although ${idle.Spec.Name} has not run`;
+}
+
+function hasCompleted(view: View, { ID, JobStatus }: Service): boolean {
+  if (JobStatus?.IsSkipped) return true;
+  return [...view.tasksOfService(ID)].some(
+    ({ JobIteration, Status }) => JobIteration?.Index === JobStatus?.JobIteration.Index && Status.State === 'complete',
+  );
+}
+
+/** Checks a new spec: a rollback must not start a job, and a deployment must wait for the jobs that a service needs. */
+function findEarlyWrite(view: View, before: Service | undefined, service: Service): string | undefined {
+  const { Spec, Version, JobStatus, UpdateStatus } = service;
+  const stack = view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''));
+  const record = stack?.History.at(-1);
+  if (stack === undefined || record === undefined || before?.Version.Index === Version.Index) return undefined;
+  if (UpdateStatus?.State === 'rollback_started') return undefined;
+  const isRollback = record.State === 'rolling-back' || record.Origin === 'rollback';
+  if (isRollback) return JobStatus === undefined || JobStatus.IsSkipped ? undefined : `a rollback runs ${Spec.Name}`;
+  const desired = contentOf(view, stack, record.Number)?.Services.find((each) => each.Spec.Name === Spec.Name);
+  const unmet = desired?.DependsOn.find(({ Service, Condition }) => {
+    const [job] = view.byName('service', Service);
+    return Condition === 'completed' && (job === undefined || !hasCompleted(view, job));
+  });
+  return unmet && `${Spec.Name} is deployed before ${unmet.Service} has completed`;
+}

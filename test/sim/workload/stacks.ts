@@ -1,0 +1,159 @@
+import { type Instant, type Random, RucheError } from '../../../src/base/index.ts';
+import {
+  acceptStackRequest,
+  type Candidate,
+  type CandidateContext,
+  cancelDeployment,
+  candidateOfRequest,
+  candidateOfRevision,
+  controlError,
+  decideSubmission,
+  removalCandidate,
+  rollbackTarget,
+  runToCompletion,
+} from '../../../src/control/index.ts';
+import { STACK_LABEL, type StackRequest, type StoredStack, stackId } from '../../../src/model/index.ts';
+import { storeError, type Transaction, type View } from '../../../src/store/index.ts';
+import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
+import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
+import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
+import { type ImageKind, imageReference } from '../world/images.ts';
+import type { Server } from './client.ts';
+import { secretContent } from './secrets.ts';
+import { buildSpec } from './service-spec.ts';
+
+const STACKS = ['shop', 'blog'];
+
+/** It is short, so that faults can outlast it. */
+const STACK_TIMEOUT_MS = 40_000;
+
+/** Generates deployments of two stacks. About a third contain something that fails. */
+export function generateStackActions({ workload, faultPhaseMs }: SizedPlan, seed: number): ScenarioEvent[] {
+  const { stackEveryMs } = workload;
+  if (stackEveryMs === undefined) return [];
+  const random = randomStream(seed, 'stacks');
+  const files = new Map<string, readonly StackMember[]>();
+  const events: ScenarioEvent[] = [];
+  for (let atMs = 500; atMs < faultPhaseMs; atMs += 1 + random.below(2 * stackEveryMs)) {
+    const stack = pick(random, STACKS) ?? '';
+    const previous = files.get(stack);
+    const roll = previous === undefined ? 0 : random.below(100);
+    if (roll >= 72) {
+      events.push({ atMs, stack: { kind: roll < 86 ? 'rollback' : roll < 94 ? 'cancel' : 'remove', stack } });
+      continue;
+    }
+    const members = editFile(previous ?? [], random);
+    files.set(stack, members);
+    const broken = withProbability(random, 0.35) ? pick(random, members) : undefined;
+    const image = imageReference(pick(random, ['broken', 'missing'] as const) ?? 'broken', 0);
+    const services = members.map((each) => (each === broken ? { ...each, params: { ...each.params, image } } : each));
+    events.push({ atMs, stack: { kind: 'deploy', stack, services } });
+  }
+  return events;
+}
+
+/** Returns the next version of a file with a database, a migration, a web service and sometimes a worker. */
+function editFile(previous: readonly StackMember[], random: Random): StackMember[] {
+  const params = (kind: ImageKind, overrides: Partial<ServiceParams>): ServiceParams => ({
+    mode: 'replicated',
+    image: imageReference(kind, random.below(3)),
+    replicas: 1,
+    order: pick(random, ['start-first', 'stop-first'] as const) ?? 'stop-first',
+    parallelism: random.below(3),
+    updateDelayMs: 0,
+    monitorMs: 1_000,
+    failureAction: pick(random, ['pause', 'pause', 'continue', 'rollback'] as const) ?? 'pause',
+    condition: 'any',
+    restartDelayMs: 1_000,
+    maxAttempts: 0,
+    graceMs: 1_000,
+    milliCpus: 0,
+    ...overrides,
+  });
+  const condition = pick(random, ['none', 'on-failure'] as const) ?? 'none';
+  const fresh: StackMember[] = [
+    { key: 'db', params: params('steady', { volume: 'prefer', order: 'stop-first', health: 'cmd' }) },
+    { key: 'migrate', params: params('batch', { mode: 'replicated-job', condition }), after: 'db' },
+    {
+      key: 'web',
+      params: params('steady', { replicas: randomBetween(random, [1, 3]), secret: `key${random.below(3)}` }),
+      after: 'migrate',
+    },
+    { key: 'worker', params: params('steady', { mode: withProbability(random, 0.4) ? 'global' : 'replicated' }) },
+  ];
+  return fresh.flatMap((member) => {
+    if (member.key === 'worker' && withProbability(random, 0.3)) return [];
+    const keepsOld = withProbability(random, member.key === 'db' ? 0.85 : 0.4);
+    return (keepsOld && previous.find(({ key }) => key === member.key)) || member;
+  });
+}
+
+/** Sends a request for a stack as the API handlers would. Resolves with `done` or with the code of the error. */
+export async function sendStackAction(
+  { manager, process }: Server,
+  action: StackAction,
+  random: Random,
+): Promise<string> {
+  const update = async (build: (view: View, now: Instant) => Transaction) => {
+    const outcome = await process.receive(manager.update(build));
+    if (!outcome.applied) throw storeError('concurrent-update', { object: 'the stack' });
+  };
+  const decide = (view: View, now: Instant) => {
+    const candidate = candidateOf(view, action, { now, random, permissions: undefined, visible: (all) => all });
+    const options = { now, random, user: undefined, timeoutMs: STACK_TIMEOUT_MS, authorize: () => undefined };
+    return { preparations: candidate.preparations, transaction: decideSubmission(candidate, options).transaction };
+  };
+  try {
+    await process.receive(manager.readBarrier());
+    if (action.kind === 'cancel') {
+      await update((view, now) => cancelDeployment(view, findStack(view, action.stack), undefined, now));
+      return 'done';
+    }
+    for (const transaction of decide(manager.view(), manager.storeNow()).preparations) await update(() => transaction);
+    await update((view, now) => {
+      const { preparations, transaction } = decide(view, now);
+      if (preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+      return transaction ?? { preconditions: [], changes: [] };
+    });
+    return 'done';
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    return error.code;
+  }
+}
+
+function candidateOf(view: View, action: StackAction, context: CandidateContext): Candidate {
+  if (action.kind === 'deploy') {
+    const request = runToCompletion(acceptStackRequest(action.stack, requestOf(action.stack, action.services)));
+    return candidateOfRequest(view, request, context);
+  }
+  const stack = findStack(view, action.stack);
+  if (action.kind === 'remove') return removalCandidate(view, action.stack);
+  return candidateOfRevision(view, stack, rollbackTarget(view, stack, undefined), context);
+}
+
+/** The stack has one secret. Its file name changes with its content, which lets `secrets-where-needed` check the version. */
+function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
+  const Labels = { [STACK_LABEL]: stack };
+  const SecretName = `${stack}_key`;
+  const Services = members.map(({ key, params, after }) => {
+    const spec = buildSpec(`${stack}_${key}`, params, 0);
+    const container = spec.TaskTemplate?.ContainerSpec;
+    const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
+    const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets } };
+    const isAfterJob = members.some((other) => other.key === after && other.params.mode.endsWith('-job'));
+    const Condition = isAfterJob ? 'completed' : 'healthy';
+    return {
+      Spec: { ...spec, Labels: { ...spec.Labels, ...Labels }, TaskTemplate },
+      DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
+    };
+  });
+  const secret = members.find(({ params }) => params.secret !== undefined)?.params.secret;
+  return { Services, Secrets: secret ? [{ Name: SecretName, Labels, Data: btoa(secretContent(secret)) }] : [] };
+}
+
+function findStack(view: View, name: string): StoredStack {
+  const stack = view.get('stack', stackId(name));
+  if (stack === undefined) throw controlError('object-not-found', { object: 'stack', id: name });
+  return stack;
+}
