@@ -9,7 +9,7 @@ const settings: RegistrySettings = {
   readRoutes: async () => [],
   insecureRegistries: ['plain.local:5000', '10.1.0.0/16', 'fd00::/8'],
   mirrors: ['https://mirror.local/'],
-  certificatesDirectory: '/nonexistent',
+  certificateDirectories: [],
   proxy: {},
 };
 

@@ -15,10 +15,10 @@ export interface RegistrySettings {
   /** Returns the host's routes, with destinations such as `10.0.0.0/24`. */
   readonly readRoutes: () => Promise<ReadonlyArray<{ readonly device: string; readonly cidr: string }>>;
   /**
-   * A directory laid out like /etc/docker/certs.d: `<host>/*.crt` are CA certificates, and `<host>/*.cert` with `*.key`
-   * are client certificates.
+   * Directories laid out like /etc/docker/certs.d: `<host>/*.crt` are CA certificates, and `<host>/*.cert` with `*.key`
+   * are client certificates. The CAs of all directories are trusted, and the first client certificate is used.
    */
-  readonly certificatesDirectory: string;
+  readonly certificateDirectories: readonly string[];
   readonly proxy: ProxySettings;
 }
 

@@ -1,6 +1,6 @@
 // The certificate library's dependency injection container needs reflection metadata, so the import order matters.
 import 'reflect-metadata';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -95,15 +95,19 @@ describe('a registry with a self-signed certificate', () => {
     await writeFile(join(store.directory, 'registry.test', 'client.cert'), tls.cert);
     await writeFile(join(store.directory, 'registry.test', 'client.key'), tls.key);
     const proxy = await proxyTo(port, requests);
-    const settings = { ...NO_REGISTRIES, certificatesDirectory: store.directory, proxy: { http: proxy, https: proxy } };
+    const settings = {
+      ...NO_REGISTRIES,
+      certificateDirectories: [store.directory],
+      proxy: { http: proxy, https: proxy },
+    };
     transport = new HttpTransport(settings, DEFAULT_TIMEOUTS);
   });
 
   test('is trusted through the CA in its certificate directory, also behind a proxy', async () => {
     expect(await get('https://registry.test/v2/')).toBe('over TLS');
     expect(requests).toEqual(['CONNECT registry.test:443']);
-    const files = await loadCertificates(store.directory, 'registry.test');
-    expect(files.ca.length).toBeGreaterThan(10);
+    const files = await loadCertificates([store.directory], 'registry.test');
+    expect(files.ca).toHaveLength(1);
     expect(files.key).toContain('PRIVATE KEY');
   });
 
@@ -119,6 +123,20 @@ describe('a registry with a self-signed certificate', () => {
     expect(await get('http://plain.test/v2/')).toBe('through the proxy');
     expect(requests).toEqual(['GET http://plain.test/v2/']);
   });
+});
+
+test('applies a CA that is added to or removed from any certificate directory at the next request', async () => {
+  const tls = await certificateFor('localhost');
+  const port = await listen(createTlsServer(tls, (_request, response) => response.end('ok')) as unknown as Server); // See above.
+  const certificateDirectories = ['ruche', 'docker'].map((name) => join(store.directory, name));
+  transport = new HttpTransport({ ...NO_REGISTRIES, certificateDirectories }, DEFAULT_TIMEOUTS);
+  for (const directory of certificateDirectories) {
+    await expect(get(`https://localhost:${port}/`)).rejects.toThrow('failed to verify certificate');
+    await mkdir(join(directory, `localhost:${port}`), { recursive: true });
+    await writeFile(join(directory, `localhost:${port}`, 'ca.crt'), tls.cert);
+    expect(await get(`https://localhost:${port}/`)).toBe('ok');
+    await rm(directory, { recursive: true });
+  }
 });
 
 describe('redirects', () => {
@@ -141,7 +159,7 @@ describe('redirects', () => {
     await mkdir(join(store.directory, `localhost:${secure}`));
     await writeFile(join(store.directory, `localhost:${secure}`, 'ca.crt'), tls.cert);
     await transport.close();
-    transport = new HttpTransport({ ...NO_REGISTRIES, certificatesDirectory: store.directory }, DEFAULT_TIMEOUTS);
+    transport = new HttpTransport({ ...NO_REGISTRIES, certificateDirectories: [store.directory] }, DEFAULT_TIMEOUTS);
     await expect(get(`https://localhost:${secure}/`)).rejects.toThrow('it redirects from https to http');
   });
 });

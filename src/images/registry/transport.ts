@@ -5,6 +5,7 @@ import { createSecureContext, getCACertificates, type SecureContext } from 'node
 import type { Dispatcher } from 'undici';
 import { formatBytes, messageOf, RucheError } from '../../base/index.ts';
 import { errorCode } from '../../os/index.ts';
+import { computeDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { checkDestination, checkedLookup, type Destination, isSameServer } from './destinations.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
@@ -122,22 +123,30 @@ export class HttpTransport {
   }
 
   async #dispatcherFor(destination: Destination, isInsecure: boolean): Promise<Dispatcher> {
+    const { url, isReferred } = destination;
+    // The files are read for every request, so that a change needs no restart.
+    const files =
+      url.protocol === 'https:' ? await loadCertificates(this.#settings.certificateDirectories, url.host) : undefined;
     // A referred request must not reuse a connection that was only checked for a registry that a user named.
-    const key = `${destination.url.origin} ${destination.isReferred} ${isInsecure}`;
+    const key = `${url.origin} ${isReferred} ${isInsecure} ${computeDigest(JSON.stringify(files ?? {}))}`;
     const cached = this.#dispatchers.get(key);
     if (cached !== undefined) return await cached;
     this.#evictOldestDispatcher();
-    const created = this.#createDispatcher(destination, isInsecure);
+    const created = this.#createDispatcher(destination, isInsecure, files);
     this.#dispatchers.set(key, created);
     // Do not cache a failure, so that the next pull retries.
     created.catch(() => this.#dispatchers.delete(key));
     return await created;
   }
 
-  async #createDispatcher(destination: Destination, isInsecure: boolean): Promise<Dispatcher> {
+  async #createDispatcher(
+    destination: Destination,
+    isInsecure: boolean,
+    files: TlsFiles | undefined,
+  ): Promise<Dispatcher> {
     const { url } = destination;
     await checkDestination(destination, this.#settings);
-    const tls = { ...(await this.#secureContextFor(url)), rejectUnauthorized: !isInsecure };
+    const tls = { ...(files && { secureContext: secureContextOf(files) }), rejectUnauthorized: !isInsecure };
     const proxy = proxyFor(url, this.#settings.proxy);
     const { Agent, ProxyAgent } = await loadClient();
     const { connectMs } = this.#timeouts;
@@ -148,13 +157,6 @@ export class HttpTransport {
       requestTls: { ...tls, timeout: connectMs },
       proxyTunnel: url.protocol === 'https:',
     });
-  }
-
-  /** All connections to a host share the context, because parsing hundreds of CA certificates takes 20 ms of CPU. */
-  async #secureContextFor(url: URL): Promise<{ readonly secureContext?: SecureContext }> {
-    if (url.protocol !== 'https:') return {};
-    const { ca, ...clientCertificate } = await loadCertificates(this.#settings.certificatesDirectory, url.host);
-    return { secureContext: createSecureContext({ ...clientCertificate, ca: [...ca] }) };
   }
 
   #evictOldestDispatcher(): void {
@@ -272,28 +274,32 @@ function addressOf(error: NodeJS.ErrnoException): string {
   return address === undefined ? '' : `${address.includes(':') ? `[${address}]` : address}:${port}`;
 }
 
+/** The TLS files that an administrator has configured for one host, in PEM format. */
 export interface TlsFiles {
-  /** CA certificates in PEM format: the system's and those configured for this host. */
   readonly ca: readonly string[];
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** Loads the TLS files in `<directory>/<host>`. A host without such a directory uses only the system CAs. */
-export async function loadCertificates(directory: string, host: string): Promise<TlsFiles> {
-  const folder = join(directory, host);
-  const names = await listDirectory(folder);
-  const hostCas = await Promise.all(
-    names.filter((name) => name.endsWith('.crt')).map((name) => readFile(join(folder, name), 'utf8')),
-  );
-  const ca = [...new Set([...getCACertificates('default'), ...getCACertificates('system'), ...hostCas])];
-  const cert = names.find((name) => name.endsWith('.cert') && names.includes(name.replace(/\.cert$/, '.key')));
-  if (cert === undefined) return { ca };
-  return {
-    ca,
-    cert: await readFile(join(folder, cert), 'utf8'),
-    key: await readFile(join(folder, cert.replace(/\.cert$/, '.key')), 'utf8'),
-  };
+/** Loads the TLS files in `<directory>/<host>` of each directory. */
+export async function loadCertificates(directories: readonly string[], host: string): Promise<TlsFiles> {
+  const ca: string[] = [];
+  let client: Omit<TlsFiles, 'ca'> | undefined;
+  // A registry chooses the host of a redirect, and a URL can have the host "..".
+  for (const directory of host.startsWith('.') ? [] : directories) {
+    const read = (name: string) => readFile(join(directory, host, name), 'utf8');
+    const names = await listDirectory(join(directory, host));
+    for (const name of names) if (name.endsWith('.crt')) ca.push(await read(name));
+    const cert = names.find((name) => name.endsWith('.cert') && names.includes(name.replace(/\.cert$/, '.key')));
+    if (cert !== undefined) client ??= { cert: await read(cert), key: await read(cert.replace(/\.cert$/, '.key')) };
+  }
+  return { ca, ...client };
+}
+
+/** All connections to a host share the context, because parsing hundreds of CA certificates takes 20 ms of CPU. */
+function secureContextOf({ ca, ...client }: TlsFiles): SecureContext {
+  const trusted = new Set([...getCACertificates('default'), ...getCACertificates('system'), ...ca]);
+  return createSecureContext({ ...client, ca: [...trusted] });
 }
 
 async function listDirectory(folder: string): Promise<readonly string[]> {

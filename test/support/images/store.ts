@@ -36,7 +36,7 @@ export const NO_REGISTRIES: RegistrySettings = {
   // Test registries listen in the process of the test.
   isDaemonPort: async () => false,
   readRoutes: async () => [],
-  certificatesDirectory: '/nonexistent',
+  certificateDirectories: [],
   proxy: {},
 };
 

@@ -45,7 +45,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       allowedAddresses: configuration.registryAllowedAddresses,
       isDaemonPort: isListeningOn,
       readRoutes,
-      certificatesDirectory: '/etc/ruche/certs.d',
+      certificateDirectories: ['/etc/ruche/certs.d', '/etc/docker/certs.d'],
       proxy: proxyFromEnvironment(process.env),
     },
     clock,
