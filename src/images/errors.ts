@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, type RucheError } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, type RucheError } from '../base/index.ts';
 
 /** Image and registry errors of the embedded engine. */
 export const imageError = defineErrors({
@@ -62,6 +62,27 @@ export const imageError = defineErrors({
     kind: 'internal',
     message: ({ digest }: { digest: string }) =>
       `the blob ${digest} is damaged on this node's disk: remove the images that use it, and pull or load them again`,
+  },
+  'image-copy-damaged': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ digest }: { digest: string }) => `the manager's copy of ${digest} was damaged, and it was deleted`,
+  },
+  'image-blob-too-large': {
+    kind: 'invalid',
+    message: ({ digest, limitBytes }: { digest: string; limitBytes: number }) =>
+      `the content of ${digest} is larger than ${formatBytes(limitBytes)}`,
+  },
+  'image-id-not-config': {
+    kind: 'invalid',
+    message: ({ id }: { id: string }) =>
+      `${id} is not the digest of an image configuration; if Docker uses the containerd image store, add the image with "ruche image upload"`,
+  },
+  'image-disk-low': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ directory }: { directory: string }) =>
+      `not enough disk space for the image: free up space on the file system of ${directory}`,
   },
   'image-decompressor-missing': {
     kind: 'unavailable',

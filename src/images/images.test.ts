@@ -263,9 +263,9 @@ describe('load', () => {
       'with a missing layer',
       [
         { name: 'manifest.json', body: '[{"Config":"c","Layers":["x"]}]' },
-        { name: 'c', body: '{}' },
+        { name: 'c', body: `{"rootfs":{"diff_ids":["sha256:${'a'.repeat(64)}"]}}` },
       ],
-      'it does not contain "x"',
+      'it does not contain layer sha256:aaaa',
     ],
     ['with a malformed manifest', [{ name: 'manifest.json', body: '[{' }], 'manifest.json is invalid'],
     [

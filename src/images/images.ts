@@ -309,6 +309,15 @@ export class Images {
     });
   }
 
+  hasLayer(diffId: string): boolean {
+    return isDigest(diffId) && this.#content.state.layers.has(diffId);
+  }
+
+  /** Exports the image with this ID without some of its layers. It emits no event, because no user requested it. */
+  saveLayers(id: string, isOmitted: (diffId: string) => boolean, signal: AbortSignal): AsyncIterable<Buffer> {
+    return saveImages(this.#content, [id], signal, isOmitted);
+  }
+
   /** Checks credentials against a registry. `document` is the request body of `POST /auth`. */
   login(document: object, signal: AbortSignal): Promise<LoginResponse> {
     const { registries: settings } = this.#options;

@@ -11,8 +11,14 @@
  * - The store depends on no engine and on none of the Engine API's routes. It knows containers only by their IDs.
  */
 
-export { computeDigest, type Digest, digestHex, shortId } from './digest.ts';
-export { encodeImageConfig, type ImageConfig, MAX_LAYERS, type RunConfig } from './documents/image-config.ts';
+export { computeDigest, type Digest, digestHex, parseDigest, shortId } from './digest.ts';
+export {
+  encodeImageConfig,
+  type ImageConfig,
+  MAX_LAYERS,
+  parseImageConfig,
+  type RunConfig,
+} from './documents/image-config.ts';
 export { integer, invalidDocument, list, parseDocument, struct, text, textMap } from './documents/json.ts';
 export { encodeDockerManifest, MEDIA_TYPES, parseManifest } from './documents/manifest.ts';
 export { hostPlatform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
@@ -30,4 +36,15 @@ export type { PullOptions, PullProgress } from './pull-options.ts';
 export { familiarName, parseReference, withDefaultTag } from './reference.ts';
 export { selectRegistryAuth } from './registry/credentials.ts';
 export { proxyFromEnvironment } from './registry/settings.ts';
+export {
+  describeImage,
+  type ImageSizes,
+  type ImageSource,
+  loadableImage,
+  platformOf,
+  readContents,
+} from './replicas/image-source.ts';
+export { ReplicaStore } from './replicas/replica-store.ts';
+export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';
+export { SingleFlight } from './store/single-flight.ts';

@@ -7,7 +7,7 @@ import {
   type PullCredentials,
 } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
-import type { ImageArchives } from '../interface/archives.ts';
+import type { ImageArchives, ImageLayers } from '../interface/archives.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
@@ -49,7 +49,9 @@ const STARTS_PER_CORE = 2;
 const MAX_CONCURRENT_STARTS = 32;
 
 /** Implements `Engine` with the Docker Engine API. It caches no container state, so all clients see the same state. */
-export class DockerEngine implements Engine, ImageArchives, ImageLookup {
+export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLookup {
+  /** The diff IDs of each image that `existingLayers` has inspected. They never change. */
+  readonly #imageLayers = new Map<string, readonly string[]>();
   readonly kind = 'docker';
   readonly startParallelism: number;
   readonly #connection: EngineConnection;
@@ -180,6 +182,46 @@ export class DockerEngine implements Engine, ImageArchives, ImageLookup {
     const path = `/images/${encodePathSegment(reference)}/get`;
     const stream = await this.#connection.open({ method: 'GET', path, timeoutMs: this.#deadlines.pullStartMs, signal });
     yield* this.#chunks(stream, signal);
+  }
+
+  /** Docker cannot export single layers. */
+  saveLayers(id: string, _isOmitted: unknown, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.saveImage(id, signal);
+  }
+
+  /** Docker reuses a layer only on top of the same layers, so this finds the longest prefix that an image shares. */
+  async existingLayers(diffIds: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>> {
+    const get = { method: 'GET', timeoutMs: this.#deadlines.queryMs, signal } as const;
+    // The Engine API defines these shapes.
+    const listed = (await this.#connection.call({ ...get, path: '/images/json' })) as ReadonlyArray<{ Id: string }>;
+    const ids = new Set(listed.map(({ Id }) => Id));
+    for (const id of this.#imageLayers.keys()) if (!ids.has(id)) this.#imageLayers.delete(id);
+    let sharedCount = 0;
+    for (const id of ids) {
+      if (!this.#imageLayers.has(id)) {
+        const path = `/images/${encodePathSegment(id)}/json`;
+        const image = (await ignoreNotFound(this.#connection.call({ ...get, path }))) as
+          | { readonly RootFS?: { readonly Layers?: readonly string[] } }
+          | undefined;
+        this.#imageLayers.set(id, image?.RootFS?.Layers ?? []);
+      }
+      const layers = this.#imageLayers.get(id) ?? [];
+      const firstDifference = diffIds.findIndex((diffId, at) => diffId !== layers[at]);
+      sharedCount = Math.max(sharedCount, firstDifference === -1 ? diffIds.length : firstDifference);
+    }
+    // A layer that occurs again above the prefix needs its file.
+    return new Set(diffIds.slice(0, sharedCount)).difference(new Set(diffIds.slice(sharedCount)));
+  }
+
+  /** Logs in to a registry without storing anything. Rejects with the engine's error. */
+  async verifyLogin(body: object, signal: AbortSignal): Promise<void> {
+    await this.#connection.call({
+      method: 'POST',
+      path: '/auth',
+      body,
+      timeoutMs: this.#deadlines.pullStartMs,
+      signal,
+    });
   }
 
   async loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {

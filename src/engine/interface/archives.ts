@@ -6,6 +6,14 @@ export interface ImageArchives {
   loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
 }
 
+/** Lets a transfer leave out the layers that its destination has. A layer is identified by its diff ID. */
+export interface ImageLayers {
+  /** Returns those layers of an image, given bottom first, that `loadImages` accepts an archive without. */
+  existingLayers(diffIds: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>>;
+  /** Like `saveImage`, but the archive may lack the layers for which `isOmitted` returns true. */
+  saveLayers(id: string, isOmitted: (diffId: string) => boolean, signal: AbortSignal): AsyncIterable<Uint8Array>;
+}
+
 /** Returns `sha256:<hex>` if the reference is a full image ID (with or without the prefix), otherwise `undefined`. */
 export function parseImageId(reference: string): string | undefined {
   const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(reference)?.[1];
@@ -15,6 +23,8 @@ export function parseImageId(reference: string): string | undefined {
 /** The result of trying to fetch an image from other nodes. */
 export interface PeerFetchResult {
   readonly isAvailable: boolean;
+  /** The ID by which the engine knows the image. With Docker's containerd image store, it is not the requested ID. */
+  readonly id?: string;
   /** The error from the last attempt. Set if another node has the image but the transfer failed. */
   readonly failure?: Error | undefined;
 }

@@ -20,9 +20,16 @@ export interface ArchiveImage {
   readonly layers: readonly ArchiveBlob[];
 }
 
-/** Writes an OCI image layout plus Docker's manifest.json, so that any version of `docker load` can read it. */
-export async function* writeArchive(images: readonly ArchiveImage[]): AsyncGenerator<Buffer> {
-  const written = new Set<Digest>();
+/**
+ * Writes an OCI image layout plus Docker's manifest.json, so that any version of `docker load` can read it.
+ *
+ * @param omitted The digests of layers that the reader already has. The manifests list them, but they have no files.
+ */
+export async function* writeArchive(
+  images: readonly ArchiveImage[],
+  omitted: Iterable<string> = [],
+): AsyncGenerator<Buffer> {
+  const written = new Set(omitted);
   const manifests = images.map(encodeManifest);
   for (const blob of images.flatMap(({ config, layers }) => [config, ...layers])) {
     if (written.has(blob.digest)) continue;
@@ -39,7 +46,7 @@ export async function* writeArchive(images: readonly ArchiveImage[]): AsyncGener
   yield END_OF_ARCHIVE;
 }
 
-function encodeManifest({ config, layers }: ArchiveImage): Buffer {
+export function encodeManifest({ config, layers }: ArchiveImage): Buffer {
   const descriptor = ({ mediaType, digest, sizeBytes: size }: ArchiveBlob) => ({ mediaType, digest, size });
   return json({
     schemaVersion: 2,

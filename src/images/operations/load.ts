@@ -32,10 +32,13 @@ export interface LoadRequest {
   readonly signal: AbortSignal;
 }
 
+type ImageManifest = Manifest & { readonly kind: 'image' };
+
 /** An image found in an archive. */
-interface ArchivedImage {
+export interface ArchivedImage {
   readonly config: SpooledFile;
-  readonly layers: readonly SpooledFile[];
+  /** As in Docker, an archive may lack the file of a layer that the store already has. */
+  readonly layers: ReadonlyArray<SpooledFile | undefined>;
   readonly names: readonly Reference[];
 }
 
@@ -70,13 +73,20 @@ async function listDockerImages(files: ArchiveFiles): Promise<ArchivedImage[]> {
   return parseDocument(dockerManifestSchema, bytes, 'manifest.json').map(
     ({ Config = '', Layers = [], RepoTags = [] }) => ({
       config: files.require(Config),
-      layers: Layers.map((name) => files.require(name)),
+      layers: Layers.map((name) => files.find(name)),
       names: RepoTags.map((name) => withDefaultTag(parseReference(name))),
     }),
   );
 }
 
-async function listOciImages(files: ArchiveFiles, platform: Platform): Promise<ArchivedImage[]> {
+/** Lists the images in both manifests, because manifest.json has only one platform of a multi-platform image. */
+export async function listImagesOfAllPlatforms(files: ArchiveFiles): Promise<ArchivedImage[]> {
+  const dockerImages = files.find('manifest.json') === undefined ? [] : await listDockerImages(files);
+  const ociImages = files.find('index.json') === undefined ? [] : await listOciImages(files, 'all');
+  return [...dockerImages, ...ociImages];
+}
+
+async function listOciImages(files: ArchiveFiles, platform: Platform | 'all'): Promise<ArchivedImage[]> {
   const index = parseDocument(
     ociIndexSchema,
     await readDocument(files.require('index.json'), 'index.json'),
@@ -85,30 +95,34 @@ async function listOciImages(files: ArchiveFiles, platform: Platform): Promise<A
   const images: ArchivedImage[] = [];
   for (const entry of index.manifests ?? []) {
     const digest = parseDigest(entry.digest ?? '', 'index.json');
-    const manifest = await ociManifest(files, digest, entry.mediaType ?? '', platform);
-    images.push({
-      config: requireBlob(files, manifest.config.digest),
-      layers: manifest.layers.map((layer) => requireBlob(files, layer.digest)),
-      names: ociNames(entry.annotations ?? {}),
-    });
+    for (const manifest of await ociManifests(files, digest, entry.mediaType ?? '', platform))
+      images.push({
+        config: requireBlob(files, manifest.config.digest),
+        layers: manifest.layers.map((layer) => requireBlob(files, layer.digest)),
+        names: ociNames(entry.annotations ?? {}),
+      });
   }
   return images;
 }
 
-async function ociManifest(
+async function ociManifests(
   files: ArchiveFiles,
   digest: Digest,
   mediaType: string,
-  platform: Platform,
-): Promise<Manifest & { readonly kind: 'image' }> {
+  platform: Platform | 'all',
+): Promise<ImageManifest[]> {
   const manifest = parseManifest(await readDocument(requireBlob(files, digest), 'the manifest'), mediaType);
-  if (manifest.kind === 'image') return manifest;
+  if (manifest.kind === 'image') return [manifest];
   // A single-platform archive still contains the index of all platforms, so skip manifests that are missing.
   const available = manifest.manifests.filter((entry) => files.find(blobPath(entry.digest)) !== undefined);
-  const chosen = choosePlatform(available, platform);
-  const inner = parseManifest(await readDocument(requireBlob(files, chosen.digest), 'the manifest'), chosen.mediaType);
-  if (inner.kind === 'image') return inner;
-  throw invalidDocument('the manifest', 'nested indexes are not supported');
+  const manifests: ImageManifest[] = [];
+  for (const chosen of platform === 'all' ? available : [choosePlatform(available, platform)]) {
+    const bytes = await readDocument(requireBlob(files, chosen.digest), 'the manifest');
+    const inner = parseManifest(bytes, chosen.mediaType);
+    if (inner.kind !== 'image') throw invalidDocument('the manifest', 'nested indexes are not supported');
+    manifests.push(inner);
+  }
+  return manifests;
 }
 
 /** The containerd annotation holds the full name. The OCI annotation may hold only a tag, which is not usable. */
@@ -140,9 +154,10 @@ async function loadImage(
   }
   for (const [at, layer] of image.layers.entries()) {
     const diffId = config.diffIds[at];
-    lease.pin(layer.digest);
     if (diffId !== undefined) lease.pin(diffId);
     if (diffId !== undefined && content.state.layers.has(diffId)) continue;
+    if (layer === undefined) throw invalidArchive(`it does not contain layer ${diffId}`);
+    lease.pin(layer.digest);
     await content.blobs.commit(layer.path, layer.digest, layer.sizeBytes);
     const progress = new LayerProgress(shortId(diffId ?? layer.digest), onProgress, request.clock);
     const onBytes = (current: number) => progress.reportBytes('Loading layer', current, layer.sizeBytes);
@@ -167,7 +182,7 @@ function renameMessages(content: ContentStore, id: Digest, names: readonly Refer
   });
 }
 
-async function readDocument(file: SpooledFile, where: string, maxBytes = MAX_MANIFEST_BYTES): Promise<Buffer> {
+export async function readDocument(file: SpooledFile, where: string, maxBytes = MAX_MANIFEST_BYTES): Promise<Buffer> {
   if (file.sizeBytes > maxBytes) throw invalidDocument(where, `it is larger than ${formatBytes(maxBytes)}`);
   return await readFile(file.path);
 }

@@ -21,18 +21,27 @@ interface SavedImage {
  * selects all of its tags. Layers in formats other than gzip are written uncompressed, because Docker supports zstd only
  * from version 23.0, and OCI has no media type for the others.
  * The images are pinned, so a concurrent removal does not affect the archive.
+ *
+ * @param isOmitted Selects, by diff ID, the layers that the reader already has.
  */
 export async function* saveImages(
   content: ContentStore,
   imageRefs: readonly string[],
   signal: AbortSignal,
+  isOmitted: (diffId: string) => boolean = () => false,
 ): AsyncGenerator<Buffer> {
   const lease = content.lease();
   try {
     const images: ArchiveImage[] = [];
-    for (const image of collectImages(content, imageRefs, lease))
-      images.push(await toArchiveImage(content, image, signal));
-    yield* writeArchive(images);
+    const omitted: Digest[] = [];
+    for (const saved of collectImages(content, imageRefs, lease)) {
+      const { diffIds } = content.config(saved.id);
+      const image = await toArchiveImage(content, saved, signal);
+      images.push(image);
+      for (const [at, diffId] of diffIds.entries())
+        if (isOmitted(diffId)) omitted.push(image.layers[at]?.digest ?? diffId);
+    }
+    yield* writeArchive(images, omitted);
   } finally {
     lease.release();
   }

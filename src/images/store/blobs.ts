@@ -3,7 +3,7 @@ import { renameSync, statSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, formatBytes } from '../../base/index.ts';
-import { syncDirectory } from '../../os/index.ts';
+import { errorCode, syncDirectory } from '../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
@@ -134,7 +134,12 @@ export class BlobStore {
   detach(digest: Digest): string {
     assert(this.#sizes.delete(digest), 'cannot detach a blob that is not in the store', { digest });
     const path = this.temporaryPath();
-    renameSync(this.pathOf(digest), path);
+    try {
+      renameSync(this.pathOf(digest), path);
+    } catch (error) {
+      // Someone has deleted the file, which is the same outcome.
+      if (errorCode(error) !== 'ENOENT') throw error;
+    }
     return path;
   }
 

@@ -1,0 +1,262 @@
+import { createReadStream } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { RucheError } from '../../base/index.ts';
+import { errorCode } from '../../os/index.ts';
+import { type Digest, isDigest } from '../digest.ts';
+import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import { imageError, invalidArchive } from '../errors.ts';
+import { decompress } from '../layers/decompress.ts';
+import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
+import { BlobStore, type SpooledFile, verifyBlob } from '../store/blobs.ts';
+import { emptyDirectory } from '../store/files.ts';
+import { Lease, Pins } from '../store/lease.ts';
+import { readTar } from '../tar/reader.ts';
+import { type BlobInfo, type ImageContents, type ImageSource, platformOf, readContents } from './image-source.ts';
+
+const READ_CHUNK_BYTES = 256 * 1024;
+/** The free space is checked again after this many bytes of a blob. */
+const SPACE_CHECK_BYTES = 8 * 1024 * 1024;
+
+export interface ReplicaStoreOptions {
+  readonly directory: string;
+  /** Reports whether the file system has space to spare. It may also hold the Raft log, which must never run out. */
+  readonly hasSpace: () => Promise<boolean>;
+  /** Called after a blob was found damaged and was deleted. */
+  readonly onDamaged: (digest: Digest) => void;
+}
+
+/**
+ * A manager's copies of the images that have no registry.
+ *
+ * The store is separate from the engine's, so that it works with every engine and platform, and `docker image prune`
+ * cannot delete a copy. It holds configurations and uncompressed layers under their digests, and it never unpacks them.
+ * It has no index: an image is present if its configuration and all of the layers that it lists are.
+ */
+export class ReplicaStore {
+  readonly #options: ReplicaStoreOptions;
+  readonly #blobs: BlobStore;
+  readonly #pins = new Pins();
+  /** The parsed configurations. Their content is immutable, so an entry is valid for as long as its blob exists. */
+  readonly #configs = new Map<Digest, { readonly platform: string; readonly diffIds: readonly Digest[] }>();
+
+  private constructor(options: ReplicaStoreOptions, blobs: BlobStore) {
+    this.#options = options;
+    this.#blobs = blobs;
+  }
+
+  /** Opens or creates the store, and deletes what interrupted transfers have left. */
+  static async open(options: ReplicaStoreOptions): Promise<ReplicaStore> {
+    const temporary = join(options.directory, 'tmp');
+    await emptyDirectory(temporary);
+    return new ReplicaStore(options, await BlobStore.open(options.directory, temporary));
+  }
+
+  get isEmpty(): boolean {
+    return this.#blobs.list().length === 0;
+  }
+
+  hasBlob(digest: string): boolean {
+    return isDigest(digest) && this.#blobs.sizeOf(digest) !== undefined;
+  }
+
+  /** Returns the digests of an image's layers, whether or not they are present, or undefined without its configuration. */
+  async layersOf(id: string): Promise<readonly Digest[] | undefined> {
+    return (await this.#config(id))?.diffIds;
+  }
+
+  /** Describes an image if it is complete. */
+  async find(id: string): Promise<Omit<ImageContents, 'config'> | undefined> {
+    const config = await this.#config(id);
+    if (config === undefined || !isDigest(id)) return undefined;
+    const layers: BlobInfo[] = [];
+    for (const digest of config.diffIds) {
+      const sizeBytes = this.#blobs.sizeOf(digest);
+      if (sizeBytes === undefined) return undefined;
+      layers.push({ digest, sizeBytes });
+    }
+    return { id, platform: config.platform, layers };
+  }
+
+  /** Returns the IDs of the complete images. It reads every small blob, so it is meant for rare use. */
+  async listImages(): Promise<Digest[]> {
+    const ids: Digest[] = [];
+    for (const digest of this.#blobs.list()) if ((await this.find(digest)) !== undefined) ids.push(digest);
+    return ids;
+  }
+
+  /** Returns a source that reads one image from this store, and rejects with `image-unknown` if it is not complete. */
+  source(id: string): ImageSource {
+    return {
+      sizes: async () => {
+        const image = await this.find(id);
+        if (image === undefined) throw imageError('image-unknown', { name: id });
+        const layerBytes = image.layers.map(({ sizeBytes }) => sizeBytes);
+        return { configBytes: this.#blobs.sizeOf(image.id) ?? 0, layerBytes };
+      },
+      read: (digest, signal) => this.#read(digest, signal),
+    };
+  }
+
+  /** Copies the blobs of an image that this store lacks. The blobs that arrive before a failure are kept for a retry. */
+  async copyFrom(source: ImageSource, id: Digest, signal: AbortSignal): Promise<void> {
+    const { config, layers } = await readContents(source, id, signal);
+    await this.#withLease(async (lease) => {
+      for (const digest of [id, ...layers.map((layer) => layer.digest)]) lease.pin(digest);
+      await this.addConfig(config);
+      for (const layer of layers)
+        if (!this.hasBlob(layer.digest)) await this.#add(layer, source.read(layer.digest, signal), signal);
+    });
+  }
+
+  /**
+   * Stores one image from a `docker save` archive. The archive's manifest and names are ignored, because the digests of
+   * its files identify them.
+   *
+   * @param save Streams the archive. It may leave out the layers for which `isPresent` returns true.
+   */
+  async addArchive(
+    id: Digest,
+    save: (isPresent: (diffId: string) => boolean) => AsyncIterable<Buffer>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const files = new Map<Digest, SpooledFile>();
+    await this.#withLease(async (lease) => {
+      const isPresent = (digest: string): boolean => {
+        if (isDigest(digest)) lease.pin(digest);
+        return this.hasBlob(digest);
+      };
+      try {
+        for await (const { header, body } of readTar(save(isPresent))) {
+          // Docker 25 and later name the files after their digests, which saves writing the known ones.
+          if (header.kind !== 'file' || isPresent(header.name.replace('blobs/sha256/', 'sha256:'))) continue;
+          const file = await this.#spool(decompress(body()), id, DEFAULT_LAYER_LIMITS.maxBytes, signal);
+          if (isPresent(file.digest) || files.has(file.digest)) await rm(file.path);
+          else files.set(file.digest, file);
+        }
+        const commit = async (digest: Digest): Promise<void> => {
+          if (isPresent(digest)) return;
+          const file = files.get(digest);
+          if (file === undefined) throw invalidArchive(`it does not contain ${digest}`);
+          await this.#blobs.commit(file.path, digest, file.sizeBytes);
+        };
+        await commit(id);
+        const layers = await this.layersOf(id);
+        if (layers === undefined) throw imageError('image-id-not-config', { id });
+        for (const digest of layers) await commit(digest);
+      } finally {
+        for (const { path } of files.values()) await rm(path, { force: true });
+      }
+    });
+  }
+
+  /** Stores a layer, which may be compressed. `diffId` is the digest of its uncompressed content. */
+  async addLayer(diffId: Digest, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
+    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, decompress(chunks), signal);
+  }
+
+  /** Stores an image configuration, and returns the image ID. */
+  async addConfig(config: Buffer): Promise<Digest> {
+    await this.#requireSpace();
+    return await this.#blobs.put(config);
+  }
+
+  /**
+   * Deletes all blobs except those of the images in `keep`, the blobs in `keep` themselves, and those of a transfer in
+   * progress. Returns the number of deleted bytes.
+   *
+   * @param keep Returns digests. It is called last, so that it can include what was added during this call.
+   */
+  async collect(keep: () => Iterable<string>): Promise<number> {
+    for (const id of keep()) await this.#config(id);
+    const kept = new Set<string>();
+    for (const digest of keep()) {
+      kept.add(digest);
+      if (isDigest(digest)) for (const layer of this.#configs.get(digest)?.diffIds ?? []) kept.add(layer);
+    }
+    const unused = this.#blobs.list().filter((digest) => !kept.has(digest) && !this.#pins.has(digest));
+    const freedBytes = unused.reduce((sum, digest) => sum + (this.#blobs.sizeOf(digest) ?? 0), 0);
+    for (const path of unused.map((digest) => this.#detach(digest))) await rm(path, { force: true });
+    return freedBytes;
+  }
+
+  /** Returns undefined if the blob is missing, is damaged or is not an image configuration. */
+  async #config(id: string) {
+    if (!isDigest(id)) return undefined;
+    const cached = this.#configs.get(id);
+    const sizeBytes = this.#blobs.sizeOf(id);
+    if (cached !== undefined || sizeBytes === undefined || sizeBytes > MAX_CONFIG_BYTES) return cached;
+    try {
+      const parsed = parseImageConfig(Buffer.concat(await Array.fromAsync(this.#read(id))));
+      // The parser accepts any JSON object, such as a manifest. Every real configuration has an architecture or layers.
+      if (parsed.architecture === '' && parsed.diffIds.length === 0) return undefined;
+      if (this.hasBlob(id)) this.#configs.set(id, { platform: platformOf(parsed), diffIds: parsed.diffIds });
+      return this.#configs.get(id);
+    } catch (error) {
+      if (error instanceof RucheError) return undefined;
+      throw error;
+    }
+  }
+
+  /** A damaged blob is deleted, so that the image is incomplete and is copied again. */
+  async *#read(digest: Digest, signal?: AbortSignal): AsyncGenerator<Buffer> {
+    if (!this.hasBlob(digest)) throw imageError('image-unknown', { name: digest });
+    try {
+      const file = createReadStream(this.#blobs.pathOf(digest), { highWaterMark: READ_CHUNK_BYTES, signal });
+      yield* verifyBlob(file, digest);
+    } catch (error) {
+      const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
+      if (!isCorrupt && errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EIO') throw error;
+      if (this.hasBlob(digest)) {
+        await rm(this.#detach(digest), { force: true });
+        this.#options.onDamaged(digest);
+      }
+      throw imageError('image-copy-damaged', { digest, cause: error });
+    }
+  }
+
+  #detach(digest: Digest): string {
+    this.#configs.delete(digest);
+    return this.#blobs.detach(digest);
+  }
+
+  /** @param expected Its size is an upper bound. */
+  async #add(expected: BlobInfo, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
+    const { path, digest, sizeBytes } = await this.#spool(chunks, expected.digest, expected.sizeBytes, signal);
+    if (digest === expected.digest) return await this.#blobs.commit(path, digest, sizeBytes);
+    await rm(path);
+    throw imageError('image-digest-mismatch', { what: 'layer', expected: expected.digest, actual: digest });
+  }
+
+  #spool(chunks: AsyncIterable<Buffer>, digest: Digest, limitBytes: number, signal: AbortSignal): Promise<SpooledFile> {
+    return this.#blobs.spool(this.#withinLimits(chunks, digest, limitBytes), { signal });
+  }
+
+  async *#withinLimits(chunks: AsyncIterable<Buffer>, digest: Digest, limitBytes: number): AsyncGenerator<Buffer> {
+    let totalBytes = 0;
+    let nextCheckBytes = 0;
+    for await (const chunk of chunks) {
+      totalBytes += chunk.length;
+      if (totalBytes > limitBytes) throw imageError('image-blob-too-large', { digest, limitBytes });
+      if (totalBytes > nextCheckBytes) {
+        await this.#requireSpace();
+        nextCheckBytes = totalBytes + SPACE_CHECK_BYTES;
+      }
+      yield chunk;
+    }
+  }
+
+  async #requireSpace(): Promise<void> {
+    const { directory, hasSpace } = this.#options;
+    if (!(await hasSpace())) throw imageError('image-disk-low', { directory });
+  }
+
+  async #withLease(work: (lease: Lease) => Promise<void>): Promise<void> {
+    const lease = new Lease(this.#pins);
+    try {
+      await work(lease);
+    } finally {
+      lease.release();
+    }
+  }
+}
