@@ -26,7 +26,7 @@ import {
   type TaskFiles,
 } from './dependencies.ts';
 import { agentError } from './errors.ts';
-import { type FetchImage, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
+import { type FetchImage, type FindCredentials, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { PayloadCache } from './session/payload-cache.ts';
 import type { SessionClusterInfo } from './session/session.ts';
@@ -66,6 +66,7 @@ export interface AgentOptions {
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
   readonly fetchImage?: FetchImage;
+  readonly findCredentials?: FindCredentials;
   readonly onImagePulled?: OnImagePulled;
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
@@ -152,8 +153,17 @@ class NodeAgent implements Agent {
     const { marks } = this.#saver;
     // An acknowledgment does not need its own write. It is persisted with the next one.
     this.#outbox = new StatusOutbox((taskId) => marks.markAcknowledged(taskId));
-    const { fetchImage: fetch, onImagePulled: onPulled, prefersLocalImages = false } = options;
-    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch, onPulled });
+    const { fetchImage: fetch, onImagePulled: onPulled, findCredentials, prefersLocalImages = false } = options;
+    this.#images = new ImagePuller({
+      engine,
+      clock,
+      queue: this.#queue,
+      log,
+      prefersLocalImages,
+      fetch,
+      onPulled,
+      findCredentials,
+    });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({
       files,

@@ -10,6 +10,7 @@
  */
 
 export { SESSION_COOKIE, SESSION_KEY_HEADER } from './access/identity.ts';
+export { uploadRejection } from './access/image-rules.ts';
 export type {
   CredentialInfo,
   EndpointInfo,
@@ -37,6 +38,7 @@ export type {
   EngineInfo,
   EngineInfoPort,
   HostPort,
+  ImagesPort,
   LogsPort,
   ManagerPort,
   NodeAddresses,
@@ -46,9 +48,17 @@ export type {
   SwarmMembership,
   TunnelCaller,
   TunnelsPort,
+  UploadProgress,
 } from './ports.ts';
 export type { DeploymentStatus, RevisionInfo, StackInfo, StackSummary, SubmissionResult } from './stacks/schemas.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
+export type {
+  CatalogImage,
+  RegistryLoginInfo,
+  RegistryLoginRequest,
+  UploadRequest,
+  UploadResponse,
+} from './v1/image-schemas.ts';
 export type {
   CertificateStatus,
   ClusterStatus,

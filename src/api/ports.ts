@@ -4,12 +4,14 @@ import type { ImageResolver } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
+  ImageDescription,
   ManagerProbe,
   Node,
   NodeId,
   NodeNetworkAttachment,
   NodeRole,
   OwnHealth,
+  RegistryAccount,
   SwarmInitRequest,
   SwarmJoinRequest,
   SwarmSpec,
@@ -169,6 +171,30 @@ export interface UsagePort {
   queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport>;
 }
 
+/** The outcome of `ImagesPort.addImages`: the diff IDs of the layers to send first, or the stored images. */
+export type UploadProgress = { readonly missing: readonly string[] } | { readonly images: readonly ImageDescription[] };
+
+/** This manager's copies of the images without a registry. The stack `undefined` stands for the whole cluster. */
+export interface ImagesPort {
+  /** Verifies and stores a layer, which may be compressed. It is deleted unless an image uses it within an hour. */
+  addLayer(
+    stack: string | undefined,
+    diffId: string,
+    chunks: AsyncIterable<Buffer>,
+    signal: AbortSignal,
+  ): Promise<void>;
+  /** Stores the images with these configurations, if the stack has all of their layers on this manager. */
+  addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;
+  /** Copies an image to the other managers. Resolves when there is a second copy, or after a bounded wait. */
+  replicate(id: string, signal: AbortSignal): Promise<void>;
+}
+
+/** What a registry login needs from this host. Both methods reject with a user-facing error. */
+export interface RegistriesPort {
+  verifyLogin(account: RegistryAccount & { readonly serveraddress: string }, signal: AbortSignal): Promise<void>;
+  runCredentialHelper(helper: string, registry: string, signal: AbortSignal): Promise<RegistryAccount>;
+}
+
 /** Information about this host and its container engine. */
 export interface EngineInfoPort {
   /** Returns the fields of `GET /info` except `Swarm`. `Name`, the hostname, is always present. */
@@ -292,6 +318,9 @@ export interface ApiPorts {
   readonly usage: UsagePort;
   /** Resolves an image tag to a pin without writing anything. It works only on a manager. */
   readonly images?: ImageResolver;
+  /** Returns undefined outside a swarm. */
+  readonly imageCopies?: () => ImagesPort | undefined;
+  readonly registries?: RegistriesPort;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;

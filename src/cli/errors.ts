@@ -91,6 +91,25 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ option }: { option: string }) => `the standard input is not a terminal; use ${option}`,
   },
+  'registry-invalid': {
+    kind: 'invalid',
+    message: ({ address }: { address: string }) =>
+      `"${address}" is not a registry; write it as in an image name, such as ghcr.io or registry.example.com:5000`,
+  },
+  'upload-needs-archive': {
+    kind: 'invalid',
+    message: () => 'name an archive, or pipe one in: docker save IMAGE | ruche image upload',
+  },
+  'upload-interrupted': { kind: 'unavailable', message: () => 'the upload was interrupted; repeat it to continue' },
+  'upload-needs-name': {
+    kind: 'invalid',
+    message: ({ id }: { id: string }) => `image ${id} has no name in the archive; give it one with --tag`,
+  },
+  'upload-not-accepted': {
+    kind: 'unavailable',
+    message: ({ name }: { name: string }) =>
+      `the manager still lacks layers of ${name} that were sent; if a load balancer is in between, make it keep a client on one manager`,
+  },
   'passwords-differ': { kind: 'invalid', message: () => 'the passwords differ' },
   'output-file-exists': {
     kind: 'conflict',

@@ -29,6 +29,19 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche ingress enable --trusted-proxies 192.0.2.0/24 --proxy-protocol',
     'ruche ingress enable --acme-email admin@example.com --access-log local',
   ],
+  'ruche image upload': [
+    'docker save shop-web:v2 | ruche image upload --stack shop',
+    'docker save web:amd64 web:arm64 | ruche image upload --stack shop --tag web:v2',
+  ],
+  'ruche image ls': ['ruche image ls'],
+  'ruche image rm': ['ruche image rm --stack shop shop-web:v1'],
+  'ruche registry login': [
+    'ruche registry login --username deploy --password-stdin ghcr.io < token.txt',
+    'ruche registry login --stack shop registry.example.com:5000',
+    'ruche registry login --helper ecr-login 123456789012.dkr.ecr.eu-west-1.amazonaws.com',
+  ],
+  'ruche registry ls': ['ruche registry ls'],
+  'ruche registry logout': ['ruche registry logout --stack shop registry.example.com:5000'],
   'ruche ingress renew': ['ruche ingress renew shop.example.com'],
   'ruche ingress ca': ['ruche ingress ca > ingress-ca.pem'],
   'ruche endpoint enable': [

@@ -1,11 +1,30 @@
-import { createWriteStream } from 'node:fs';
+import { createReadStream, createWriteStream } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
+import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
-import { uploadTo } from '../client/index.ts';
-import { packImages, writeArchive } from '../images/index.ts';
+import type { CatalogImage } from '../api/index.ts';
+import { formatBytes, formatList } from '../base/index.ts';
+import { fetchApi, uploadTo } from '../client/index.ts';
+import {
+  packImages,
+  type SavedImage,
+  type SavedLayer,
+  shortId,
+  withSavedImages,
+  writeArchive,
+} from '../images/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { uploadImage } from './image-upload.ts';
 import { collect } from './options.ts';
+import { alignColumns, plural, printable } from './output.ts';
+
+const PATH = '/ruche/v1/images';
+
+interface StackFlags extends ConnectionOptions {
+  readonly stack?: string;
+}
 
 interface PackFlags extends ConnectionOptions {
   readonly tag: readonly string[];
@@ -24,9 +43,23 @@ Example: package a website together with this host's Node.js:
 
 To load the image into another daemon, add: --output - | docker load`;
 
-/** Registers `ruche image pack`, which builds an image without a registry or a Dockerfile. */
+/** Registers the commands for images without a registry. */
 export function registerImage(program: Command): void {
-  const image = program.command('image').description('Create images (use docker image for all other image operations)');
+  const image = program.command('image').description('Upload, list and create images that need no registry');
+  withConnection(image.command('upload [archive]'))
+    .summary('Upload the output of docker save to the cluster')
+    .description('Upload the output of docker save, from a file or the standard input. Only missing layers are sent')
+    .option('--stack <name>', 'Make the names visible only to this stack')
+    .option('-t, --tag <name>', 'Use this name for all images in the archive, which must have different platforms')
+    .action(upload);
+  withConnection(image.command('ls'))
+    .description('List the uploaded images, the built images that services need, and their copies')
+    .option('--json', 'Print JSON')
+    .action(list);
+  withConnection(image.command('rm <name>'))
+    .description('Remove an uploaded name. Services keep the images that they need')
+    .option('--stack <name>', 'Stack that has the name')
+    .action(remove);
   withConnection(image.command('pack <folder>'))
     .description(
       'Create an image from a folder and, optionally, executables from this host with their shared libraries',
@@ -56,4 +89,71 @@ async function pack(folder: string, flags: PackFlags): Promise<void> {
     const daemon = await resolveDaemon(flags);
     process.stdout.write(await uploadTo(daemon, '/images/load?quiet=1', archive));
   } else await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output));
+}
+
+async function upload(file: string | undefined, flags: StackFlags & { readonly tag?: string }): Promise<void> {
+  if (file === undefined && process.stdin.isTTY) throw cliError('upload-needs-archive');
+  const daemon = await resolveDaemon(flags);
+  const archive = file === undefined || file === '-' ? process.stdin : createReadStream(file);
+  // An interrupt must not leave the unpacked archive behind.
+  const interrupted = new AbortController();
+  const { signal } = interrupted;
+  process.once('SIGINT', () => interrupted.abort(cliError('upload-interrupted')));
+  await withSavedImages(addAbortSignal(signal, archive), signal, async (saved) => {
+    for (const [name, images] of groupByName(saved, flags.tag)) {
+      const result = await uploadImage(daemon, { name, stack: flags.stack, images, signal, onProgress: showProgress });
+      const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
+      const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      const sent = `sent ${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;
+      process.stdout.write(`Uploaded ${name}: ${sent}\n`);
+      for (const { ID, Platform } of result.images) process.stdout.write(`  ${Platform} ${ID}\n`);
+      for (const line of failureLines(result.images)) process.stderr.write(`Warning: ${line}\n`);
+    }
+  });
+}
+
+function groupByName(images: readonly SavedImage[], tag: string | undefined): Map<string, SavedImage[]> {
+  const groups = new Map<string, SavedImage[]>();
+  for (const image of images) {
+    const names = tag === undefined ? image.names : [tag];
+    if (names.length === 0) throw cliError('upload-needs-name', { id: shortId(image.id) });
+    for (const name of names) groups.set(name, [...(groups.get(name) ?? []), image]);
+  }
+  return groups;
+}
+
+/** Prints one line for each layer. On a terminal, that line also shows the progress. */
+function showProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
+  const isComplete = readBytes === sizeBytes;
+  const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
+  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
+  else if (isComplete) process.stderr.write(`${line}\n`);
+}
+
+function failureLines(images: readonly CatalogImage[]): string[] {
+  return images.flatMap(({ Name, Failures }) =>
+    Failures.map(({ Node, Reason }) => printable(`${Node} has no copy of ${Name}: ${Reason}`)),
+  );
+}
+
+async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
+  const images = await fetchApi<CatalogImage[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  if (flags.json) return void process.stdout.write(`${JSON.stringify(images, undefined, 2)}\n`);
+  const rows = images.map((image) => [
+    image.Name,
+    image.Stack ?? '',
+    shortId(image.ID),
+    image.Platform ?? '',
+    image.SizeBytes === undefined ? '' : formatBytes(image.SizeBytes),
+    formatList(image.Copies) || 'none',
+    formatList(image.Services),
+  ]);
+  const header = ['NAME', 'STACK', 'IMAGE ID', 'PLATFORM', 'SIZE', 'COPIES', 'SERVICES'];
+  process.stdout.write(`${[...alignColumns([header, ...rows]), ...failureLines(images)].join('\n')}\n`);
+}
+
+async function remove(name: string, flags: StackFlags): Promise<void> {
+  const query = new URLSearchParams({ name, ...(flags.stack !== undefined && { stack: flags.stack }) });
+  await fetchApi(await resolveDaemon(flags), `${PATH}?${query}`, { method: 'DELETE' });
+  process.stdout.write(`Removed ${name}\n`);
 }

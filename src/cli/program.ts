@@ -20,6 +20,7 @@ import { registerMembership } from './membership.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerPortForward } from './port-forward.ts';
 import { registerRebalance } from './rebalance.ts';
+import { registerRegistry } from './registry.ts';
 import { createRoot } from './root.ts';
 import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
@@ -42,6 +43,7 @@ export function createProgram(): Command {
   registerExec(program);
   registerPortForward(program);
   registerImage(program);
+  registerRegistry(program);
   registerIngress(program);
   registerRebalance(program);
 

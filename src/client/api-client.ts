@@ -141,6 +141,20 @@ export async function uploadTo(daemon: DaemonAddress, path: string, archive: Asy
   return lines.map(({ stream = '' }) => stream).join('');
 }
 
+/** Sends bytes as the body of a `PUT` request without a deadline. An early error response stops the transfer. */
+export async function putBytes(
+  daemon: DaemonAddress,
+  path: string,
+  chunks: AsyncIterable<Buffer>,
+  signal: AbortSignal,
+): Promise<void> {
+  const options = { path, method: 'PUT', signal, headers: { 'content-type': 'application/octet-stream' } };
+  const finished = new AbortController();
+  const response = await send(daemon, options, (req) => pipeline(chunks, req, { signal: finished.signal }));
+  const received = await text(response).finally(() => finished.abort());
+  if (response.statusCode !== 200) throw rejectionOf(response, received);
+}
+
 /** Resolves when the response headers arrive. A later `writeBody` failure is ignored, as the response explains it. */
 function send(
   daemon: DaemonAddress,

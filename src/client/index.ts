@@ -5,6 +5,7 @@ export {
   callApi,
   downloadTo,
   fetchApi,
+  putBytes,
   responseError,
   streamTransport,
   upgradeApi,

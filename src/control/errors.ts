@@ -168,6 +168,16 @@ export const controlError = defineErrors({
     rpc: 'Unimplemented',
     message: () => 'service mode change is not allowed',
   },
+  'too-many-uploads': {
+    kind: 'conflict',
+    message: ({ limit }: { limit: number }) =>
+      `a stack can have at most ${limit} uploaded image names: remove some with "ruche image rm"`,
+  },
+  'too-many-registry-logins': {
+    kind: 'conflict',
+    message: ({ limit }: { limit: number }) =>
+      `a stack can have at most ${limit} registry logins: remove some with "ruche registry logout"`,
+  },
   'forecast-unsettled': {
     kind: 'internal',
     message: () => 'cannot predict the outcome, because the simulated cluster did not come to rest',

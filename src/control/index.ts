@@ -40,6 +40,24 @@ export {
   type Scenario,
   type ServiceOutcome,
 } from './forecast/index.ts';
+export {
+  availableManagers,
+  type CopyReport,
+  clusterCredentials,
+  credentialRefreshJob,
+  findUpload,
+  type ImageUse,
+  imagesOfStack,
+  imagesToReplicate,
+  imageUses,
+  isReplicationSettled,
+  managersWithCopy,
+  neededImages,
+  recordCopy,
+  registryLoginCreation,
+  uploadCreation,
+  uploadExpiry,
+} from './image-catalog/index.ts';
 export { type ImageQuery, type ImageResolver, imageJobs } from './images/index.ts';
 export {
   type AcmeOrder,

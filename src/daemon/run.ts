@@ -25,6 +25,7 @@ import {
   ownerName,
   requireSameEngine,
   requireSupportedLevel,
+  runCredentialHelper,
   SwarmNode,
   splitAddressOrPort,
 } from '../node/index.ts';
@@ -127,6 +128,8 @@ async function start(
     backup: backupPort(swarm, wall, random),
     usage: swarm,
     images: swarm.imageResolver,
+    imageCopies: () => swarm.imageCopies(),
+    ...(node.verifyLogin && { registries: { verifyLogin: node.verifyLogin, runCredentialHelper } }),
     engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
     containers: localContainers(node.engine),

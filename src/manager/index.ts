@@ -8,12 +8,23 @@
  */
 export {
   type AcmeOrder,
+  availableManagers,
   type CertificateIssuer,
+  type CopyReport,
   certificateJobs,
+  clusterCredentials,
+  credentialRefreshJob,
+  findUpload,
   type ImageQuery,
   type ImageResolver,
   imageJobs,
+  imagesOfStack,
+  imagesToReplicate,
+  imageUses,
+  isReplicationSettled,
   type LeaderJob,
+  recordCopy,
+  uploadExpiry,
 } from '../control/index.ts';
 export { Attachments } from './attachments.ts';
 export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';

@@ -101,6 +101,23 @@ export {
   type VolumeId,
 } from './ids.ts';
 export {
+  CREDENTIAL_HELPER_NAME,
+  type ImageDescription,
+  type ImageUpload,
+  imageUploadId,
+  type RegistryAccount,
+  type RegistryLogin,
+  type ReplicatedImage,
+  registryCredentialsOf,
+  registryLoginId,
+} from './image-catalog/kinds.ts';
+export { localImageIds } from './image-catalog/local-images.ts';
+export {
+  parseRegistryHost,
+  registryOfImage,
+  registryServerAddress,
+} from './image-catalog/names.ts';
+export {
   ACME_ACCOUNT_ID,
   type CertificateFailure,
   type CertificateUpdate,

@@ -2,6 +2,7 @@ import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
+import { imageUploadKind, registryLoginKind, replicatedImageKind } from './image-catalog/kinds.ts';
 import { acmeAccountKind, certificateFailureKind, certificateKind, ingressCaKind } from './ingress/certificate.ts';
 import type { ApiObject } from './json/api-form.ts';
 import type { Kind, RelatedObjects } from './kind.ts';
@@ -42,6 +43,9 @@ const registry = {
   certificateFailure: certificateFailureKind,
   stack: stackKind,
   stackRevision: stackRevisionKind,
+  replicatedImage: replicatedImageKind,
+  imageUpload: imageUploadKind,
+  registryLogin: registryLoginKind,
 };
 
 type Registry = typeof registry;

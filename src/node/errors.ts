@@ -33,9 +33,26 @@ export const nodeError = defineErrors({
     kind: 'forbidden',
     message: ({ image }: { image: string }) => `no task on this node uses image ${image}`,
   },
-  'image-from-registry': {
-    kind: 'notFound',
-    message: ({ image }: { image: string }) => `image ${image} came from a registry; pull it from there`,
+  'image-not-loaded': {
+    kind: 'internal',
+    message: ({ image }: { image: string }) => `the engine loaded image ${image}, but it does not list it by that ID`,
+  },
+  'image-platform-repeated': {
+    kind: 'invalid',
+    message: ({ platform }: { platform: string }) =>
+      `one name cannot have two images for ${platform}: save and upload them separately`,
+  },
+  'image-upload-incomplete': {
+    kind: 'invalid',
+    message: ({ image }: { image: string }) => `${image} is not a complete image: save it and upload it again`,
+  },
+  'image-uploads-unfinished': {
+    kind: 'conflict',
+    message: () => 'this stack has too many layers of unfinished uploads on this manager; they expire after an hour',
+  },
+  'credential-helper-failed': {
+    kind: 'unavailable',
+    message: ({ program, reason }: { program: string; reason: string }) => `${program} failed: ${reason}`,
   },
   'image-origin-unavailable': {
     kind: 'unavailable',

@@ -15,6 +15,7 @@ export { nodeError } from './errors.ts';
 export { CertificateRenewer } from './identity/certificate-renewer.ts';
 export { rootAuthorizer } from './identity/peer-authorization.ts';
 export { openPeers } from './identity/peers.ts';
+export { runCredentialHelper } from './images/credential-helper.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
 export { AgentTransport } from './lifecycle/agent-transport.ts';
 export { joinAt } from './lifecycle/join.ts';

@@ -15,11 +15,13 @@ export {
   certificateRenew,
   clusterMethods,
   imageArchive,
+  imageBlob,
   imageDescribe,
   imageExists,
   imageFetch,
   imageNeeded,
   imageResolve,
+  imageSizes,
   managerResign,
   type NetworksChange,
   networkAttach,
@@ -31,6 +33,7 @@ export {
   nodeRole,
   raftMessages,
   raftSnapshot,
+  registryCredentials,
   type TaskLogsRequest,
   taskLogs,
   usageQuery,
@@ -56,7 +59,7 @@ export type {
   Trust,
 } from './protocol/messages.ts';
 export { isSameAssignment } from './protocol/messages.ts';
-export type { CallMethod, StreamMethod } from './protocol/method.ts';
+export type { CallerInfo, CallMethod, StreamMethod } from './protocol/method.ts';
 export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';

@@ -304,6 +304,29 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       },
     },
   },
+  replicatedImage: {
+    ID: 'sha256:1',
+    ...meta,
+    Spec: {
+      Platform: 'linux/amd64',
+      SizeBytes: 1_000,
+      Copies: ['node1' as NodeId],
+      Failures: [{ NodeID: 'node2' as NodeId, Reason: 'reason' }],
+    },
+    Internal: { Revision: 1 },
+  },
+  imageUpload: {
+    ID: 'upload:shop/web:v1',
+    ...meta,
+    Spec: { Name: 'web:v1', Stack: 'shop', Images: [{ ID: 'sha256:1', Platform: 'linux/amd64', SizeBytes: 1_000 }] },
+    Internal: { Revision: 1, Uploader: { Name: 'ada', Grants: [{ Role: 'operator', Stack: 'shop' }] }, UnusedSince: 1 },
+  },
+  registryLogin: {
+    ID: 'registry:shop/example.com',
+    ...meta,
+    Spec: { Registry: 'example.com', Stack: 'shop', Username: 'user', Helper: 'helper' },
+    Internal: { Revision: 1, RegistryAuth: 'auth', Problem: 'problem' },
+  },
   volumeLocation: {
     ID: 'service1:1',
     ...meta,

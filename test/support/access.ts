@@ -47,7 +47,7 @@ export type AccessApi = Awaited<ReturnType<typeof startAccessApi>>;
  * Starts the real API and its HTTPS endpoint over an in-memory manager. The stacks `shop` and `blog` each have a service
  * `_web`, a network `_net`, and a secret and a config `_data`. The engine has a standalone container named `solo`.
  */
-export async function startAccessApi(wrapRoute = (route: Route) => route) {
+export async function startAccessApi(wrapRoute = (route: Route) => route, extraPorts: Partial<ApiPorts> = {}) {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-access-'));
   const clock = new ManualClock();
   const random = new SeededRandom(1);
@@ -73,6 +73,7 @@ export async function startAccessApi(wrapRoute = (route: Route) => route) {
   const ports: ApiPorts = {
     audit,
     ...basePorts,
+    ...extraPorts,
     engineInfo: {
       ...basePorts.engineInfo,
       watchEvents(listener) {

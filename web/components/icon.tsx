@@ -15,6 +15,7 @@ const paths = {
   logout: 'M10 4H4v16h6M10 12h11M17 8l4 4-4 4',
   network: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4',
   ingress: 'M3 12a9 9 0 1 0 18 0 9 9 0 1 0-18 0M3 12h18M12 3c-5 5-5 13 0 18 5-5 5-13 0-18',
+  image: 'm12 2 9 5v10l-9 5-9-5V7zM3 7l9 5 9-5M12 12v10',
   secret: 'M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4',
   config: 'M5 3h9l5 5v13H5zM9 12h6M9 16h6',
   volume: 'M4 6c0-4 16-4 16 0S4 10 4 6v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0',

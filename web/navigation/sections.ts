@@ -22,6 +22,7 @@ const sections: readonly Section[] = [
   { group: 'Resources', href: '/secrets', label: 'Secrets', icon: 'secret', key: 'e' },
   { group: 'Resources', href: '/configs', label: 'Configs', icon: 'config', key: 'c' },
   { group: 'Resources', href: '/volumes', label: 'Volumes', icon: 'volume', key: 'v' },
+  { group: 'Resources', href: '/images', label: 'Images', icon: 'image', key: 'r' },
   { group: 'Access', href: '/users', label: 'Users', icon: 'user', key: 'u' },
   { group: 'Access', href: '/tokens', label: 'Tokens', icon: 'token', key: 't' },
   { group: 'Access', href: '/audit', label: 'Audit log', icon: 'audit', key: 'a' },

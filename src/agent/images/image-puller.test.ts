@@ -4,11 +4,13 @@ import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { simulatedError } from '../../../test/support/engine/simulated/errors.ts';
 import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
 import type { Engine, EngineImage, PullOptions } from '../../engine/index.ts';
+import type { TaskId } from '../../model/index.ts';
 import { nodeError } from '../../node/index.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
   FAILED_PULL_TTL_MS,
   type FetchImage,
+  type FindCredentials,
   ImagePuller,
   PULL_STALL_MS,
   REGISTRY_TIMEOUT_MS,
@@ -20,7 +22,11 @@ const settled = () => new Promise((resolve) => setImmediate(resolve));
 /** Creates an image puller whose pulls stay pending until the test settles them. */
 function createPuller(
   local?: EngineImage,
-  { rejectsOnAbort = true, fetch }: { rejectsOnAbort?: boolean; fetch?: FetchImage } = {},
+  {
+    rejectsOnAbort = true,
+    fetch,
+    findCredentials,
+  }: { rejectsOnAbort?: boolean; fetch?: FetchImage; findCredentials?: FindCredentials } = {},
 ) {
   const clock = new ManualClock();
   const pulls: Array<PullOptions & PromiseWithResolvers<EngineImage>> = [];
@@ -42,7 +48,7 @@ function createPuller(
     return outcome;
   };
   const options = { engine, clock, queue: new WorkQueue(1, clock), log, prefersLocalImages: false };
-  const images = new ImagePuller({ ...options, fetch: fetchAndStore });
+  const images = new ImagePuller({ ...options, fetch: fetchAndStore, findCredentials });
   const ensure = (version = '1') => {
     const state = { outcome: 'waiting', notices: [] as unknown[] };
     const notify = (text: string | undefined) => void state.notices.push(text);
@@ -223,4 +229,41 @@ describe('fetching a missing image from another node', () => {
     await settled();
     expect(task.outcome).toBe('available');
   });
+});
+
+describe("the cluster's registry credentials", () => {
+  const [own, stored] = [{ RegistryAuth: 'own' }, { RegistryAuth: 'stored' }];
+  const context = { version: 'web/1', taskId: 'task1' as TaskId };
+
+  test('are looked up once for all tasks of a version that has none of its own', async () => {
+    let lookups = 0;
+    const findCredentials = async () => {
+      lookups++;
+      await settled();
+      return stored;
+    };
+    const { images, pulls } = createPuller(undefined, { findCredentials });
+    const tasks = [1, 2, 3].map(() => images.ensure('app:1', undefined, signal, context));
+    await expect.poll(() => pulls.map(({ credentials }) => credentials)).toEqual([stored]);
+    pulls[0]?.resolve(builtLocally);
+    await Promise.all(tasks);
+    expect(lookups).toBe(1);
+  });
+
+  test("are tried after a service's own credentials have failed", async () => {
+    const { images, pulls } = createPuller(undefined, { findCredentials: async () => stored });
+    const task = images.ensure('app:1', own, signal, context);
+    await expect.poll(() => pulls.length).toBe(1);
+    pulls[0]?.reject(new Error('the token has expired'));
+    await expect.poll(() => pulls.map(({ credentials }) => credentials)).toEqual([own, stored]);
+    pulls[1]?.resolve(builtLocally);
+    await task;
+  });
+});
+
+test('remembers the ID under which the engine has loaded a fetched image', async () => {
+  const [requested = '', id = ''] = [...'ab'].map((digit) => `sha256:${digit.repeat(64)}`);
+  const { images } = createPuller(undefined, { fetch: async () => ({ isAvailable: true, id }) });
+  await images.ensure(requested, undefined, signal);
+  expect([images.engineReference(requested), images.engineReference('app:1')]).toEqual([id, 'app:1']);
 });

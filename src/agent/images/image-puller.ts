@@ -1,6 +1,6 @@
 import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import { type Engine, type EngineImage, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
-import { isFromRegistry, isMutableReference, type PullCredentials } from '../../model/index.ts';
+import { isFromRegistry, isMutableReference, type PullCredentials, type TaskId } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -16,6 +16,8 @@ export const REGISTRY_TIMEOUT_MS = 2000;
 export const FAILED_PULL_TTL_MS = 60_000;
 const FIND_TIMEOUT_MS = 30_000;
 const MAX_CONCURRENT_FETCHES = 3;
+/** A manager accepts 64 of these requests from one node at a time. */
+const MAX_CONCURRENT_CREDENTIAL_LOOKUPS = 16;
 /** Maximum number of failed pulls to remember. The oldest entry is evicted first. */
 const MAX_FAILED_PULLS = 1000;
 
@@ -35,7 +37,11 @@ export interface ImagePullerOptions {
   /** Fetches an image from another node instead of a registry. */
   readonly fetch?: FetchImage | undefined;
   readonly onPulled?: OnImagePulled | undefined;
+  readonly findCredentials?: FindCredentials | undefined;
 }
+
+/** Returns the cluster's login for the registry of a task's image, if it has one. */
+export type FindCredentials = (taskId: TaskId, signal: AbortSignal) => Promise<PullCredentials | undefined>;
 
 /** Called after each successful pull. `previous` is the local image that the reference resolved to before. */
 export type OnImagePulled = (reference: string, image: EngineImage, previous: EngineImage | undefined) => void;
@@ -53,6 +59,7 @@ export interface PullObserver {
 interface PullContext extends Partial<PullObserver> {
   /** Identifies the task's service version. A new version always tries the registry, even if a pull has just failed. */
   readonly version?: string;
+  readonly taskId?: TaskId;
 }
 
 interface FetchOutcome {
@@ -78,6 +85,10 @@ export class ImagePuller {
   readonly #fetching = new Semaphore(MAX_CONCURRENT_FETCHES);
   readonly #fetches = new Map<string, Promise<PeerFetchResult>>();
   readonly #failures = new Map<string, { readonly at: Instant; readonly reason: string }>();
+  readonly #lookingUp = new Semaphore(MAX_CONCURRENT_CREDENTIAL_LOOKUPS);
+  readonly #lookups = new Map<string, Promise<PullCredentials | undefined>>();
+  /** The engine's own IDs of fetched images, where they differ. Docker's containerd image store computes other IDs. */
+  readonly #engineIds = new Map<string, string>();
   readonly #closing = new AbortController();
   /** Pulls and fetches in flight. They can continue briefly after they are aborted. */
   readonly #inFlight = new Set<Promise<unknown>>();
@@ -96,7 +107,7 @@ export class ImagePuller {
     reference: string,
     credentials: PullCredentials | undefined,
     signal: AbortSignal,
-    { version = '', onWaiting, onFallback }: PullContext = {},
+    { version = '', taskId, onWaiting, onFallback }: PullContext = {},
   ): Promise<void> {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#canSkipPull(reference, local)) return;
@@ -111,7 +122,10 @@ export class ImagePuller {
     const recentFailure = this.#recentFailure(failureKey);
     if (local !== undefined && recentFailure !== undefined) return reportFallback(recentFailure);
     try {
-      await this.#pull(reference, credentials, local, signal, onWaiting);
+      const pullWith = (auth: PullCredentials | undefined) => this.#pull(reference, auth, local, signal, onWaiting);
+      const lookUp = () => this.#clusterCredentials(taskId, version);
+      if (this.#options.findCredentials === undefined) await pullWith(credentials);
+      else await pullWithEither(credentials, lookUp, pullWith, signal);
       this.#failures.delete(failureKey);
     } catch (cause) {
       if (signal.aborted || this.#closing.signal.aborted) throw cause;
@@ -132,10 +146,34 @@ export class ImagePuller {
     }
   }
 
+  /** Returns the reference by which the engine finds an image that `ensure` has made available. */
+  engineReference(reference: string): string {
+    return this.#engineIds.get(reference) ?? reference;
+  }
+
   /** Aborts the pulls in flight and resolves when they have ended. No new pulls start afterward. */
   async close(): Promise<void> {
     this.#closing.abort(agentError('agent-stopped'));
     await Promise.allSettled(this.#inFlight);
+  }
+
+  /** The tasks of one version share a request. Without a manager, the pull goes ahead, because the image may be public. */
+  #clusterCredentials(taskId: TaskId | undefined, version: string): Promise<PullCredentials | undefined> {
+    const { findCredentials, log } = this.#options;
+    if (findCredentials === undefined || taskId === undefined) return Promise.resolve(undefined);
+    const { signal } = this.#closing;
+    const lookup =
+      this.#lookups.get(version) ??
+      this.#lookingUp
+        .run(() => findCredentials(taskId, signal), signal)
+        .catch((error: unknown) => {
+          signal.throwIfAborted();
+          log.warn({ reason: messageOf(error) }, "pulling without the cluster's registry credentials");
+          return undefined;
+        })
+        .finally(() => this.#lookups.delete(version));
+    this.#lookups.set(version, lookup);
+    return lookup;
   }
 
   #canSkipPull(reference: string, local: EngineImage): boolean {
@@ -168,7 +206,7 @@ export class ImagePuller {
     if (existing !== undefined) return existing;
     const { clock, engine } = this.#options;
     const limit = { what: `looking up image ${reference}`, timeoutMs: FIND_TIMEOUT_MS, signal: this.#closing.signal };
-    const find = withDeadline(clock, limit, (inner) => engine.findImage(reference, inner));
+    const find = withDeadline(clock, limit, (inner) => engine.findImage(this.engineReference(reference), inner));
     this.#finds.set(reference, find);
     const forget = () => void this.#finds.delete(reference);
     find.then(forget, forget);
@@ -253,7 +291,8 @@ export class ImagePuller {
   async #fetchFromPeer(reference: string, signal: AbortSignal): Promise<FetchOutcome> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
-    const { isAvailable, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    const { isAvailable, id, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    if (id !== undefined && id !== parseImageId(reference)) this.#engineIds.set(reference, id);
     return { localImage: isAvailable ? await this.#find(reference, signal) : undefined, transfer: failure?.message };
   }
 
@@ -283,6 +322,23 @@ export class ImagePuller {
     this.#failures.set(key, { at: this.#options.clock.now(), reason });
     const oldest = this.#failures.keys().next().value;
     if (this.#failures.size > MAX_FAILED_PULLS && oldest !== undefined) this.#failures.delete(oldest);
+  }
+}
+
+/** Pulls with the service's own credentials if it has any, and with the cluster's if it has none or they fail. */
+async function pullWithEither(
+  own: PullCredentials | undefined,
+  lookUp: () => Promise<PullCredentials | undefined>,
+  pullWith: (credentials: PullCredentials | undefined) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  if (own === undefined) return await pullWith(await lookUp());
+  try {
+    await pullWith(own);
+  } catch (error) {
+    const stored = signal.aborted ? undefined : await lookUp();
+    if (stored === undefined) throw error;
+    await pullWith(stored);
   }
 }
 

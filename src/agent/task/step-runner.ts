@@ -175,7 +175,7 @@ export class StepRunner {
   async #pull({ task, template, observer }: StepTarget, signal: AbortSignal): Promise<void> {
     const image = await this.#exactImage(requireTemplate(task, template), signal);
     const version = `${task.ServiceID}/${task.SpecVersion}`;
-    await this.#options.images.ensure(image, template?.Credentials, signal, { ...observer, version });
+    await this.#options.images.ensure(image, template?.Credentials, signal, { ...observer, version, taskId: task.ID });
   }
 
   /** Returns the digest or ID that the template's tag is pinned to, or its reference if there is no pin. */
@@ -236,7 +236,7 @@ export class StepRunner {
     const { clock, engine, network } = this.#options;
     const endpoints = network.endpoints(target.task);
     const template = requireTemplate(target.task, target.template);
-    const image = await this.#exactImage(template, signal);
+    const image = this.#options.images.engineReference(await this.#exactImage(template, signal));
     // An ID would hide the image's name in `docker ps`, so the engine gets both.
     const isPinnedById = pinOf(template.Image)?.Source === 'cluster';
     const pinned = isPinnedById ? create : { ...create, Image: image };

@@ -34,6 +34,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (path === '/' || path.startsWith('/ui') || path.startsWith('/ruche/v1/login')) return 'anonymous';
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
   if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
+  if (resource === 'imageUpload' || resource === 'registryLogin') return verb === 'list' ? 'viewer' : 'operator';
   const readable = [
     ...stackKinds,
     'system',
@@ -50,6 +51,12 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   const isOperation = verb === 'exec' || resource === 'registry' || /^\/containers.*\/(stop|kill|restart)$/.test(path);
   return isOperation || stackKinds.includes(resource) ? 'operator' : 'admin';
 }
+
+/** These resources name their stack in the body or the query, and not in a label. */
+const scopedBodies: Record<string, object> = {
+  imageUpload: { Name: 'app', Stack: 'shop', Configs: [''] },
+  registryLogin: { Registry: 'example.com', Stack: 'shop' },
+};
 
 /** Sends a valid request for an object of the stack `shop`, and reports whether it reaches its handler. */
 async function reaches(client: RequestOptions, { method, path, resource }: Route): Promise<boolean> {
@@ -69,9 +76,11 @@ async function reaches(client: RequestOptions, { method, path, resource }: Route
     id = (await api.send(client, ...create)).body.Id ?? (await api.root(...create)).Id;
   }
   const isUpdate = path.endsWith('/update') && stackKinds.includes(resource);
-  const query = isUpdate ? `?version=${(await api.root('GET', `/${resource}s/${id}`)).Version.Index}` : '';
+  const scopedBody = scopedBodies[resource];
+  let query = scopedBody === undefined ? '' : '?stack=shop';
+  if (isUpdate) query = `?version=${(await api.root('GET', `/${resource}s/${id}`)).Version.Index}`;
   const object = { Name: id, Labels: inStack('shop'), ...(resource === 'network' && { Driver: 'overlay' }) };
-  const body = method === 'POST' ? (resource === 'service' ? stackService(id) : object) : undefined;
+  const body = method === 'POST' ? (resource === 'service' ? stackService(id) : (scopedBody ?? object)) : undefined;
   const target = path.replace('{path:.*}', 'no/such').replace(/\{.*?\}/g, id) + query;
   const { status, denial } = await api.send({ headers: { ...client.headers, [PROBE]: '1' } }, method, target, body);
   expect(api.state.last?.route.path).toBe(path);

@@ -6,6 +6,7 @@ import type { Resource, RouteInfo, Verb } from '../http/route.ts';
 import type { ContainerLocator } from '../remote/locator.ts';
 import { denied } from './errors.ts';
 import type { Filter } from './filters.ts';
+import * as image from './image-rules.ts';
 import * as read from './read-rules.ts';
 import * as stack from './stack-rules.ts';
 import * as write from './write-rules.ts';
@@ -99,6 +100,9 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
     build: images,
   },
   registry: { list: anyOperator, read: anyOperator },
+  // The handlers of these lists filter their own responses.
+  imageUpload: { list: anyUser, create: image.uploadImage, update: image.changeUpload, delete: image.changeUpload },
+  registryLogin: { list: anyUser, create: image.loginToRegistry, delete: image.logoutFromRegistry },
   plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
   endpoint: { read: adminOnly, update: adminOnly },
   user: { list: adminOnly, read: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },

@@ -32,7 +32,7 @@ type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 export type Authority = Pick<RuleContext, 'permissions' | 'view' | 'visible'>;
 
 /** Rules call this before they read a body, so that a viewer cannot make a manager buffer and decode one. */
-function requireOperator({ permissions }: Authority): void {
+export function requireOperator({ permissions }: Authority): void {
   if (!permissions.operatesAnyStack) throw denied('this request requires the operator role');
 }
 

@@ -19,6 +19,7 @@ import {
 } from '../../model/index.ts';
 import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
+import type { RegistryLoginRequest, UploadRequest } from '../v1/image-schemas.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;
@@ -107,6 +108,15 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
   'POST /ruche/v1/endpoint/rotate-ca': ({ GraceSeconds }: { GraceSeconds?: number }) => ({
     graceSeconds: GraceSeconds,
   }),
+  'POST /ruche/v1/images': ({ Stack }: UploadRequest) => ({ stack: Stack }),
+  'PUT /ruche/v1/layers/{id}': parameters('stack'),
+  'DELETE /ruche/v1/images': parameters('name', 'stack'),
+  'POST /ruche/v1/registries': ({ Stack, Username, Helper }: RegistryLoginRequest) => ({
+    stack: Stack,
+    username: Username,
+    helper: Helper,
+  }),
+  'DELETE /ruche/v1/registries/{id}': parameters('stack'),
   'POST /containers/create': (_body, exchange) => {
     const body = decodeForwarded(exchange, (text) => decodeJson(containerCreateSchema, text));
     const { Binds = [], Mounts, VolumesFrom = [], Privileged } = body?.HostConfig ?? {};

@@ -11,10 +11,12 @@ import { stackOperations } from '../stacks/routes.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
 import { explainOperations } from './explain.ts';
 import { feedOperation } from './feed.ts';
+import { imageOperations } from './images.ts';
 import { certificateRenewalOperation, ingressOperation } from './ingress.ts';
 import { type Operation, openApiDocument } from './openapi.ts';
 import { placementOperations } from './placement.ts';
 import { rebalanceOperations } from './rebalance.ts';
+import { registryOperations } from './registries.ts';
 import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
 import { whatIfOperations } from './what-if.ts';
@@ -34,6 +36,8 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     certificateRenewalOperation(ports),
     auditOperation(ports),
     ...stackOperations(ports),
+    ...imageOperations(ports),
+    ...registryOperations(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...whatIfOperations(ports),

@@ -16,6 +16,7 @@ import {
   withOwnHealth,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { ignoredUploads } from '../access/image-rules.ts';
 import { visibleView } from '../access/visibility.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
@@ -27,10 +28,12 @@ import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { imageProblems } from './image-problems.ts';
+import { imageWarnings } from './images.ts';
 import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
 import { rebalanceWarnings } from './rebalance.ts';
+import { registryProblems } from './registries.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
@@ -73,10 +76,13 @@ export async function clusterStatus(
   const brokenPaths = describeBrokenPaths(view);
   const ingress = ingressProblems(view, visibleView(view, permissions));
   const stacks = stackProblems(view, permissions);
+  const images = imageWarnings(view, permissions);
+  const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const isDegraded =
     stacks.length > 0 ||
     brokenPaths.length > 0 ||
     ingress.length > 0 ||
+    imageFailures.length > 0 ||
     Quorum.Managers.some(({ Reachable }) => !Reachable) ||
     // A drained node is out of service on purpose.
     Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.Conditions.length > 0)) ||
@@ -99,6 +105,9 @@ export async function clusterStatus(
       ...ingress,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...stacks,
+      ...imageFailures,
+      ...images.warnings,
+      ...ignoredUploads(view, permissions),
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };

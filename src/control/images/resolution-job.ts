@@ -70,7 +70,7 @@ function queryOf(service: Service, request: string): ImageQuery {
       ? [service.Spec, Image, Credentials]
       : [service.PreviousSpec, PreviousImage, PreviousCredentials];
   const lastPin = image?.State === 'resolving' ? image.LastPin : undefined;
-  return { reference: imageReferenceOf(spec), stack: service.Spec.Labels?.[STACK_LABEL], credentials, lastPin };
+  return { reference: imageReferenceOf(spec), stack: service.Spec.Labels?.[STACK_LABEL], spec, credentials, lastPin };
 }
 
 function settledImage({ reference, lastPin }: ImageQuery, outcome: JobOutcome<ImagePin>): ServiceImage {

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/index.ts';
-import type { ImagePin, PullCredentials } from '../../model/index.ts';
+import type { ImagePin, PullCredentials, ServiceSpec } from '../../model/index.ts';
 
 /** An image tag to resolve on behalf of a service. */
 export interface ImageQuery {
@@ -7,13 +7,15 @@ export interface ImageQuery {
   readonly reference: string;
   /** The stack of the service. Some image names and credentials are visible to one stack only. */
   readonly stack: string | undefined;
+  /** The service's spec. It may use an operator's upload only if it needs no privileges that the operator lacks. */
+  readonly spec?: ServiceSpec | undefined;
   /** The credentials that the client sent with the service. */
   readonly credentials: PullCredentials | undefined;
   /** The service's last pin for this tag. With it, the loss of a manager cannot turn the tag into an older image. */
   readonly lastPin?: ImagePin | undefined;
 }
 
-/** Resolves image tags on a manager. It writes nothing. The messages of its errors are shown to users. */
+/** Resolves image tags on a manager. It changes no service. The messages of its errors are shown to users. */
 export interface ImageResolver {
   /**
    * Returns the image that was built or loaded in the cluster under this name, if any. It contacts no registry.
@@ -22,7 +24,8 @@ export interface ImageResolver {
    */
   findInCluster(query: ImageQuery, signal: AbortSignal): Promise<ImagePin | undefined>;
   /**
-   * Returns the cluster's image of this name, or else the registry's. It can take minutes if the registry hangs.
+   * Returns the cluster's image of this name, or else the registry's. It can take minutes if the registry hangs. It
+   * returns a cluster's image when a second manager has a copy of it, or after a bounded wait.
    *
    * @throws {RucheError} If no manager can resolve the tag.
    */

@@ -53,6 +53,7 @@ export function imageWatchJob(resolver: Pick<ImageResolver, 'resolve'>): LeaderJ
       const query = {
         reference,
         stack: service.Spec.Labels?.[STACK_LABEL],
+        spec: service.Spec,
         credentials,
         lastPin: currentPinOf(service),
       };

@@ -109,6 +109,29 @@ describe('pulled images', () => {
     expect(await reclaim(images)).toEqual(['loaded', 'tagged', 'rebuilt', 'needed', 'mine']);
   });
 
+  test('a new copy from a manager removes the earlier copies, unless they are needed or a user has tagged them', async () => {
+    const [unused = '', needed = '', tagged = '', newest = ''] = [...'abcd'].map(
+      (digit) => `sha256:${digit.repeat(64)}`,
+    );
+    const stored = new Set([unused, needed, tagged, newest]);
+    const queried: string[] = [];
+    tags.set('mine', tagged);
+    const images = await PulledImages.open({
+      file: join(directory, 'pulled.json'),
+      engine: { findImage: async (name) => (stored.has(name) ? image(name) : undefined) },
+      storage: { tagsOf: async (id) => tagsOf(id), removeImage: async (id) => void stored.delete(id) },
+      log: { debug: ignore, info: ignore, warn: ignore },
+      isNeeded: async ([id = '']) => {
+        queried.push(id);
+        return id === needed;
+      },
+    });
+    for (const id of [unused, needed, tagged, newest]) images.recordCopy(id, id);
+    await expect.poll(() => queried).toContain(tagged);
+    await images.close();
+    expect([...stored]).toEqual([needed, tagged, newest]);
+  });
+
   test('removes an image whose tag has moved, although a service still uses the tag', async () => {
     const stored = new Set(['old', 'new']);
     const images = await PulledImages.open({

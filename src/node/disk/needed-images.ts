@@ -1,7 +1,7 @@
 import { isRetryable } from '../../base/index.ts';
 import { parseImageId } from '../../engine/index.ts';
-import type { Manager } from '../../manager/index.ts';
-import { type NodeId, normalImageTag, pinOf, type ServiceImage, type ServiceSpec } from '../../model/index.ts';
+import { imagesToReplicate, imageUses, type Manager } from '../../manager/index.ts';
+import { type NodeId, normalImageTag } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { imageNeeded, type Peers, rpcError } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
@@ -9,26 +9,14 @@ import type { View } from '../../store/index.ts';
 type ImageSource = Pick<Manager, 'view' | 'readBarrier'>;
 
 /**
- * Reports whether a service's current spec, or the spec that a rollback would restore, names one of these references.
- * A spec that is pinned matches by its digest or image ID. Kept revisions of stacks count too. Scans all services.
+ * Reports whether the cluster needs an image with one of these references, as `imageUses` defines it, or has an uploaded
+ * name for it. A pinned spec matches by its digest or image ID. Scans all services.
  */
 export function isImageNeeded(view: View, references: readonly string[]): boolean {
   const keys = new Set(references.map(keyOf));
-  for (const { Spec, PreviousSpec, Internal } of view.list('service')) {
-    const needed = [...keysOfVersion(Spec, Internal.Image), ...keysOfVersion(PreviousSpec, Internal.PreviousImage)];
-    if (needed.some((key) => keys.has(key))) return true;
-  }
-  for (const { Internal } of view.list('stackRevision'))
-    for (const { Spec, Pin } of Internal.Content.Services)
-      if (keysOfVersion(Spec, Pin && { State: 'pinned', Pin }).some((key) => keys.has(key))) return true;
-  return false;
-}
-
-function keysOfVersion(spec: ServiceSpec | undefined, image: ServiceImage | undefined): readonly string[] {
-  const pin = pinOf(image);
-  if (pin !== undefined) return pin.Source === 'registry' ? [pin.Digest] : pin.Images.map(({ ID }) => ID);
-  const reference = spec?.TaskTemplate?.ContainerSpec?.Image;
-  return reference === undefined ? [] : [keyOf(reference)];
+  for (const { reference, digest, ids } of imageUses(view))
+    if (ids.length === 0 && keys.has(digest ?? keyOf(reference))) return true;
+  return !imagesToReplicate(view).isDisjointFrom(keys);
 }
 
 /** Returns the image ID or digest of a reference, or else its name and tag without Docker Hub's optional prefixes. */

@@ -46,7 +46,7 @@ export async function startNodeDisk(
     pulledImages,
     stop: async () => {
       await monitor.stop();
-      await pulledImages?.flush();
+      await pulledImages?.close();
     },
   };
 }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { isRetryable, messageOf } from '../../base/index.ts';
-import type { Engine, EngineImage } from '../../engine/index.ts';
+import { type Engine, type EngineImage, parseImageId } from '../../engine/index.ts';
 import { errorCode, replaceFile } from '../../os/index.ts';
 import type { Log } from '../context.ts';
 import type { ImageStorage } from '../runtime/node-engine.ts';
@@ -27,6 +27,8 @@ export class PulledImages {
   /** The references by which each image ID was pulled, least recently pulled first. */
   readonly #images: Map<string, readonly string[]>;
   #saving: Promise<void> = Promise.resolve();
+  #removingCopies: Promise<void> = Promise.resolve();
+  readonly #closing = new AbortController();
 
   private constructor(options: PulledImagesOptions, images: Map<string, readonly string[]>) {
     this.#options = options;
@@ -47,7 +49,7 @@ export class PulledImages {
   }
 
   /** Records a pull. `previous` is the image that the reference resolved to before it. */
-  record(reference: string, { id }: EngineImage, previous: EngineImage | undefined): void {
+  record(reference: string, { id }: Pick<EngineImage, 'id'>, previous: EngineImage | undefined): void {
     const references = this.#images.get(id);
     // A user put this image on the node, and the pull only confirmed it.
     if (previous?.id === id && references?.includes(reference) !== true) return;
@@ -59,10 +61,41 @@ export class PulledImages {
     if (!isKnown) this.#save();
   }
 
+  /**
+   * Records an image that was fetched from a manager by the ID `reference`, and starts to remove the earlier such images
+   * that are no longer needed. They have no names, so they would never be used again.
+   */
+  recordCopy(reference: string, id: string): void {
+    if (this.#images.has(id)) return;
+    const earlier = [...this.#images].filter(([, references]) => references.every(isImageId));
+    this.record(reference, { id }, undefined);
+    const { signal } = this.#closing;
+    this.#removingCopies = this.#removingCopies
+      .then(() => this.#removeUnused(earlier, async () => true, signal))
+      .catch((error: unknown) => {
+        if (!signal.aborted) this.#options.log.warn({ reason: messageOf(error) }, 'failed to remove unused images');
+      });
+  }
+
   /** Removes unused images, least recently pulled first, for as long as `needsSpace` resolves to true. */
-  async reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+  reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    return this.#removeUnused([...this.#images], needsSpace, signal);
+  }
+
+  /** Stops removing images, and resolves when all changes have been written. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#removingCopies;
+    await this.flush();
+  }
+
+  async #removeUnused(
+    candidates: ReadonlyArray<readonly [string, readonly string[]]>,
+    needsSpace: () => Promise<boolean>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { engine, isNeeded } = this.#options;
-    for (const [id, references] of [...this.#images]) {
+    for (const [id, references] of candidates) {
       if (signal.aborted || !(await needsSpace())) return;
       const image = await engine.findImage(id, signal);
       if (image !== undefined) {
@@ -84,7 +117,7 @@ export class PulledImages {
   async #currentReferences(id: string, references: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const current: string[] = [];
     for (const reference of references)
-      if (reference.includes('@') || (await this.#options.engine.findImage(reference, signal))?.id === id)
+      if (!isTag(reference) || (await this.#options.engine.findImage(reference, signal))?.id === id)
         current.push(reference);
     return current;
   }
@@ -92,7 +125,7 @@ export class PulledImages {
   /** Returns whether the image was removed. The engine rejects the removal if any container uses the image. */
   async #remove(id: string, references: readonly string[], signal: AbortSignal): Promise<boolean> {
     const { engine, storage, log } = this.#options;
-    const pulledTags = references.filter((reference) => !reference.includes('@'));
+    const pulledTags = references.filter(isTag);
     // A user who added a tag wants to keep the image.
     if ((await storage.tagsOf(id, signal)).length > pulledTags.length) return false;
     try {
@@ -117,6 +150,9 @@ export class PulledImages {
       );
   }
 }
+
+const isImageId = (reference: string) => parseImageId(reference) !== undefined;
+const isTag = (reference: string) => !reference.includes('@') && !isImageId(reference);
 
 function isEntry(entry: unknown): entry is [string, string[]] {
   if (!Array.isArray(entry)) return false;

@@ -2,9 +2,11 @@ import { expect, test } from 'vitest';
 import { silentLog } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { put, serviceObject, write } from '../../../test/support/store/fixtures.ts';
+import { recordCopy, registryLoginCreation, uploadCreation } from '../../control/index.ts';
 import type { TaggedImage } from '../../engine/index.ts';
 import { imageError } from '../../images/index.ts';
-import { type ImagePin, type NodeId, pinDigest } from '../../model/index.ts';
+import { type ImagePin, type NodeId, type PullCredentials, pinDigest } from '../../model/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { ManagerImageResolver } from './image-resolver.ts';
 
@@ -22,6 +24,8 @@ interface Host {
   image?: TaggedImage;
   /** The registry's response to this host. */
   registry?: string | Error;
+  /** The only credentials that the registry accepts. */
+  auth?: string;
   isUnreachable?: boolean;
   role?: 'worker';
 }
@@ -45,17 +49,20 @@ function setUp(...hosts: Host[]) {
       describeTag: async () => host.image,
       registryDigest: async (_reference: string, credentials: unknown) => {
         registryRequests.push(credentials);
-        const { registry = digest('e') } = host;
+        const { registry = digest('e'), auth } = host;
+        if (auth !== undefined && (credentials as PullCredentials).RegistryAuth !== auth) throw new Error('denied');
         if (registry instanceof Error) throw registry;
         return registry;
       },
     };
     const options = { nodeId, peers, lookup, clock: new ManualClock(), log: silentLog, prefersLocalImages: false };
-    return new ManagerImageResolver({ ...options, view: () => world.view });
+    return new ManagerImageResolver({ ...options, view: () => world.view, replicate: async () => undefined });
   });
   const query = { reference: 'app:1', stack: undefined, credentials: { RegistryAuth: 'auth' } };
   const resolve = (lastPin?: ImagePin) => resolvers[0]?.resolve({ ...query, lastPin }, signal) ?? expect.unreachable();
-  return { resolve, registryRequests, world };
+  const resolveIn = (stack: string | undefined) =>
+    resolvers[0]?.resolve({ ...query, stack }, signal) ?? expect.unreachable();
+  return { resolve, resolveIn, registryRequests, world };
 }
 
 test.each<[string, Host[], string]>([
@@ -115,4 +122,54 @@ test('replaces the build of a lost manager only with a newer image', async () =>
 
 test('resolves a new tag although another manager does not respond', async () => {
   expect(pinDigest(await setUp({}, { isUnreachable: true }).resolve())).toBe(digest('e'));
+});
+
+function upload({ store }: World, Stack: string | undefined, ...digits: string[]): void {
+  const Images = digits.map((digit, at) => ({ ID: digest(digit), Platform: `linux/arch${at}`, SizeBytes: 1 }));
+  write(
+    store,
+    uploadCreation(store, { Name: 'app:1', ...(Stack && { Stack }), Images }, undefined, store.storeTime).changes,
+  );
+}
+
+test("a stack's upload counts for that stack only, with all of its architectures", async () => {
+  const { resolveIn, world } = setUp({ image: built('1', Number.MAX_SAFE_INTEGER) });
+  upload(world, 'shop', '2', '3');
+  const Images = [
+    { ID: digest('2'), Architecture: 'arch0' },
+    { ID: digest('3'), Architecture: 'arch1' },
+  ];
+  expect(await resolveIn('shop')).toEqual({ Source: 'cluster', Images });
+  for (const stack of ['blog', undefined]) expect(pinDigest(await resolveIn(stack))).toBe(digest('1'));
+});
+
+test('an upload for all stacks counts until a manager tags a newer image', async () => {
+  const host: Host = { image: built('1', 0) };
+  const { resolveIn, world, registryRequests } = setUp(host);
+  upload(world, undefined, '2');
+  expect(pinDigest(await resolveIn('shop'))).toBe(digest('2'));
+  host.image = built('1', Number.MAX_SAFE_INTEGER);
+  expect([pinDigest(await resolveIn('shop')), registryRequests]).toEqual([digest('1'), []]);
+});
+
+test("a new service gets the build of a lost manager that another service runs, and not a registry's image", async () => {
+  const { resolve, world, registryRequests } = setUp({});
+  const { store } = world;
+  const Origin = { NodeID: 'lost' as NodeId, TaggedAt: 5 };
+  const Pin: ImagePin = { Source: 'cluster', Images: [{ ID: digest('1') }], Origin };
+  const service = serviceObject({ image: 'app:1' });
+  const image = { ID: digest('1'), Platform: 'linux/amd64', SizeBytes: 1 };
+  write(store, [
+    put('service', { ...service, Internal: { ...service.Internal, Image: { State: 'pinned', Pin } } }),
+    ...(recordCopy(store, image.ID, 'other' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []),
+  ]);
+  expect([await resolve(), registryRequests]).toEqual([Pin, []]);
+});
+
+test("tries the cluster's login after the service's own credentials have failed", async () => {
+  const { resolve, world, registryRequests } = setUp({ auth: 'stored' });
+  const login = { Registry: 'docker.io', Username: 'ada' };
+  write(world.store, registryLoginCreation(world.store, login, { RegistryAuth: 'stored' }, 0).changes);
+  expect(pinDigest(await resolve())).toBe(digest('e'));
+  expect(registryRequests).toEqual([{ RegistryAuth: 'auth' }, { RegistryAuth: 'stored' }]);
 });

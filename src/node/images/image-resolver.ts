@@ -1,7 +1,18 @@
+import { uploadRejection } from '../../api/index.ts';
 import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import type { ImageLookup } from '../../engine/index.ts';
-import type { ImageQuery, ImageResolver } from '../../manager/index.ts';
-import { type ImagePin, isFromRegistry, type Node, type NodeId, type PullCredentials } from '../../model/index.ts';
+import { clusterCredentials, findUpload, type ImageQuery, type ImageResolver } from '../../manager/index.ts';
+import {
+  type ImagePin,
+  type ImageUpload,
+  imageReferenceOf,
+  isFromRegistry,
+  type Node,
+  type NodeId,
+  normalImageTag,
+  type PullCredentials,
+  pinOf,
+} from '../../model/index.ts';
 import { imageDescribe, imageResolve, type Peers } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Log } from '../context.ts';
@@ -17,7 +28,9 @@ export interface ManagerImageResolverOptions {
   /** Whether this node treats the images that it has pulled like those that were built on it. */
   readonly prefersLocalImages: boolean;
   /** Returns the local manager's store. It throws if this node is not a running manager. */
-  readonly view: () => Pick<View, 'list'>;
+  readonly view: () => View;
+  /** Resolves when a second manager has a copy of the image with this ID, or after a bounded wait. */
+  readonly replicate: (id: string, signal: AbortSignal) => Promise<void>;
 }
 
 /** The image that has a tag on one manager. */
@@ -33,7 +46,7 @@ interface Copy {
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
 /**
- * Resolves image tags on a manager: first among the images of the managers, and then in the registry.
+ * Resolves image tags on a manager: first among the uploads and the images of the managers, and then in the registry.
  *
  * Workers are never queried, because a compromised worker could then choose what the other nodes run.
  */
@@ -54,6 +67,12 @@ export class ManagerImageResolver implements ImageResolver {
   }
 
   async resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
+    const pin = await this.#resolve(query, signal);
+    if (pin.Source === 'cluster') await Promise.all(pin.Images.map(({ ID }) => this.#options.replicate(ID, signal)));
+    return pin;
+  }
+
+  async #resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
     const { pin, registryCopy } = await this.#searchCluster(query, signal);
     if (pin !== undefined) return pin;
     try {
@@ -69,21 +88,52 @@ export class ManagerImageResolver implements ImageResolver {
 
   /**
    * Determines whether the cluster has an image of this name for the query's stack. If the managers have different images
-   * under the name, the one that was tagged last counts.
+   * under the name, the one that was tagged or uploaded last counts. A stack's own upload always counts.
    *
    * @returns `pin` if that image was built or loaded, and `registryCopy` if it was pulled or pushed.
    */
   async #searchCluster(query: ImageQuery, signal: AbortSignal): Promise<{ pin?: ImagePin; registryCopy?: Copy }> {
+    const upload = this.#usableUpload(query);
+    if (upload?.Spec.Stack !== undefined) return { pin: uploadPin(upload) };
     const { copies, responded } = await this.#collectCopies(query.reference, signal);
     // The sort is stable, so this manager wins a tie.
     const [newest] = copies.toSorted((a, b) => b.taggedAt - a.taggedAt);
     const origin = query.lastPin?.Source === 'cluster' ? query.lastPin.Origin : undefined;
+    const lastTaggedAt = Math.max(newest?.taggedAt ?? -1, origin?.TaggedAt ?? -1);
+    if (upload !== undefined && Date.parse(upload.UpdatedAt) >= lastTaggedAt) return { pin: uploadPin(upload) };
     // Without this check, the loss of a manager would replace its build with an older one, or with a registry's image.
     if (origin !== undefined && !responded.has(origin.NodeID) && (newest?.taggedAt ?? -1) < origin.TaggedAt)
       throw nodeError('image-origin-unavailable', { nodeId: origin.NodeID });
-    if (newest === undefined) return {};
+    if (newest === undefined) {
+      const pin = upload === undefined ? this.#pinOfLostManager(query.reference, responded) : uploadPin(upload);
+      return pin === undefined ? {} : { pin };
+    }
     const isPublished = copies.some(({ id, followsRegistry }) => id === newest.id && followsRegistry);
     return isPublished ? { registryCopy: newest } : { pin: clusterPin(newest) };
+  }
+
+  /** A rejected upload is ignored, so that an operator cannot block a service either. The status reports it. */
+  #usableUpload({ reference, stack, spec }: ImageQuery): ImageUpload | undefined {
+    const view = this.#options.view();
+    const upload = findUpload(view, stack, reference);
+    const isRejected = upload !== undefined && uploadRejection(view, upload, spec ?? {}) !== undefined;
+    return isRejected ? findUpload(view, undefined, reference) : upload;
+  }
+
+  /** The name of a build outlives its manager for as long as a service uses it, because the others have copies. */
+  #pinOfLostManager(reference: string, responded: ReadonlySet<NodeId>): ImagePin | undefined {
+    const view = this.#options.view();
+    if (view.count('replicatedImage') === 0) return undefined;
+    const name = normalImageTag(reference);
+    let newest: { readonly pin: ImagePin; readonly taggedAt: number } | undefined;
+    for (const { Spec, Internal } of view.list('service')) {
+      const pin = pinOf(Internal.Image);
+      if (pin?.Source !== 'cluster' || pin.Origin === undefined || responded.has(pin.Origin.NodeID)) continue;
+      const taggedAt = pin.Origin.TaggedAt;
+      if (normalImageTag(imageReferenceOf(Spec)) === name && taggedAt > (newest?.taggedAt ?? -1))
+        newest = { pin, taggedAt };
+    }
+    return newest?.pin;
   }
 
   async #collectCopies(image: string, signal: AbortSignal): Promise<{ copies: Copy[]; responded: Set<NodeId> }> {
@@ -116,9 +166,23 @@ export class ManagerImageResolver implements ImageResolver {
     return { found: { id, architecture, taggedAt, followsRegistry } };
   }
 
-  /** Queries the registry from this manager. If that fails, the others try, because they may have another route to it. */
+  /** Tries the service's own credentials first, and then the cluster's, because the first may have expired. */
   async #resolveInRegistry(query: ImageQuery, signal: AbortSignal): Promise<string> {
-    const credentials = this.#credentialsFor(query);
+    const stored = clusterCredentials(this.#options.view(), query.stack, query.reference);
+    try {
+      return await this.#resolveWith(query.credentials ?? stored, query, signal);
+    } catch (error) {
+      if (signal.aborted || query.credentials === undefined || stored === undefined) throw error;
+      return await this.#resolveWith(stored, query, signal);
+    }
+  }
+
+  /** Queries the registry from this manager. If that fails, the others try, because they may have another route to it. */
+  async #resolveWith(
+    credentials: PullCredentials | undefined,
+    query: ImageQuery,
+    signal: AbortSignal,
+  ): Promise<string> {
     try {
       return await this.#queryRegistry(query.reference, credentials, signal);
     } catch (error) {
@@ -128,11 +192,6 @@ export class ManagerImageResolver implements ImageResolver {
       // If all fail, this manager's reason stands for theirs.
       return (await Promise.any(calls).catch(() => Promise.reject(error))).digest;
     }
-  }
-
-  /** Returns the credentials with which the managers look up the tag in its registry. */
-  #credentialsFor(query: ImageQuery): PullCredentials | undefined {
-    return query.credentials;
   }
 
   async #queryRegistry(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<string> {
@@ -153,6 +212,16 @@ export class ManagerImageResolver implements ImageResolver {
 function clusterPin({ id, architecture, nodeId, taggedAt }: Copy): ImagePin {
   const image = { ID: id, ...(architecture !== '' && { Architecture: architecture }) };
   return { Source: 'cluster', Images: [image], Origin: { NodeID: nodeId, TaggedAt: taggedAt } };
+}
+
+function uploadPin({ Spec }: ImageUpload): ImagePin {
+  // The order is fixed, so that uploading the same images again does not look like a new version.
+  const sorted = Spec.Images.toSorted((a, b) => (a.Platform < b.Platform ? -1 : 1));
+  const Images = sorted.map(({ ID, Platform }) => {
+    const [, Architecture] = Platform.split('/');
+    return { ID, ...(Architecture && { Architecture }) };
+  });
+  return { Source: 'cluster', Images };
 }
 
 function isNotFound(error: unknown): boolean {

@@ -2,9 +2,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { buildArchive, dockerSaveArchive, member, readMembers } from '../../../test/support/images/archive.ts';
 import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
-import type { EngineImage } from '../../engine/index.ts';
 import { imageExists, imageFetch, nodeRole, rpcError } from '../../rpc/index.ts';
-import { IDLE_TIMEOUT_MS, ImageSearch, MAX_BACKOFF_FACTOR, MISS_CACHE_MS } from './image-search.ts';
+import { IDLE_TIMEOUT_MS } from './byte-streams.ts';
+import { ImageSearch, MAX_BACKOFF_FACTOR, MISS_CACHE_MS } from './image-search.ts';
 
 const { archive, id } = dockerSaveArchive(['made-there:1'], [buildArchive([member('true')])]);
 const forged = dockerSaveArchive(['made-there:1'], [buildArchive([member('false')])]).archive;
@@ -15,29 +15,26 @@ let search: ImageSearch;
 let queried: string[];
 /** The workers from which an archive was requested. */
 let opened: string[];
-let isFound: boolean;
 let onLoad: () => void;
 let warnings: string[];
-/** The file names in each archive that the engine received completely. */
+/** The file names in each archive that the store received completely. */
 let loaded: string[][];
 beforeEach(async () => {
   cluster = await tlsCluster({ m: 'manager', a: 'worker', b: 'worker', c: 'worker' });
   [clock, queried, warnings, loaded] = [new ManualClock(0), [], [], []];
-  [opened, isFound, onLoad] = [[], true, () => undefined];
-  const engine = { findImage: async () => (isFound ? ({ id } as EngineImage) : undefined) };
+  [opened, onLoad] = [[], () => undefined];
   const peers = cluster.node('m');
   peers.handleCall(nodeRole, () => ({ isManager: false }));
   await cluster.listen('m', peers);
-  const loadImages = async (input: AsyncIterable<Uint8Array>) => {
+  const addArchive = async (_id: string, input: AsyncIterable<Buffer>) => {
     onLoad();
-    loaded.push((await readMembers(input as AsyncIterable<Buffer>)).map(({ header }) => header.name));
+    loaded.push((await readMembers(input)).map(({ header }) => header.name));
   };
   const log = { info: () => undefined, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
   search = new ImageSearch({
     nodeId: idOf('m'),
     peers,
-    engine,
-    archives: { loadImages },
+    addArchive,
     clock,
     log,
     workers: () => ['a', 'b', 'c'].map(idOf),
@@ -110,12 +107,6 @@ test('close aborts a transfer without waiting for the worker', async () => {
   await waitForArchiveRequest();
   await search.close();
   expect([await fetching, opened]).toEqual([false, ['a']]);
-});
-
-test('fails if the engine cannot find the loaded image by its ID', async () => {
-  isFound = false;
-  await worker('a', archive);
-  expect([await fetchImage(), await fetchImage(), loaded.length]).toEqual([false, false, 1]);
 });
 
 test('caches a failed search for a while', async () => {

@@ -1,17 +1,16 @@
 import { baseError, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
-import type { Engine, ImageArchives, PeerFetchResult } from '../../engine/index.ts';
-import { extractVerifiedImage, imageError } from '../../images/index.ts';
+import type { PeerFetchResult } from '../../engine/index.ts';
+import { extractVerifiedImage } from '../../images/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageExists, imageFetch, type Peers, rpcError } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
 import { nodeError } from '../errors.ts';
+import { receiveBytes } from './byte-streams.ts';
 
 /** The number of workers that are queried concurrently. */
 const QUERY_BATCH_SIZE = 64;
 /** How long a failed search is cached. Without the cache, every task that needs the image would query all workers. */
 export const MISS_CACHE_MS = 15_000;
-/** A transfer is aborted after this long without data. Docker writes the whole archive to disk before it sends any. */
-export const IDLE_TIMEOUT_MS = 300_000;
 /** The limit on the total duration of a transfer. */
 const TRANSFER_TIMEOUT_MS = 1_800_000;
 /**
@@ -26,8 +25,8 @@ export interface ImageSearchOptions {
   /** The local node's ID. */
   readonly nodeId: NodeId;
   readonly peers: Peers;
-  readonly engine: Pick<Engine, 'findImage'>;
-  readonly archives: Pick<ImageArchives, 'loadImages'>;
+  /** Stores a verified archive of the image with this ID. */
+  readonly addArchive: (id: string, archive: AsyncIterable<Buffer>, signal: AbortSignal) => Promise<void>;
   readonly clock: Clock;
   readonly log: Pick<Log, 'info' | 'warn'>;
   /** Lists the cluster's workers from the local manager's store. The list is empty if this node is not a manager. */
@@ -96,7 +95,7 @@ export class ImageSearch {
     const backoff = this.#backoffs.get(worker);
     const route = { from: worker, to: this.#options.nodeId };
     if (backoff !== undefined) return transferFailure(route, backoff.error, 'backing off after an earlier error: ');
-    const { archives, clock, engine, log } = this.#options;
+    const { addArchive, clock, log } = this.#options;
     const startedAt = clock.now();
     const controller = new AbortController();
     this.#transfers.add(controller);
@@ -104,9 +103,7 @@ export class ImageSearch {
     const cancel = clock.after(TRANSFER_TIMEOUT_MS, () => controller.abort(timeoutError(TRANSFER_TIMEOUT_MS)));
     try {
       const archive = await extractVerifiedImage(image, () => this.#readArchive(worker, image, signal));
-      await archives.loadImages(archive, signal);
-      // The engine may compute image IDs differently, so check that it finds the image by this ID.
-      if ((await engine.findImage(image, signal)) === undefined) throw imageError('image-unknown', { name: image });
+      await addArchive(image, archive, signal);
       this.#failures.delete(worker);
       log.info({ image, worker }, 'fetched image from a worker');
       return { isAvailable: true };
@@ -135,20 +132,7 @@ export class ImageSearch {
 
   async *#readArchive(worker: NodeId, image: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     const { peers, clock } = this.#options;
-    const stream = await peers.open(worker, imageFetch, { image }, { signal });
-    const resetStream = (): void => stream.reset(signal.reason ?? streamEndedError());
-    signal.addEventListener('abort', resetStream, { once: true });
-    const next = (): Promise<Uint8Array | undefined> =>
-      stream.receive().finally(clock.after(IDLE_TIMEOUT_MS, () => stream.reset(timeoutError(IDLE_TIMEOUT_MS))));
-    try {
-      signal.throwIfAborted();
-      for (let chunk = await next(); chunk !== undefined; chunk = await next())
-        yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-      stream.end();
-    } finally {
-      signal.removeEventListener('abort', resetStream);
-      resetStream();
-    }
+    yield* receiveBytes(await peers.open(worker, imageFetch, { image }, { signal }), { clock, signal });
   }
 }
 

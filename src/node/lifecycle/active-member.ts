@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
+import type { ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
@@ -139,18 +140,30 @@ export class ActiveMember {
           peers,
           persist: (change) => this.#persist(change),
           imageResolver: this.imageResolver,
-          onCommit: options.onCommit,
+          onCommit: (commit) => {
+            options.onCommit(commit);
+            this.#images.onCommit(commit);
+          },
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
           },
         }),
-      // Retry a renewal that failed because there was no leader.
-      onCurrent: () => this.#component && this.#renewer.check(),
+      onCurrent: () => {
+        // Retry a renewal that failed because there was no leader.
+        if (this.#component !== undefined) this.#renewer.check();
+        this.#images.onCurrent();
+      },
       onDemoted: () => this.#desiredCertificate && this.#renewer.setDesired(...this.#desiredCertificate),
     });
     registerManagerHandlers(peers, context, () => this.manager);
     serveApiTunnels(peers, member.nodeId, options.onTunnel);
-    this.#images = new MemberImages(context, member.nodeId, connections);
+    this.#images = new MemberImages({
+      context,
+      nodeId: member.nodeId,
+      connections,
+      directory: options.directory.imageDirectory,
+      isWorker: () => this.role === 'worker',
+    });
     this.#monitors = new MemberMonitors({ context, nodeId: member.nodeId, connections, agent: () => this.#agent });
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
@@ -205,7 +218,12 @@ export class ActiveMember {
         },
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
-        fetchImage: (reference, signal) => active.#images.fetch(reference, signal),
+        fetchImage: async (reference, signal) => {
+          const fetched = await active.#images.fetch(reference, signal);
+          if (fetched.id !== undefined) disk.pulledImages?.recordCopy(reference, fetched.id);
+          return fetched;
+        },
+        findCredentials: (taskId, signal) => active.#images.credentialsFor(taskId, signal),
         onSession: () => {
           active.#hasConnected = true;
           onSession();
@@ -237,6 +255,10 @@ export class ActiveMember {
 
   get imageResolver(): ImageResolver {
     return this.#images.resolver;
+  }
+
+  get imageCopies(): ImagesPort {
+    return this.#images;
   }
 
   get usage(): UsageExchange {

@@ -1,62 +1,197 @@
-import type { NodeId } from '../../model/index.ts';
+import { statfs } from 'node:fs/promises';
+import type { ImagesPort } from '../../api/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
+import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
+import type { ImageSource } from '../../images/index.ts';
+import { availableManagers } from '../../manager/index.ts';
+import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
+import type { Commit, View } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
-import { fetchImage, serveImages } from '../images/image-exchange.ts';
+import { findShortage } from '../disk/thresholds.ts';
+import { ImageReplicas, isMiss } from '../images/image-replicas.ts';
+import { ImageReplicator } from '../images/image-replicator.ts';
 import { ManagerImageResolver } from '../images/image-resolver.ts';
-import { ImageSearch } from '../images/image-search.ts';
+import { transferFailure } from '../images/image-search.ts';
+import { ImageUploads } from '../images/image-uploads.ts';
+import { loadLayers, managerSource, serveLayers } from '../images/layer-transfer.ts';
+import { queryRegistryCredentials, serveRegistryCredentials } from '../images/registry-credentials.ts';
+import { fetchWholeArchive, serveWholeArchives } from '../images/whole-archives.ts';
 import type { MemberConnections } from './member-connections.ts';
 
-/** A member's part in the exchange of images. It serves images to other nodes, and fetches images from them. */
-export class MemberImages {
+/** Copies of images leave this much space for the Raft log, even if the disk pressure thresholds are turned off. */
+const MIN_FREE_BYTES = 64 * 1024 * 1024;
+
+export interface MemberImagesOptions {
+  readonly context: MemberContext;
+  readonly nodeId: NodeId;
+  readonly connections: MemberConnections;
+  /** The directory for a manager's copies of images. */
+  readonly directory: string;
+  readonly isWorker: () => boolean;
+}
+
+/** A member's part in the exchange of images without a registry. It fetches them, and as a manager it keeps and serves them. */
+export class MemberImages implements ImagesPort {
   /** Only managers can use it. */
   readonly resolver: ManagerImageResolver;
-  readonly #context: MemberContext;
-  readonly #nodeId: NodeId;
-  readonly #connections: MemberConnections;
-  readonly #search: ImageSearch;
+  readonly #options: MemberImagesOptions;
+  readonly #replicas: ImageReplicas;
+  readonly #replicator: ImageReplicator;
+  readonly #uploads: ImageUploads;
 
-  constructor(context: MemberContext, nodeId: NodeId, connections: MemberConnections) {
+  constructor(options: MemberImagesOptions) {
+    const { context, nodeId, connections, directory, isWorker } = options;
+    const { clock, log, node } = context;
     const { peers } = connections;
-    this.#context = context;
-    this.#nodeId = nodeId;
-    this.#connections = connections;
-    this.#search = new ImageSearch({ ...context, ...context.node, nodeId, peers, workers: () => this.#workers() });
-    serveImages(peers, { ...context.node, search: this.#search }, () => connections.manager);
-    serveNeededImages(peers, () => connections.manager);
-    this.resolver = new ManagerImageResolver({
-      nodeId,
-      peers,
-      lookup: context.node.imageLookup,
-      clock: context.clock,
-      log: context.log,
-      prefersLocalImages: context.configuration.preferLocalImages,
-      view: () => {
-        if (connections.manager === undefined) throw replicationError('manager-starting');
-        return connections.manager.view();
-      },
+    const manager = () => connections.manager;
+    this.#options = options;
+    const replicas = new ImageReplicas({
+      ...{ nodeId, directory, peers, clock, log, engine: node.engine, layers: node.layers },
+      hasSpace: () => this.#hasSpace(),
+      managersFor: (id) => this.#managersFor(id),
+      workers: () => this.#workers(),
+      onChange: (id) => this.#replicator.sync(id),
     });
+    this.#replicas = replicas;
+    this.#uploads = new ImageUploads(replicas, clock);
+    this.#replicator = new ImageReplicator({
+      ...{ nodeId, replicas, clock, log, isWorker },
+      // The images of a simulated engine have no content to replicate.
+      manager: () => node.layers && manager(),
+      isNeeded: (id) => this.isNeeded([id]),
+      uploadedBlobs: () => this.#uploads.blobs(),
+    });
+    this.resolver = new ManagerImageResolver({
+      ...{ nodeId, peers, clock, log, lookup: node.imageLookup },
+      prefersLocalImages: context.configuration.preferLocalImages,
+      view: () => this.#view(),
+      replicate: (id, signal) => this.replicate(id, signal),
+    });
+    serveLayers({ peers, clock, replicas, manager });
+    serveWholeArchives({ ...node, peers, clock, replicas, manager });
+    serveNeededImages(peers, manager);
+    serveRegistryCredentials(peers, manager);
+    this.#replicator.start();
   }
 
-  /** Copies an image from another node. See `fetchImage`. */
-  fetch(reference: string, signal: AbortSignal): ReturnType<typeof fetchImage> {
-    const { peers, knownManagers } = this.#connections;
-    const options = { ...this.#context, ...this.#context.node, nodeId: this.#nodeId, peers, search: this.#search };
-    return fetchImage(options, knownManagers.rotated(), reference, signal);
+  onCommit(commit: Commit): void {
+    this.#replicator.onCommit(commit);
+  }
+
+  /** Call it when the manager has caught up, because a snapshot brings objects without commits. */
+  onCurrent(): void {
+    this.#replicator.sync();
+  }
+
+  /** Loads an image into the engine from the first manager that can provide it. Rejects only if `signal` aborts. */
+  async fetch(reference: string, signal: AbortSignal): Promise<PeerFetchResult> {
+    const { nodeId, connections } = this.#options;
+    const managers = [...(connections.manager === undefined ? [] : [nodeId]), ...this.#otherManagers()];
+    let failure: Error | undefined;
+    for (const manager of managers) {
+      const result = await this.#fetchFrom(manager, reference, signal);
+      if (result.isAvailable) return result;
+      failure ??= result.failure;
+    }
+    return { isAvailable: false, failure };
   }
 
   /** Asks a manager whether the cluster still needs the image with these references. */
   isNeeded(references: readonly string[]): Promise<boolean> {
-    const { peers, authoritativeManager, knownManagers } = this.#connections;
+    const { peers, authoritativeManager, knownManagers } = this.#options.connections;
     return queryImageNeeded({ peers, local: authoritativeManager, others: knownManagers.rotated() }, references);
   }
 
+  /** Requests the cluster's credentials for the image of a task on this node. */
+  credentialsFor(taskId: TaskId, signal: AbortSignal): Promise<PullCredentials | undefined> {
+    const { nodeId, connections } = this.#options;
+    const { peers, authoritativeManager: local } = connections;
+    return queryRegistryCredentials({ nodeId, peers, local, others: this.#otherManagers() }, taskId, signal);
+  }
+
+  addLayer(...args: Parameters<ImagesPort['addLayer']>): Promise<void> {
+    return this.#uploads.addLayer(...args);
+  }
+
+  async addImages(stack: string | undefined, configs: readonly Buffer[]): ReturnType<ImagesPort['addImages']> {
+    return await this.#uploads.addImages(this.#view(), stack, configs);
+  }
+
+  replicate(id: string, signal: AbortSignal): Promise<void> {
+    return this.#replicator.replicate(id, signal);
+  }
+
   async close(): Promise<void> {
-    await this.#search.close();
+    await Promise.all([this.#replicator.stop(), this.#replicas.close()]);
+  }
+
+  #view(): View {
+    const { manager } = this.#options.connections;
+    if (manager === undefined) throw replicationError('manager-starting');
+    return manager.view();
+  }
+
+  async #fetchFrom(manager: NodeId, reference: string, signal: AbortSignal): Promise<PeerFetchResult> {
+    const { context, nodeId, connections } = this.#options;
+    const { clock, log, node } = context;
+    const { peers } = connections;
+    const wholeArchive = async () =>
+      manager === nodeId
+        ? { isAvailable: false }
+        : await fetchWholeArchive({ ...node, nodeId, peers, clock, log }, manager, reference, signal);
+    const id = parseImageId(reference);
+    if (id === undefined || node.layers === undefined) return await wholeArchive();
+    try {
+      const source =
+        manager === nodeId ? await this.#ownSource(id, signal) : managerSource({ peers, clock }, manager, id);
+      return { isAvailable: true, id: await loadLayers({ ...node, layers: node.layers, log }, source, id, signal) };
+    } catch (error) {
+      signal.throwIfAborted();
+      const code = error instanceof RucheError ? error.code : undefined;
+      if (code === 'method-unknown') return await wholeArchive();
+      if (isMiss(error)) return { isAvailable: false };
+      log.warn({ image: id, manager, reason: messageOf(error) }, 'failed to fetch image from a manager');
+      if (error instanceof Error && code === 'image-transfer-failed') return { isAvailable: false, failure: error };
+      return transferFailure({ from: manager, to: nodeId }, error);
+    }
+  }
+
+  /** The connected managers come first, because a dead one costs a timeout. */
+  #otherManagers(): readonly NodeId[] {
+    const { peers, knownManagers } = this.#options.connections;
+    const isConnected = (manager: NodeId) => peers.remoteOf(manager) !== undefined;
+    const others = knownManagers.rotated();
+    return [...others.filter(isConnected), ...others.filter((manager) => !isConnected(manager))];
+  }
+
+  async #ownSource(id: string, signal: AbortSignal): Promise<ImageSource> {
+    await this.#replicas.ensure(id, 'cluster', signal);
+    return this.#replicas.source(id);
+  }
+
+  /** Copies stop at the level at which disk pressure ends, so they never cause it. */
+  async #hasSpace(): Promise<boolean> {
+    const { context, directory } = this.#options;
+    const { bsize, blocks, bavail, files, ffree } = await statfs(directory);
+    const usage = { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
+    return usage.freeBytes >= MIN_FREE_BYTES && findShortage(usage, context.configuration, true) === undefined;
+  }
+
+  /** The managers that are known to have a copy come first. */
+  #managersFor(id: string): readonly NodeId[] {
+    const view = this.#options.connections.manager?.view();
+    if (view === undefined) return [];
+    const copies = view.get('replicatedImage', id)?.Spec.Copies ?? [];
+    const others = availableManagers(view)
+      .map(({ ID }) => ID)
+      .filter((manager) => manager !== this.#options.nodeId);
+    return [...others.filter((each) => copies.includes(each)), ...others.filter((each) => !copies.includes(each))];
   }
 
   #workers(): readonly NodeId[] {
-    return [...(this.#connections.manager?.view().list('node') ?? [])]
+    return [...(this.#options.connections.manager?.view().list('node') ?? [])]
       .filter(({ Internal }) => Internal.Role === 'worker')
       .map(({ ID }) => ID);
   }

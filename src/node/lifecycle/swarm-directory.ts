@@ -59,6 +59,11 @@ export class SwarmDirectory {
     return (await readdir(this.logDirectory).catch(ignoreNotFound)) ?? [];
   }
 
+  /** A manager's copies of the images that have no registry. */
+  get imageDirectory(): string {
+    return join(this.path, 'images');
+  }
+
   get agentFile(): string {
     return join(this.path, 'agent');
   }

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { agentError } from '../../agent/index.ts';
+import type { ImagesPort } from '../../api/index.ts';
 import {
   apiError,
   type LogsPort,
@@ -271,6 +272,11 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
 
   interfaces(): ReturnType<SwarmControl['interfaces']> {
     return hostInterfaces();
+  }
+
+  /** Returns this node's copies of images, while it is a member of a swarm. */
+  imageCopies(): ImagesPort | undefined {
+    return this.#supervisor.member?.imageCopies;
   }
 
   async queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport> {

@@ -1,7 +1,7 @@
 import type { AgentNetwork } from '../../agent/index.ts';
 import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
 import type { LogShippingCounters } from '../../engine/embedded/index.ts';
-import type { Engine, ImageArchives, ImageLookup } from '../../engine/index.ts';
+import type { Engine, ImageArchives, ImageLayers, ImageLookup } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
 import type { SocketUsers } from './api-socket/api-socket.ts';
@@ -11,6 +11,10 @@ export interface NodeEngine {
   readonly engine: Engine;
   readonly archives: ImageArchives;
   readonly imageLookup: ImageLookup;
+  /** Undefined for a simulated engine, whose images have no layers. */
+  readonly layers?: ImageLayers;
+  /** Rejects unless the registry accepts an Engine API `AuthConfig`. Undefined for a simulated engine. */
+  readonly verifyLogin?: (authConfig: object, signal: AbortSignal) => Promise<void>;
   /** Undefined for an engine that stores nothing on disk. */
   readonly storage?: ImageStorage;
   /** The engine's container and image API endpoints. */

@@ -67,7 +67,45 @@ export const apiViewer = streamMethod({
   limits: { windowBytes: 256 * KIB, messageBytes: 64 * KIB, queueBytes: 256 * KIB },
 });
 
-/** Streams an image that no registry has from a manager's engine to a node, in `docker save` format. */
+/** Docker's limit. */
+const MAX_LAYERS = 127;
+
+/** Returns the sizes of the blobs of the image with this ID, as soon as the called manager has a copy of it. */
+export const imageSizes = callMethod({
+  name: 'image.sizes',
+  callers: ['worker', 'manager'],
+  channel: 'bulk',
+  maxConcurrent: 64,
+  request: packed(object({ image: imageDigest })),
+  response: packed(object({ configBytes: count, layerBytes: list(count, MAX_LAYERS) })),
+  // The manager may have to get many gigabytes first.
+  timeoutMs: 1_800_000,
+});
+
+/** Streams the configuration or an uncompressed layer of an image from the called manager's copy. */
+export const imageBlob = streamMethod({
+  name: 'image.blob',
+  callers: ['worker', 'manager'],
+  channel: 'bulk',
+  maxConcurrent: 8,
+  request: packed(object({ image: imageDigest, digest: imageDigest })),
+  up: nothing,
+  down: opaque,
+  limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
+});
+
+/** Returns the cluster's credentials for the registry of a task on the calling node, as an X-Registry-Auth value. */
+export const registryCredentials = callMethod({
+  name: 'registry.credentials',
+  callers: ['worker', 'manager'],
+  channel: 'control',
+  maxConcurrent: 64,
+  request: packed(object({ taskId })),
+  response: packed(object({}, { registryAuth: text })),
+  timeoutMs: 10_000,
+});
+
+/** Streams a whole image from a manager to a node, in `docker save` format. Version 0.2 has no other way. */
 export const imageArchive = streamMethod({
   name: 'image.archive',
   callers: ['worker', 'manager'],
@@ -325,6 +363,9 @@ export const clusterMethods: readonly Method[] = [
   taskLogs,
   apiTunnel,
   apiViewer,
+  imageSizes,
+  imageBlob,
+  registryCredentials,
   imageArchive,
   imageDescribe,
   imageExists,

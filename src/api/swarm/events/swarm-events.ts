@@ -38,7 +38,8 @@ function objectEvent({ table, id, before, after }: Changed): EventSubject | unde
     table === 'service' || table === 'network' || table === 'secret' || table === 'config'
       ? (after ?? before)
       : undefined;
-  const stack = table === 'stack' ? Attributes.name : object && stackOf(object);
+  const scoped = table === 'imageUpload' || table === 'registryLogin' ? (after ?? before) : undefined;
+  const stack = table === 'stack' ? Attributes.name : (scoped?.Spec.Stack ?? (object && stackOf(object)));
   return { Type: table, Action, Actor: { ID: id, Attributes }, ...(stack && { stack }) };
 }
 

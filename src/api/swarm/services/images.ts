@@ -8,6 +8,7 @@ import {
   isImageName,
   isMutableReference,
   LEVEL_0_3,
+  normalImageTag,
   pinOf,
   type Service,
   type ServiceSpec,
@@ -37,10 +38,16 @@ export async function findLatestPin(
   const [service] = view.byName('service', spec.Name ?? '');
   if (service !== undefined && !needsLatestPin(service, spec)) return undefined;
   const lastPin = service && lastPinOfTag(service, reference);
-  const query = { reference, stack: stackOf({ Spec: spec }), credentials: undefined, lastPin };
+  const query = { reference, stack: stackOf({ Spec: spec }), spec, credentials: undefined, lastPin };
   const deadline = { what: `looking up image ${reference}`, timeoutMs: LOOKUP_TIMEOUT_MS, signal };
   try {
-    return await withTimeout(clock, deadline, (inner) => images.findInCluster(query, inner));
+    return await withTimeout(clock, deadline, async (inner) => {
+      const pin = await images.findInCluster(query, inner);
+      // No task runs an image that the loss of one manager would destroy. If copying takes longer, the leader waits for it.
+      if (pin?.Source === 'cluster' && (service === undefined || needsResolution(service, spec)))
+        for (const { ID } of pin.Images) await ports.imageCopies?.()?.replicate(ID, inner);
+      return pin;
+    });
   } catch (error) {
     // The leader repeats the lookup and reports its error.
     if (error instanceof RucheError) return undefined;
@@ -74,9 +81,20 @@ export function withClusterImageCheck(ports: ApiPorts, route: Route): Route {
     handle: async (exchange) => {
       const reference = exchange.param('name');
       const query = { reference, stack: undefined, credentials: undefined };
-      if (isPinnable(ports, reference) && (await images.findInCluster(query, exchange.signal)) !== undefined)
+      if (!isPinnable(ports, reference)) return await route.handle(exchange);
+      if (isUploaded(ports, reference, exchange) || (await images.findInCluster(query, exchange.signal)) !== undefined)
         throw apiError('image-in-cluster', { image: reference });
       return await route.handle(exchange);
     },
   };
+}
+
+/**
+ * The request names no stack, so any stack that the caller operates counts. The tag then stays in the spec, and the
+ * cluster resolves it for the stack of the service.
+ */
+function isUploaded({ swarm }: ApiPorts, reference: string, { identity }: Exchange): boolean {
+  const name = normalImageTag(reference);
+  const uploads = swarm.manager()?.view().byName('imageUpload', name) ?? [];
+  return uploads.some(({ Spec }) => Spec.Name === name && (identity?.permissions.operates(Spec.Stack) ?? true));
 }

@@ -83,6 +83,8 @@ export async function openDocker(
     engine,
     archives: engine,
     imageLookup: engine,
+    layers: engine,
+    verifyLogin: (authConfig, signal) => engine.verifyLogin(authConfig, signal),
     storage: {
       directories: typeof initialInfo.DockerRootDir === 'string' ? [initialInfo.DockerRootDir] : [],
       tagsOf: (id, signal) => engine.imageTags(id, signal),

@@ -17,6 +17,7 @@ import {
 } from '../../../images/index.ts';
 import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
+import { toBuffers } from '../../images/byte-streams.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { embeddedInfo } from './engine-info.ts';
@@ -81,6 +82,11 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     engine,
     archives: imageArchives(images),
     imageLookup: imageLookup(images),
+    layers: {
+      existingLayers: async (diffIds) => new Set(diffIds.filter((diffId) => images.hasLayer(diffId))),
+      saveLayers: (id, isOmitted, signal) => images.saveLayers(id, isOmitted, signal),
+    },
+    verifyLogin: async (authConfig, signal) => void (await images.login(authConfig, signal)),
     storage: {
       directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
       tagsOf: async (id) => images.inspect(id).RepoTags,
@@ -142,10 +148,6 @@ function imageLookup(images: Images): ImageLookup {
       return (await images.distribution(reference, options)).Descriptor.digest;
     },
   };
-}
-
-async function* toBuffers(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  for await (const { buffer, byteOffset, byteLength } of chunks) yield Buffer.from(buffer, byteOffset, byteLength);
 }
 
 /** Returns the prefix for a daemon's cgroups, namespaces and other host resources. It is unique per state directory. */

@@ -6,15 +6,16 @@ import { createLog } from '../../daemon/log.ts';
 import { systemClock } from '../../daemon/system.ts';
 import type { PeerFetchResult } from '../../engine/index.ts';
 import type { Task, TaskTemplate } from '../../model/index.ts';
-import { fetchImage, serveImages, type TaskSource } from './image-exchange.ts';
 import { transferFailure } from './image-search.ts';
+import type { TaskSource } from './task-access.ts';
+import { fetchWholeArchive, serveWholeArchives } from './whole-archives.ts';
 
 const { signal } = new AbortController();
 
 let cluster: Awaited<ReturnType<typeof tlsCluster>>;
 let image: string;
-/** The manager's image search. The worker has no nodes to search. */
-let search: { fetch: () => Promise<PeerFetchResult> };
+/** How the manager gets a copy of an image that its engine lacks. */
+let ensure: () => Promise<void>;
 let warnings: string[];
 /** Whether the manager's store has the worker's task. If `isBehind` is set, a read barrier adds it. */
 let hasTask: boolean;
@@ -22,7 +23,7 @@ let isBehind: boolean;
 beforeEach(async () => {
   cluster = await tlsCluster({ m: 'manager', w: 'worker' });
   image = 'made-here:1';
-  search = { fetch: () => expect.unreachable('workers must not be searched by image name') };
+  ensure = () => expect.unreachable('workers must not be searched by image name');
   warnings = [];
   hasTask = true;
   isBehind = false;
@@ -47,7 +48,9 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
     },
   };
   const peers = cluster.node('m');
-  serveImages(peers, { engine: source, archives: source, search }, () => manager);
+  const clock = systemClock();
+  const replicas = { ensure, has: async () => false, archive: () => expect.unreachable('there is no copy') };
+  serveWholeArchives({ peers, clock, engine: source, archives: source, replicas, manager: () => manager });
   await cluster.listen('m', peers);
   const log = Object.assign(createLog('silent'), {
     warn: ({ reason }: { readonly reason: string }) => void warnings.push(reason),
@@ -56,9 +59,8 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
     saveImage: (name: string) => engine.saveImage(name),
     loadImages: loadImages ?? ((archive: AsyncIterable<Uint8Array>) => engine.loadImages(archive)),
   };
-  const emptySearch = { fetch: async () => ({ isAvailable: false }) };
-  const worker = { nodeId: idOf('w'), peers: cluster.node('w'), archives, log, search: emptySearch };
-  return await fetchImage(worker, [idOf('m')], image, signal);
+  const worker = { nodeId: idOf('w'), peers: cluster.node('w'), archives, log, clock };
+  return await fetchWholeArchive(worker, idOf('m'), image, signal);
 }
 
 test('a manager waits for a read barrier before it rejects a request for an unknown task', async () => {
@@ -85,7 +87,7 @@ test('reports a local load error as a failure, not as a missing image', async ()
 
 test("forwards a manager's failure to fetch from a worker to the requesting node", async () => {
   image = `sha256:${'a'.repeat(64)}`;
-  search = { fetch: async () => transferFailure({ from: idOf('x'), to: idOf('m') }, new Error('/a/path')) };
+  ensure = () => Promise.reject(transferFailure({ from: idOf('x'), to: idOf('m') }, new Error('/a/path')).failure);
   const { isAvailable, failure } = await fetch();
   expect([isAvailable, failure?.message]).toEqual([
     false,

@@ -1,0 +1,85 @@
+/** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
+import { formatList } from '../../base/index.ts';
+import { findUpload } from '../../control/index.ts';
+import { type ImageUpload, imageReferenceOf, Permissions, type ServiceSpec } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { stackOf } from '../swarm/stacks.ts';
+import { registryLoginRequestSchema } from '../v1/image-schemas.ts';
+import { readUploadRequest, requestedStack } from '../v1/images.ts';
+import { denied } from './errors.ts';
+import { serviceRequirements } from './privileges.ts';
+import { readRequest } from './requests.ts';
+import type { Rule, RuleContext } from './rules.ts';
+import { requireOperator } from './write-rules.ts';
+
+function requireStack({ permissions }: RuleContext, stack: string): undefined {
+  if (!permissions.operates(stack)) throw denied(`you are not an operator of stack ${stack}`);
+}
+
+function checkImageScope(context: RuleContext, stack: string | undefined): undefined {
+  if (stack !== undefined) return requireStack(context, stack);
+  if (!context.permissions.allows('images'))
+    throw denied('an image for all stacks requires the admin role or the privilege images; name a stack with --stack');
+}
+
+function checkLoginScope(context: RuleContext, stack: string | undefined): undefined {
+  if (stack !== undefined) return requireStack(context, stack);
+  if (!context.permissions.isAdmin)
+    throw denied('a registry login for all stacks requires the admin role; name a stack with --stack');
+}
+
+export const uploadImage: Rule = async (context) => {
+  requireOperator(context);
+  return checkImageScope(context, (await readUploadRequest(context.exchange)).Stack);
+};
+
+export const changeUpload: Rule = (context) => {
+  requireOperator(context);
+  return checkImageScope(context, requestedStack(context.exchange));
+};
+
+export const loginToRegistry: Rule = async (context) => {
+  requireOperator(context);
+  const { Stack, Helper } = await readRequest(context.exchange, registryLoginRequestSchema);
+  // A helper runs as root, and it returns the managers' own credentials.
+  if (Helper !== undefined && !context.permissions.isAdmin) throw denied('a credential helper requires the admin role');
+  return checkLoginScope(context, Stack);
+};
+
+export const logoutFromRegistry: Rule = (context) => {
+  requireOperator(context);
+  return checkLoginScope(context, requestedStack(context.exchange));
+};
+
+/**
+ * Returns why a service must not run an uploaded image, if there is a reason.
+ *
+ * An administrator may deploy a privileged service into an operator's stack. If the operator could supply its image by
+ * uploading that name, before or after the deployment, the operator would gain those privileges.
+ */
+export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSpec): string | undefined {
+  const { Uploader } = upload.Internal;
+  if (Uploader === undefined) return undefined;
+  const permissions = new Permissions(Uploader.Grants);
+  const stack = stackOf({ Spec: spec });
+  const missing = new Set<string>();
+  for (const requirement of serviceRequirements({ view: () => view, visible: () => view }, spec, true, spec))
+    if (typeof requirement !== 'string') missing.add(requirement.field);
+    else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
+  if (missing.size === 0) return undefined;
+  const { Name } = upload.Spec;
+  const advice = `upload it as a user who has them, or run "ruche image rm --stack ${stack} ${Name}"`;
+  return `${Uploader.Name} uploaded the image ${Name}, but lacked privileges that the service requires (${formatList([...missing])}): ${advice}`;
+}
+
+/** Describes the services that do not get their stack's upload because of `uploadRejection`, for `ruche status`. */
+export function ignoredUploads(view: View, permissions?: Permissions): Array<{ Message: string; Stack: string }> {
+  if (view.count('imageUpload') === 0) return [];
+  return [...view.list('service')].flatMap(({ Spec }) => {
+    const Stack = stackOf({ Spec });
+    if (Stack === undefined || permissions?.views(Stack) === false) return [];
+    const upload = findUpload(view, Stack, imageReferenceOf(Spec));
+    const reason = upload && uploadRejection(view, upload, Spec);
+    return reason === undefined ? [] : { Message: `service ${Spec.Name} ignores an upload: ${reason}`, Stack };
+  });
+}

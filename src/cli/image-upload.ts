@@ -1,0 +1,84 @@
+import { pipeline, Readable } from 'node:stream';
+import { constants, createGzip } from 'node:zlib';
+import type { CatalogImage, UploadRequest, UploadResponse } from '../api/index.ts';
+import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
+import type { SavedImage, SavedLayer } from '../images/index.ts';
+import { cliError } from './errors.ts';
+
+/** The first request finds the missing layers. Others are needed only if the manager loses a layer in between. */
+const MAX_ROUNDS = 3;
+/** The manager waits up to 30 seconds for a second copy. */
+const REQUEST_TIMEOUT_MS = 90_000;
+const GZIP_CHUNK_BYTES = 256 * 1024;
+
+export interface ImageUploadOptions {
+  /** The name by which services refer to the images, such as `shop-web:v1`. */
+  readonly name: string;
+  /** The stack that sees the name. Without one, all stacks see it, which requires the privilege `images`. */
+  readonly stack: string | undefined;
+  /** One image for each platform. They replace all images that the name had. */
+  readonly images: readonly SavedImage[];
+  readonly signal: AbortSignal;
+  /** Called as a layer is read, and last with `readBytes` equal to the size of the layer. */
+  readonly onProgress?: (layer: SavedLayer, readBytes: number) => void;
+}
+
+export interface ImageUploadResult {
+  /** One entry for each platform, with the managers that have a copy so far. */
+  readonly images: readonly CatalogImage[];
+  /** The layers that the cluster lacked. */
+  readonly sentLayers: readonly SavedLayer[];
+}
+
+/**
+ * Uploads images under one name, and sends only the layers that the manager lacks. It needs no privileges on this host.
+ * An interrupted upload changes no name, and the next attempt skips the layers that have arrived.
+ *
+ * @example
+ * await withSavedImages(dockerSave.stdout, signal, (images) =>
+ *   uploadImage(daemon, { name: 'shop-web:v1', stack: 'shop', images, signal }),
+ * );
+ * @throws {RucheError} `daemon-rejected` with the manager's message, or `daemon-unreachable`.
+ */
+export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOptions): Promise<ImageUploadResult> {
+  const { name, stack, images, signal } = options;
+  const Configs = images.map(({ config }) => config.toString('base64'));
+  const body: UploadRequest = { Name: name, ...(stack !== undefined && { Stack: stack }), Configs };
+  const request = { body, signal, since: '0.3', timeoutMs: REQUEST_TIMEOUT_MS };
+  const layers = new Map(images.flatMap((image) => image.layers.map((layer) => [layer.diffId as string, layer])));
+  const sentLayers: SavedLayer[] = [];
+  for (let round = 0; ; round++) {
+    const { Missing, Images } = await fetchApi<UploadResponse>(daemon, '/ruche/v1/images', request);
+    if (Missing.length === 0) return { images: Images, sentLayers };
+    if (round === MAX_ROUNDS) throw cliError('upload-not-accepted', { name });
+    for (const layer of Missing.flatMap((diffId) => layers.get(diffId) ?? [])) {
+      await sendLayer(daemon, layer, options);
+      sentLayers.push(layer);
+    }
+  }
+}
+
+async function sendLayer(
+  daemon: DaemonAddress,
+  layer: SavedLayer,
+  { stack, signal, onProgress }: ImageUploadOptions,
+): Promise<void> {
+  async function* read(): AsyncGenerator<Buffer> {
+    let readBytes = 0;
+    for await (const chunk of layer.read()) {
+      yield chunk;
+      readBytes += chunk.length;
+      onProgress?.(layer, readBytes);
+    }
+  }
+  const isLocalSocket = typeof daemon === 'string';
+  const chunks = layer.isCompressed || isLocalSocket ? read() : compress(read());
+  const query = stack === undefined ? '' : `?${new URLSearchParams({ stack })}`;
+  await putBytes(daemon, `/ruche/v1/layers/${layer.diffId}${query}`, chunks, signal);
+}
+
+function compress(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize: GZIP_CHUNK_BYTES });
+  // The pipeline destroys `gzip` with any error, so its reader gets that error.
+  return pipeline(Readable.from(chunks, { objectMode: false }), gzip, () => undefined);
+}

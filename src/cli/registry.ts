@@ -1,0 +1,90 @@
+import { type Command, Option } from 'commander';
+import type { RegistryLoginInfo, RegistryLoginRequest } from '../api/index.ts';
+import { fetchApi } from '../client/index.ts';
+import { parseRegistryHost } from '../model/index.ts';
+import { prompt, readSecret } from './access/prompt.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { alignColumns, printable } from './output.ts';
+
+const PATH = '/ruche/v1/registries';
+
+interface StackFlags extends ConnectionOptions {
+  readonly stack?: string;
+}
+
+interface LoginFlags extends StackFlags {
+  readonly username?: string;
+  readonly passwordStdin?: boolean;
+  readonly helper?: string;
+  readonly verify: boolean;
+}
+
+export function registerRegistry(program: Command): void {
+  const registry = program.command('registry').description('Manage the credentials with which nodes pull images');
+  withConnection(registry.command('login [registry]'))
+    .description('Store credentials for a registry in the cluster (default: Docker Hub)')
+    .option('-u, --username <name>', 'User name (default: prompt)')
+    .option('--password-stdin', 'Read the password or token from the standard input (default: prompt)')
+    .addOption(
+      new Option(
+        '--helper <name>',
+        'Get and refresh the credentials with docker-credential-NAME on the managers',
+      ).conflicts(['username', 'passwordStdin']),
+    )
+    .option('--stack <name>', 'Use the credentials only for this stack')
+    .option('--no-verify', 'Store the credentials without trying them, if the managers cannot reach the registry')
+    .action(login);
+  withConnection(registry.command('ls'))
+    .description('List the stored logins')
+    .option('--json', 'Print JSON')
+    .action(list);
+  withConnection(registry.command('logout [registry]'))
+    .description('Remove the credentials for a registry (default: Docker Hub)')
+    .option('--stack <name>', 'Remove the credentials of this stack')
+    .action(logout);
+}
+
+const describeScope = (stack: string | undefined) => (stack === undefined ? 'the cluster' : `stack ${stack}`);
+
+async function login(address: string | undefined, flags: LoginFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const body: RegistryLoginRequest = {
+    Registry: address ?? 'docker.io',
+    ...(flags.stack !== undefined && { Stack: flags.stack }),
+    ...(flags.helper === undefined ? await readAccount(flags) : { Helper: flags.helper }),
+    Verify: flags.verify,
+  };
+  const { Registry, Stack } = await fetchApi<RegistryLoginInfo>(daemon, PATH, { body, since: '0.3' });
+  process.stdout.write(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
+}
+
+async function readAccount({ username, passwordStdin }: LoginFlags): Promise<{ Username: string; Password: string }> {
+  const Username = username ?? (await prompt('Username: ', '--username'));
+  const Password = passwordStdin
+    ? await readSecret('-')
+    : await prompt('Password: ', '--password-stdin', { isHidden: true });
+  return { Username, Password };
+}
+
+async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
+  const logins = await fetchApi<RegistryLoginInfo[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  if (flags.json) return void process.stdout.write(`${JSON.stringify(logins, undefined, 2)}\n`);
+  const rows = logins.map(({ Registry, Stack = '(all)', Username, Helper = '' }) => [
+    Registry,
+    Stack,
+    Username,
+    Helper,
+  ]);
+  const problems = logins.flatMap(({ Registry, Problem }) => (Problem ? printable(`${Registry}: ${Problem}`) : []));
+  const lines = [...alignColumns([['REGISTRY', 'STACK', 'USERNAME', 'HELPER'], ...rows]), ...problems];
+  process.stdout.write(`${lines.join('\n')}\n`);
+}
+
+async function logout(address: string | undefined, flags: StackFlags): Promise<void> {
+  const host = parseRegistryHost(address ?? 'docker.io');
+  if (host === undefined) throw cliError('registry-invalid', { address: address ?? '' });
+  const query = flags.stack === undefined ? '' : `?${new URLSearchParams({ stack: flags.stack })}`;
+  await fetchApi(await resolveDaemon(flags), `${PATH}/${encodeURIComponent(host)}${query}`, { method: 'DELETE' });
+  process.stdout.write(`Removed the credentials of ${describeScope(flags.stack)} for ${host}.\n`);
+}

@@ -1,0 +1,13 @@
+import { pinOf } from '../service/image.ts';
+import type { TaskTemplate } from '../task-template/task-template.ts';
+
+/**
+ * Returns the IDs of the images without a registry that the tasks of a template may run, one for each platform. While a
+ * tag is being resolved again, these are the images of its last pin, because the resolution may fall back to them.
+ */
+export function localImageIds({ Spec, Image }: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
+  const pin = Image?.State === 'resolving' ? Image.LastPin : pinOf(Image);
+  if (pin?.Source === 'cluster') return pin.Images.map(({ ID }) => ID);
+  const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(Spec.ContainerSpec?.Image ?? '')?.[1];
+  return digits === undefined ? [] : [`sha256:${digits}`];
+}
