@@ -74,6 +74,7 @@ export type {
   RebalanceStatus,
   Resilience,
   Risk,
+  RolloutStatus,
   ServiceForecast,
   ServiceSummary,
   WhatIf,

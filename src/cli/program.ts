@@ -21,6 +21,7 @@ import { registerMigrate } from './migrate.ts';
 import { registerPortForward } from './port-forward.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRegistry } from './registry.ts';
+import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
 import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
@@ -45,6 +46,7 @@ export function createProgram(): Command {
   registerImage(program);
   registerRegistry(program);
   registerIngress(program);
+  registerRollout(program);
   registerRebalance(program);
 
   program.commandsGroup('Monitor and troubleshoot:');

@@ -7,6 +7,7 @@ import { prompt } from './access/prompt.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, plural, printable } from './output.ts';
+import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 interface RebalanceOptions extends ConnectionOptions {
   readonly dryRun?: true;
@@ -15,11 +16,6 @@ interface RebalanceOptions extends ConnectionOptions {
   readonly cancel?: true;
   readonly json?: true;
 }
-
-const POLL_MS = 1_000;
-
-/** How long the command keeps asking for the progress without an answer, for example while a leader is elected. */
-const MAX_OUTAGE_MS = 60_000;
 
 const print = (line: string) => process.stdout.write(`${line}\n`);
 
@@ -87,7 +83,8 @@ async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']
   let hasSucceeded = true;
   while (unfinished.size > 0) {
     await sleep(POLL_MS);
-    const statuses = new Map((await listPatiently(daemon)).map((status) => [status.ServiceID, status]));
+    const list = await retryDuringOutage(() => listRebalancings(daemon));
+    const statuses = new Map(list.map((status) => [status.ServiceID, status]));
     for (const [id, progress] of unfinished) {
       const status = statuses.get(id);
       if (status !== undefined && status.Moved > progress.moved) {
@@ -107,18 +104,6 @@ async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']
 
 function listRebalancings(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
   return fetchApi(daemon, '/ruche/v1/rebalance', { since: '0.3' });
-}
-
-async function listPatiently(daemon: DaemonAddress): Promise<readonly RebalanceStatus[]> {
-  const giveUpAt = Date.now() + MAX_OUTAGE_MS;
-  for (;;) {
-    try {
-      return await listRebalancings(daemon);
-    } catch (error) {
-      if (Date.now() > giveUpAt) throw error;
-      await sleep(POLL_MS);
-    }
-  }
 }
 
 /** Returns false if any cancellation was rejected. */

@@ -186,6 +186,20 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: () => 'cannot predict the outcome, because the changes conflict with each other',
   },
+  'canary-absent': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) => `service ${service} has no canary`,
+  },
+  'canary-paused': {
+    kind: 'conflict',
+    message: ({ service, status }: { service: string; status: string }) =>
+      `the canary of ${service} has failed (${status}); update the service again, or run: ruche rollout abort ${service}`,
+  },
+  'canary-impossible': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) =>
+      `this update cannot have a canary, because ${reason}; make it without the label ruche.update.canary`,
+  },
   'rebalance-refused': {
     kind: 'conflict',
     message: ({ service, reason }: { service: string; reason: string }) =>

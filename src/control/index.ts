@@ -123,7 +123,7 @@ export {
   requireAttachable,
   toleratedConditions,
 } from './tasks/index.ts';
-export { isDirty, updateSpec } from './update/index.ts';
+export { canaryPromotion, isDirty, promotionTime, requireCanary, updateSpec } from './update/index.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

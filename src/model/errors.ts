@@ -205,6 +205,12 @@ export const modelError = defineErrors({
     () =>
       'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart: use a constraint, or set the label on the other service',
   ),
+  'canary-unsupported': invalidArgument(
+    ({ reason }: { reason: string }) => `this service cannot have the label ruche.update.canary: ${reason}`,
+  ),
+  'promote-without-canary': invalidArgument(
+    () => 'the label ruche.update.promote has no effect without the label ruche.update.canary',
+  ),
   'label-wrong-scope': invalidArgument(
     ({ label, found, expected }: { label: string; found: LabelScope; expected: LabelScope }) =>
       `label ${label} has no effect on a ${found}: set it ${whereToSetLabels[expected]}`,

@@ -331,6 +331,7 @@ export {
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
 export { DOCKER_SOCKETS, hasViewerSocket, VIEWER_SOCKET_SOURCE } from './service/api-socket.ts';
+export { canarySize, specVersionOfSlot } from './service/canary.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {
   ContainerSpec,
@@ -402,7 +403,7 @@ export {
   updatePolicy,
   withDefaults,
 } from './service/policies.ts';
-export { checkPortConflicts, portKey } from './service/ports.ts';
+export { checkPortConflicts, hasFixedHostPort, portKey } from './service/ports.ts';
 export {
   MAX_MOVES,
   type Rebalance,
@@ -416,7 +417,7 @@ export {
   configReferences,
   secretReferences,
 } from './service/references.ts';
-export type { PullCredentials, Service, UpdateState, UpdateStatus } from './service/service.ts';
+export type { Canary, PullCredentials, Service, UpdateState, UpdateStatus } from './service/service.ts';
 export { isJob, withNextJobIteration } from './service/service.ts';
 export {
   type EndpointSpec,

@@ -133,6 +133,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SpecUnfinished: true,
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
+      Canary: { Slots: [1], IsWaiting: true },
       Rebalance: {
         State: 'failed',
         Version: 1,

@@ -42,6 +42,7 @@ export const expectedCoverage: readonly string[] = [
     'update',
     'relabel',
     'force',
+    'promote',
     'rebalance',
     'rollback',
     'remove',

@@ -1,6 +1,7 @@
 import { lazy, useEffect, useState } from 'react';
 import { linesOf } from '../../src/client/live/transport.ts';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
+import { CanaryCard } from '../components/canary.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
@@ -63,6 +64,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
                   <RolloutProgress service={service} />
                 </div>
               )}
+              {Rollout?.Canary && <CanaryCard service={service} />}
               <RebalanceNotice service={service} />
               <Problems path={path} version={state.label} />
               <Usage path={path} />

@@ -139,6 +139,8 @@ export const byEndpoint: Rules<string> = {
   'POST /services/{id}/update': write.updateService,
   'POST /ruche/v1/services/{id}/rebalance': write.operateService,
   'POST /ruche/v1/services/{id}/rebalance/cancel': write.operateService,
+  'POST /ruche/v1/services/{id}/rollout/promote': write.decideCanary,
+  'POST /ruche/v1/services/{id}/rollout/abort': write.decideCanary,
   'POST /networks/prune': adminOnly,
   'GET /containers/{id}/top': containersOr(read.processes),
   'POST /containers/{id}/exec': containersOr(write.createExec),

@@ -119,8 +119,11 @@ export const updateService: Rule = async (context) => {
 
 /** An update can keep the previous spec as its rollback target, and an operator can make an update fail on purpose. */
 function checkAutomaticRollback(context: RuleContext, { PreviousSpec }: Service, submitted: ServiceSpec): void {
-  if (PreviousSpec === undefined || updatePolicy(submitted).failureAction !== 'rollback') return;
-  const what = 'the failure action rollback can restore the previous spec (use pause for this update), which';
+  const hasCanary = submitted.Labels?.['ruche.update.canary'] !== undefined;
+  if (PreviousSpec === undefined || (!hasCanary && updatePolicy(submitted).failureAction !== 'rollback')) return;
+  const what = hasCanary
+    ? 'the replicas beside a canary can run the previous spec (make this update without a canary), which'
+    : 'the failure action rollback can restore the previous spec (use pause for this update), which';
   check(context, what, PreviousSpec, serviceRequirements(context, PreviousSpec, true, PreviousSpec));
 }
 
@@ -137,6 +140,14 @@ function checkRegistry(
   if (kept !== undefined && registryCredentials(exchange) === undefined && registryOf(source) !== registryOf(submitted))
     throw denied('the service has credentials for another registry; replace them with --with-registry-auth');
 }
+
+/** A promotion spreads the current spec of a service, and an abort restores its previous one. */
+export const decideCanary: Rule = (context) => {
+  const stored = findStored(context, 'service');
+  checkService(context, 'the current spec of the service', stored.Spec);
+  if (stored.PreviousSpec !== undefined) checkService(context, 'the previous spec of the service', stored.PreviousSpec);
+  return checkVersion(context, 'service', stored);
+};
 
 /** Requires everything that creating the stored service would. */
 export const operateService: Rule = (context) =>

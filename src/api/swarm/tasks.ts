@@ -1,6 +1,5 @@
 import { mayRunGlobal } from '../../control/restart/index.ts';
-import { isInCurrentIteration, isLive } from '../../control/tasks/index.ts';
-import { isDirty } from '../../control/update/index.ts';
+import { isInCurrentIteration, isLive, isOutdated } from '../../control/tasks/index.ts';
 import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { visibleView } from '../access/visibility.ts';
@@ -122,7 +121,7 @@ function parseTaskState(value: string): string {
  */
 export function countsTowardConvergence(view: View, task: Task): boolean {
   const service = view.get('service', task.ServiceID);
-  if (service === undefined || !isInCurrentIteration(service, task) || isDirty(view, service, task)) return false;
+  if (service === undefined || !isInCurrentIteration(service, task) || isOutdated(view, service, task)) return false;
   if (serviceModeKind(service.Spec) !== 'global' || isLive(task)) return true;
   return mayRunGlobal(service, view.get('node', task.NodeID ?? ''));
 }

@@ -17,6 +17,7 @@ import { type Operation, openApiDocument } from './openapi.ts';
 import { placementOperations } from './placement.ts';
 import { rebalanceOperations } from './rebalance.ts';
 import { registryOperations } from './registries.ts';
+import { rolloutOperations } from './rollout.ts';
 import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
 import { whatIfOperations } from './what-if.ts';
@@ -42,6 +43,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...placementOperations(ports),
     ...whatIfOperations(ports),
     ...rebalanceOperations(ports),
+    ...rolloutOperations(ports),
     ...usageOperations(ports),
     ...endpointOperations(ports, endpoint),
     ...userOperations(ports),

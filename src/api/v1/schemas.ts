@@ -70,6 +70,7 @@ const rollout = named('Rollout', {
   Message: text(),
   StartedAt: time(),
   CompletedAt: optional(time()),
+  Canary: optional(oneOf('starting', 'waiting')),
   UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
 });
 
@@ -260,6 +261,25 @@ export const resilienceSchema = named('Resilience', {
   Nodes: list(Type.Object({ ID: text(), Name: text(), Risks: list(risk) }), 'The nodes whose loss has a risk.'),
 });
 export type Resilience = Type.Static<typeof resilienceSchema>;
+
+const versionStatus = named('VersionStatus', {
+  Image: text(),
+  Tasks: integer('The number of tasks that are meant to run.'),
+  Ready: integer('The number of tasks that receive traffic.'),
+  Failures: integer('The number of tasks in the history that have ended on their own since the update started.'),
+  RunningTaskIDs: list(text()),
+});
+
+export const rolloutStatusSchema = named('RolloutStatus', {
+  ServiceID: text(),
+  ServiceName: text(),
+  Version: version,
+  Rollout: optional(rollout),
+  PromotesAt: optional(time('When the canary is promoted if its tasks keep running.')),
+  Current: versionStatus,
+  Previous: optional(versionStatus),
+});
+export type RolloutStatus = Type.Static<typeof rolloutStatusSchema>;
 
 const taskMove = { Task: text('The ID of the running task.'), To: text('The ID of the node that it moves to.') };
 

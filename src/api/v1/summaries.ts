@@ -1,7 +1,7 @@
 // Summaries are small, and they contain no environment values, commands, secrets or config data.
 
 import { mayRunGlobal } from '../../control/restart/index.ts';
-import { isDirty, isKnownToRun, isLive } from '../../control/tasks/index.ts';
+import { isKnownToRun, isLive, isOutdated } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   conditionsOf,
@@ -70,6 +70,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
+  const { Canary } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
   return {
     Kind: 'service',
@@ -91,6 +92,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     ...(UpdateStatus && {
       Rollout: {
         ...UpdateStatus,
+        ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
         ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
       },
     }),
@@ -127,7 +129,7 @@ function countNodes(view: View, service: Service): number {
 function countUpdated(view: View, service: Service): number {
   let count = 0;
   for (const task of view.tasksOfService(service.ID))
-    if (task.DesiredState === 'running' && isKnownToRun(view, task) && !isDirty(view, service, task)) count++;
+    if (task.DesiredState === 'running' && isKnownToRun(view, task) && !isOutdated(view, service, task)) count++;
   return count;
 }
 

@@ -19,14 +19,18 @@ export class RequirementsCache {
     this.#view = view;
   }
 
-  /** Uses the service's constraints, or the task's if the service was removed. Reservations come from the task. */
+  /**
+   * Uses the service's constraints, or the task's if the service was removed or the task runs beside a canary.
+   * Reservations come from the task.
+   */
   get({ ServiceID, Internal }: Task): TaskRequirements {
     const cached = this.#byService.get(ServiceID);
     if (cached?.specVersion === Internal.SpecVersion) return cached;
     const taskSpec = this.#view.template(ServiceID, Internal.SpecVersion)?.Spec ?? {};
     const service = this.#view.get('service', ServiceID);
     const { nanoCpus, memoryBytes } = reservations(taskSpec);
-    const constraints = constraintsOf(service === undefined ? taskSpec : service.Spec.TaskTemplate);
+    const isStable = service?.Internal.Canary !== undefined && Internal.SpecVersion !== service.Internal.SpecVersion;
+    const constraints = constraintsOf(service === undefined || isStable ? taskSpec : service.Spec.TaskTemplate);
     const requirements = { specVersion: Internal.SpecVersion, constraints, nanoCpus, memoryBytes };
     this.#byService.set(ServiceID, requirements);
     return requirements;

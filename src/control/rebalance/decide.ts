@@ -15,7 +15,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { startMove } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest } from '../runtime/worklist.ts';
-import { hasRoomFor } from '../scheduler/index.ts';
+import { hasCapacityFor } from '../scheduler/index.ts';
 import { isAssigned, isKnownToRun, isLive, isMigrating, mayStillRun, STOP_WAIT_MS } from '../tasks/index.ts';
 import { type Ending, ended, withRebalance } from './writes.ts';
 
@@ -25,16 +25,16 @@ const MAX_BATCH = 10;
 /** How long a new task may take to run, in milliseconds, unless the service has `ruche.update.deadline`. */
 const DEFAULT_START_DEADLINE_MS = 10 * 60_000;
 
-/** A move that has started is finished, has gone wrong, or is under way and must be checked again by `until`. */
+/** A move that has started is finished, has gone wrong, or is in progress and must be checked again by `until`. */
 type Progress = 'finished' | Ending | { readonly until: Instant };
 
-/** Returns whether a service has moves under way. */
+/** Returns whether a service has moves in progress. */
 export function isMoving({ Internal: { Rebalance } }: Service): boolean {
   return Rebalance?.State === 'moving' && Rebalance.Moves[0]?.Replacement !== undefined;
 }
 
 /**
- * Follows the moves that are under way. They finish together, once each new task has run for the update's monitor
+ * Follows the moves that are in progress. They finish together, once each new task has run for the update's monitor
  * period and its old task has stopped. So a node on which tasks crash receives only one batch.
  */
 export function followBatch(view: View, service: Service, rebalance: Rebalance, now: Instant): Decision {
@@ -79,7 +79,7 @@ function progressOf(view: View, service: Service, rebalance: Rebalance, move: Ta
   return now < until && mayStillRun(view, view.get('task', move.Task)) ? { until } : 'finished';
 }
 
-/** Starts the next moves. Returns `undefined` if the node of the first one has no room for its task. */
+/** Starts the next moves. Returns `undefined` if the node of the first one has no capacity for its task. */
 export function startBatch(
   view: View,
   service: Service,
@@ -98,7 +98,7 @@ export function startBatch(
       return ended(service, rebalance, { State: 'interrupted', Reason: 'a task was replaced before its move' }, now);
     const node = view.get('node', move.To);
     const arriving = Moves.slice(0, index + 1).filter(({ To }) => To === move.To).length;
-    if (node === undefined || !hasRoomFor(view, node, task, arriving)) break;
+    if (node === undefined || !hasCapacityFor(view, node, task, arriving)) break;
     const { transaction, replacementId } = startMove(service, task, { to: move.To, leaveBy }, context);
     starts.push(transaction);
     Moves[index] = { ...move, Replacement: replacementId };
@@ -113,10 +113,10 @@ export function startBatch(
 
 /** Returns whether a task runs, and nothing else is about to replace it. */
 function isSteady(view: View, task: Task): boolean {
-  const isAlone = [...view.tasksOfSlot(task.ServiceID, task.Slot)].every(
+  const isOnlyLiveTask = [...view.tasksOfSlot(task.ServiceID, task.Slot)].every(
     (other) => other.ID === task.ID || !isLive(other),
   );
-  return isAlone && isLive(task) && isKnownToRun(view, task) && !isMigrating(task);
+  return isOnlyLiveTask && isLive(task) && isKnownToRun(view, task) && !isMigrating(task);
 }
 
 export function noLongerFits(view: View, move: TaskMove): Ending {

@@ -16,23 +16,23 @@ const AUTOMATIC = 'automatic';
 const MIN_MOVING_SERVICES = 5;
 const NODES_PER_MOVING_SERVICE = 10;
 
-/** How often a service that waits for its turn, for room or for a lost node is checked, in milliseconds. */
+/** How often a service that waits for its turn, for capacity or for a lost node is checked, in milliseconds. */
 const POLL_MS = 1_000;
 
-/** A move waits for room while other services move, and for this long after that. They may free what it needs. */
-const PATIENCE_MS = 10_000;
+/** A move waits for capacity while other services move, and for this long after that. They may free what it needs. */
+const CAPACITY_WAIT_MS = 10_000;
 
-/** Creates the loop that carries out the rebalancing plans of services, and makes plans for those that ask for it. */
+/** Creates the loop that carries out the rebalancing plans of services, and makes plans for those with `ruche.rebalance=auto`. */
 export function rebalanceLoop(): Loop {
   const keys = new Worklist<ServiceId | typeof AUTOMATIC>('rebalance');
   const automatic = new AutomaticRebalancing();
-  /** The services that are being rebalanced, and those of them that have moves under way. */
+  /** The services that are being rebalanced, and those of them that have moves in progress. */
   const unfinished = new Set<ServiceId>();
   const moving = new Set<ServiceId>();
-  /** Since when the next move of a service has had no room, although no other service was moving. */
+  /** Since when the next move of a service has had no capacity, although no other service was moving. */
   const stuckSince = new Map<ServiceId, Instant>();
 
-  /** One batch starts in each pass, so that the scheduler has placed it before the next one looks for room. */
+  /** One batch starts in each pass, so that the scheduler has placed it before the next one checks the capacity. */
   let hasStartedBatch = false;
 
   const noteService = (id: ServiceId, service: Service | undefined) => {
@@ -65,7 +65,7 @@ export function rebalanceLoop(): Loop {
     const since = moving.size > 0 ? now : (stuckSince.get(service.ID) ?? now);
     stuckSince.set(service.ID, since);
     const [next] = rebalance.Moves;
-    if (next === undefined || now < since + PATIENCE_MS) return waiting;
+    if (next === undefined || now < since + CAPACITY_WAIT_MS) return waiting;
     return { transactions: [ended(service, rebalance, noLongerFits(view, next), now)] };
   };
 

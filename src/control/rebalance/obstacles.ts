@@ -1,6 +1,7 @@
 import {
   desiredReplicas,
   drainPolicy,
+  hasFixedHostPort,
   labelValue,
   localVolumeMounts,
   restartPolicy,
@@ -8,7 +9,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { relationsOf } from '../affinity/index.ts';
-import { hasFixedHostPort, isDirty, isKnownToRun, isLive, isReplicated } from '../tasks/index.ts';
+import { isKnownToRun, isLive, isOutdated, isReplicated } from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
 /** Why the tasks of a service must stay where they are. */
@@ -51,7 +52,7 @@ function obstacleInState(view: View, service: Service): string | undefined {
   if (service.Internal.Rebalance?.State === 'moving') return 'it is being rebalanced';
   if (isPaused(service)) return 'its update is paused';
   const live = [...view.tasksOfService(service.ID)].filter(isLive);
-  if (isRolling(service) || live.some((task) => isDirty(view, service, task))) return 'it is being updated';
+  if (isRolling(service) || live.some((task) => isOutdated(view, service, task))) return 'it is being updated';
   const isSteady = live.length === desiredReplicas(service.Spec) && live.every((task) => isKnownToRun(view, task));
   return isSteady ? undefined : 'some of its tasks are starting, stopping or missing';
 }

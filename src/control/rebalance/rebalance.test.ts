@@ -98,7 +98,7 @@ describe('the plan', () => {
 
   test('is carried out completely and needs no second run, in random clusters', () => {
     let moved = 0;
-    // In the last three clusters, several moves compete for the last room on a node.
+    // In the last three clusters, several moves compete for the last capacity on a node.
     for (const seed of [...Array(30).keys(), 40, 156, 318]) {
       const random = new SeededRandom(seed);
       const node = () => ({ ...inZone(`zone${random.below(3)}`), cpus: 4 + random.below(5) });
@@ -208,12 +208,12 @@ describe('a move', () => {
     ['interrupted', ({ world, service }) => world.updateService(service.ID, toReplicas(4))],
     ['interrupted', ({ world, destination }) => world.loseNode(destination.ID)],
     ['interrupted', ({ world, destination }) => world.setAvailability(destination.ID, 'drain')],
-  ] satisfies [string, (scenario: ReturnType<typeof moving>) => void][])('is undone when it is %s', (state, act) => {
+  ] satisfies [string, (scenario: ReturnType<typeof moving>) => void][])('is undone when it is %s', (state, change) => {
     const scenario = moving();
     const { world, service, record } = scenario;
     const before = world.running(service.ID).map(({ ID }) => ID);
     world.run(1);
-    act(scenario);
+    change(scenario);
     world.run(30);
     expect(record(service)?.State).toBe(state);
     expect(world.live(service.ID).map(({ ID }) => ID)).toEqual(before);
@@ -257,7 +257,7 @@ test('only a few services move at a time', () => {
 });
 
 describe('ruche.rebalance=auto', () => {
-  test('waits until a node has stayed, moves only the labeled services, and then rests', () => {
+  test('waits until a node has stayed, moves only the labeled services, and then writes nothing', () => {
     const { world, loads } = cluster([{}], [web(4, auto), web(1, { Name: 'manual' })]);
     world.run(2 * SETTLE_S);
     const { ID } = world.addNode();

@@ -29,7 +29,8 @@ export interface Plan {
 function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): Generator<undefined, Plan> {
   const obsolete = yield* index.refresh(reader, service);
   const missing = desiredReplicas(service.Spec) - index.occupied.size;
-  const surplus = missing < 0 ? yield* surplusSlots(reader, index.occupied, -missing) : [];
+  const surplus =
+    missing < 0 ? yield* surplusSlots(reader, index.occupied, -missing, service.Internal.Canary?.Slots) : [];
   return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
 }
 

@@ -15,16 +15,19 @@ interface Replica {
  *
  * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
  * Within a node, tasks that are not running go first, then the highest slot numbers. This keeps one replica per node
- * for as long as possible.
+ * for as long as possible. The slots of a canary go last.
  */
 export function* surplusSlots(
   reader: SlotReader,
   occupied: OffsetSet,
   surplus: number,
+  canarySlots: readonly number[] = [],
 ): Generator<undefined, number[]> {
   const running: Replica[] = [];
   const others: Replica[] = [];
+  const canaries: number[] = [];
   yield* eachInSteps(occupied.values(), (slot) => {
+    if (canarySlots.includes(slot)) return void canaries.push(slot);
     const [only, ...additional] = reader.tasksOf(slot).filter(isLive);
     const isRunning = [only, ...additional].some((task) => task?.Status.State === 'running');
     (isRunning ? running : others).push({ slot, nodeId: additional.length === 0 ? only?.NodeID : undefined });
@@ -46,7 +49,7 @@ export function* surplusSlots(
     else rank.push(slot);
   });
   const selected: number[] = [];
-  for (const rank of [unassigned, ...ranks.reverse()])
+  for (const rank of [unassigned, ...ranks.reverse(), canaries])
     while (rank.length > 0 && selected.length < surplus) selected.push(rank.pop() ?? 0);
   return selected.reverse();
 }

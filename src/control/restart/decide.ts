@@ -7,6 +7,7 @@ import {
   type Node,
   restartPolicy,
   type Service,
+  specVersionOfSlot,
   type Task,
   type TaskStatus,
   unmetNeeds,
@@ -103,7 +104,7 @@ function replace(view: View, service: Service, task: Task, node: Node | undefine
     : Math.max(restartPolicy(taskSpec(view, service, task)).delayMs, rejectionBackoffMs(view, task));
   const delay = inheritStartDelay(startDelayFor(view, task, context.now, delayMs), task, context);
   // The first task of a new spec starts with all of its attempts.
-  const isRestart = endedOnItsOwn(task) && task.Internal.SpecVersion === service.Internal.SpecVersion;
+  const isRestart = endedOnItsOwn(task) && task.Internal.SpecVersion === specVersionOfSlot(service, task.Slot);
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [

@@ -6,6 +6,7 @@ import {
   restartPolicy,
   runningSince,
   type Service,
+  specVersionOfSlot,
   type Task,
   type TaskSpec,
 } from '../../model/index.ts';
@@ -92,7 +93,7 @@ export function lastTask(view: View, service: Service, tasks: readonly Task[]): 
   const retained = tasks.filter((task) => task.DesiredState !== 'remove');
   const newest = newestOf(retained);
   if (newest === undefined || endedWithoutShutdown(newest)) return newest;
-  const hasCurrentSpec = ({ Internal }: Task) => Internal.SpecVersion === service.Internal.SpecVersion;
+  const hasCurrentSpec = ({ Internal, Slot }: Task) => Internal.SpecVersion === specVersionOfSlot(service, Slot);
   const neverRan = slotRefOf(newest).kind === 'slot' && runningSince(newest) === undefined;
   if (hasCurrentSpec(newest) && !neverRan) return newest;
   const previous = newestOf(retained.filter((task) => task !== newest && hasCurrentSpec(task)));

@@ -88,7 +88,7 @@ export function fitsOnNode(
 }
 
 /** Reports whether a node without conditions could take `count` more tasks like this one, all at the same time. */
-export function hasRoomFor(view: View, node: Node, task: Task, count: number): boolean {
+export function hasCapacityFor(view: View, node: Node, task: Task, count: number): boolean {
   if (!fitsOnNode(view, node, task, () => true, [])) return false;
   const { candidate, services } = loadCandidate(view, node, () => true);
   const request = services.requestForTask(view, task);

@@ -9,7 +9,7 @@ export {
   explainNode,
   explainVolumes,
   fitsOnNode,
-  hasRoomFor,
+  hasCapacityFor,
   type NodeExplanation,
   type VolumeExplanation,
 } from './explain.ts';

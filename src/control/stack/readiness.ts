@@ -71,8 +71,15 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const counts = { ready, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };
 
   if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
-  const failed = replicas.find(({ stage }) => stage === 'failed');
+  const { Canary } = service.Internal;
+  // A stable replica that fails beside a canary says nothing about the new version.
+  const failed = replicas.find(
+    ({ stage, task }) => stage === 'failed' && (Canary?.Slots.includes(task?.Slot ?? 0) ?? true),
+  );
   if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeTask(failed.task) };
+  if (Canary?.IsWaiting)
+    return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };
+  if (Canary !== undefined) return { ...counts, state: 'pending', message: 'starting the canary' };
   const stage = stages.findLast((candidate) => countAt(candidate) >= desired) ?? 'pending';
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);

@@ -19,7 +19,7 @@ export interface ServiceWrite {
   readonly desired: RevisionService;
   /** Replaces the tasks even if the spec is unchanged. */
   readonly restarts: boolean;
-  /** A rollback runs no jobs, and it does not resolve tags again. */
+  /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
   readonly isRollback: boolean;
   readonly volumes: readonly StackVolumeSite[];
 }
@@ -39,6 +39,7 @@ export function writeService(
     pin: desired.Pin,
     permissions: undefined,
     isAccepted: true,
+    skipsCanary: isRollback,
   } as const;
   const write =
     live === undefined

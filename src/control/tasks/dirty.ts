@@ -1,6 +1,7 @@
 import {
   canKeepTask,
   type Service,
+  specVersionOfSlot,
   type Task,
   type TaskTemplate,
   type TemplateDifference,
@@ -16,16 +17,25 @@ const comparisonCache = new WeakMap<
 >();
 
 /**
- * Reports whether a task must be replaced because its task template or endpoint spec differs from the service's current
- * spec.
+ * Reports whether a task must be replaced because its task template or endpoint spec differs from the spec that its slot
+ * must run. Outside of a canary, that is the service's current spec.
  *
  * A placement change counts only if the task's node does not meet the new constraints. Changes to replicas, update
  * settings and labels other than `ruche.api.role` never count.
  */
 export function isDirty(view: View, service: Service, task: Task): boolean {
-  if (task.Internal.SpecVersion === service.Internal.SpecVersion) return false;
+  return differsFrom(view, service, task, specVersionOfSlot(service, task.Slot));
+}
+
+/** Like `isDirty`, but it also counts the stable tasks beside a canary, which are replaced only after a promotion. */
+export function isOutdated(view: View, service: Service, task: Task): boolean {
+  return differsFrom(view, service, task, service.Internal.SpecVersion);
+}
+
+function differsFrom(view: View, service: Service, task: Task, specVersion: number): boolean {
+  if (task.Internal.SpecVersion === specVersion) return false;
   const old = view.template(service.ID, task.Internal.SpecVersion);
-  const current = view.template(service.ID, service.Internal.SpecVersion);
+  const current = view.template(service.ID, specVersion);
   if (old === undefined || current === undefined) return true;
   // A global task has a node from the start, but its old placement may be the reason why it is still pending.
   const node = task.NodeID === undefined || !isAssigned(task) ? undefined : view.get('node', task.NodeID);

@@ -11,8 +11,8 @@ export {
   cachedToleratedConditions,
   toleratedConditions,
 } from './conditions.ts';
-export { isDirty } from './dirty.ts';
-export { canMigrateStartFirst, hasFixedHostPort, isMigrating } from './migration.ts';
+export { isDirty, isOutdated } from './dirty.ts';
+export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
 export {

@@ -1,9 +1,9 @@
 import {
   drainPolicy,
+  hasFixedHostPort,
   localVolumeMounts,
   type Node,
   type Service,
-  type ServiceSpec,
   type Task,
   volumeAffinityOf,
 } from '../../model/index.ts';
@@ -34,12 +34,6 @@ function isPinned({ Spec }: Service): boolean {
   if (volumeAffinityOf(Spec) === 'require' && localVolumeMounts(Spec.TaskTemplate).length > 0) return true;
   const namesNode = constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
   return namesNode || hasFixedHostPort(Spec);
-}
-
-export function hasFixedHostPort({ EndpointSpec }: ServiceSpec): boolean {
-  return (EndpointSpec?.Ports ?? []).some(
-    ({ PublishMode, PublishedPort = 0 }) => PublishMode === 'host' && PublishedPort !== 0,
-  );
 }
 
 function identifiesNode(key: string): boolean {

@@ -6,6 +6,7 @@ import {
   type NodeId,
   newId,
   type Service,
+  specVersionOfSlot,
   type Task,
   type TaskId,
 } from '../../model/index.ts';
@@ -65,7 +66,7 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
   return transactions;
 }
 
-/** Returns the change that creates a task from the service's current spec. A global task already has its node. */
+/** Returns the change that creates a task from the spec that its slot must run. A global task already has its node. */
 export function createTask(
   service: Service,
   { slotRef, startDelay, byUpdate, isRestart, moveTo }: NewTask,
@@ -73,20 +74,21 @@ export function createTask(
 ): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
   const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
+  const Slot = slotRef.kind === 'slot' ? slotRef.slot : 0;
   const task: Task = {
     ID: newId(context.random) as TaskId,
     Version: { Index: 0 },
     CreatedAt: timestamp,
     UpdatedAt: timestamp,
     ServiceID: service.ID,
-    Slot: slotRef.kind === 'slot' ? slotRef.slot : 0,
+    Slot,
     ...(slotRef.kind === 'node' ? { NodeID: slotRef.nodeId } : {}),
     Status: { Timestamp: timestamp, State: 'new', Message: 'created' },
     DesiredState: desired,
     ...(service.JobStatus === undefined ? {} : { JobIteration: service.JobStatus.JobIteration }),
     Internal: {
       Revision: 0,
-      SpecVersion: service.Internal.SpecVersion,
+      SpecVersion: specVersionOfSlot(service, Slot),
       AppliedAt: context.now,
       ...(startDelay === undefined ? {} : { StartAt: startDelay.startAt }),
       ...(startDelay?.startAfter === undefined ? {} : { StartAfter: startDelay.startAfter }),

@@ -4,6 +4,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
 import { isDirty, isLive, parseSlotKey, tasksInSlot } from '../tasks/index.ts';
+import { decideCanary } from './canary.ts';
 import {
   collectFailures,
   handleFailures,
@@ -37,7 +38,9 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const hasStarted = isRolling(service) && isSpecProcessed(service);
   const hasEnded = !isRolling(service) && isSpecProcessed(service) && service.UpdateStatus !== undefined;
   if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
-  if (!hasStarted && dirty > 0) {
+  const { Canary } = service.Internal;
+  // A canary must reach its wait again after a write that replaces no task.
+  if (!hasStarted && (dirty > 0 || Canary !== undefined)) {
     const slots = [...finishSlots(view, service, rollout), ...replaceSlots(view, service, rollout, dirty, context)];
     return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
   }
@@ -63,6 +66,7 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const completeAt = monitorEndTime(service, rollout);
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
+  if (Canary !== undefined) return decideCanary(view, service, Canary, context.now);
   return { transactions: [completeRollout(service, context)] };
 }
 

@@ -77,7 +77,8 @@ export function updateLoop(): Loop {
       upToDateVersions.set(id, upToDateVersion);
       return settled;
     }
-    const isCacheValid = cached?.version === service.Version.Index;
+    const hasCanary = service.Internal.Canary !== undefined;
+    const isCacheValid = cached?.version === service.Version.Index && cached.isCanary === hasCanary;
     const rollout = isCacheValid ? cached : Rollout.create(view, service, isGlobal(service));
     const before = isCacheValid ? rollout.scannedTasks : 0;
     rollout.continueScan(view, service, budgetShare(context));
@@ -92,7 +93,8 @@ export function updateLoop(): Loop {
     const isInProgress =
       rollout.overlapping.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
     if (isInProgress) rollouts.set(id, rollout);
-    else if (isLarge(service) && rollout.isSettled) upToDateVersions.set(id, service.Internal.SpecVersion);
+    else if (isLarge(service) && rollout.isSettled && !hasCanary)
+      upToDateVersions.set(id, service.Internal.SpecVersion);
     return { ...decision, scanned };
   };
 
@@ -101,7 +103,8 @@ export function updateLoop(): Loop {
     survey = newSurvey;
     yield* eachInSteps(view.list('task'), (task) => newSurvey.record(task));
     yield* eachInSteps(view.list('service'), (service) => {
-      const mayNeedUpdate = !isReplicated(service) || isRolling(service) || isPaused(service);
+      const isUnfinished = isRolling(service) || isPaused(service) || service.Internal.Canary !== undefined;
+      const mayNeedUpdate = !isReplicated(service) || isUnfinished;
       if (mayNeedUpdate || !newSurvey.isConverged(service)) services.mark(service.ID);
       else if (isLarge(service)) upToDateVersions.set(service.ID, service.Internal.SpecVersion);
     });

@@ -32,6 +32,8 @@ import { isRolling } from './status.ts';
 export class Rollout {
   /** The service's `Version.Index`. A new version starts a new rollout, even if the task template is the same. */
   readonly version: number;
+  /** Whether the rollout is limited to a canary. The promotion starts a new one. */
+  readonly isCanary: boolean;
   readonly isGlobal: boolean;
   /** The number of tasks visited by the initial scan. */
   scannedTasks = 0;
@@ -68,6 +70,7 @@ export class Rollout {
 
   constructor(service: Service, isGlobal: boolean) {
     this.version = service.Version.Index;
+    this.isCanary = service.Internal.Canary !== undefined;
     this.isGlobal = isGlobal;
     const deadlineMs = updateDeadlineMs(service.Spec) ?? Number.POSITIVE_INFINITY;
     this.progress = new UpdateProgress(rolloutPolicy(service).delayMs, deadlineMs);

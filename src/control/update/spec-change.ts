@@ -17,8 +17,11 @@ import {
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
 import { isDirty, isLive } from '../tasks/index.ts';
+import { chooseCanary } from './canary.ts';
 import { withRolledBackImage } from './rolled-back-images.ts';
 import { isPaused, isRolling, isSpecProcessed } from './status.ts';
+
+type ServiceChange = Extract<Change, { kind: 'put'; table: 'service' }>;
 
 /** A spec that a client sent, with the registry credentials for its image. */
 export interface SpecUpdate {
@@ -26,6 +29,7 @@ export interface SpecUpdate {
   readonly credentials?: PullCredentials | undefined;
   /** The image that the spec runs. By default, a spec with the same reference keeps the service's image. */
   readonly image?: ServiceImage | undefined;
+  readonly skipsCanary?: boolean | undefined;
 }
 
 /**
@@ -34,7 +38,7 @@ export interface SpecUpdate {
  * Docker Swarm always saves the replaced spec as `PreviousSpec`. Here, a rollback must return to a spec that worked, so
  * the existing `PreviousSpec` stays if the replaced spec's rollout failed or is unfinished, or if nothing changed.
  */
-export function updateSpec(view: View, service: Service, update: SpecUpdate, now: Timestamp): Change {
+export function updateSpec(view: View, service: Service, update: SpecUpdate, now: Timestamp): ServiceChange {
   const { Credentials, PreviousCredentials, Image, PreviousImage, PreviousSpecUnfinished } = service.Internal;
   const hasSameReference = imageReferenceOf(service.Spec) === imageReferenceOf(update.spec);
   const image = update.image ?? (hasSameReference ? Image : undefined);
@@ -46,7 +50,12 @@ export function updateSpec(view: View, service: Service, update: SpecUpdate, now
   const previous = savesCurrent
     ? { spec: service.Spec, credentials: Credentials, image: Image }
     : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials, image: PreviousImage };
+  const stableVersion = savesCurrent ? service.Internal.SpecVersion : service.Internal.PreviousSpecVersion;
+  const Canary = update.skipsCanary
+    ? undefined
+    : chooseCanary(view, service, { spec: update.spec, image }, stableVersion);
   const updated = withSpecs(service, { ...update, image }, previous, {
+    ...(Canary && { Canary }),
     ...(isUnchanged && !isRolloutFinished(view, service) && { SpecUnfinished: true }),
     ...(!savesCurrent && PreviousSpecUnfinished && { PreviousSpecUnfinished }),
   });
@@ -79,6 +88,7 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
  * from a failed spec, that is the case even before the rollback finishes.
  */
 function isRollbackTarget(view: View, service: Service, now: Timestamp): boolean {
+  if (service.Internal.Canary !== undefined) return false;
   if (service.Internal.PreviousSpecUnfinished === true || isRolloutFinished(view, service)) return true;
   return hasPassedMonitoring(view, service, (parseInstant(now) ?? 0) - clockOffsetMs(view));
 }
@@ -117,7 +127,7 @@ function withSpecs(
   service: Service,
   current: SpecUpdate,
   previous: SpecUpdate | undefined,
-  flags: Pick<Service['Internal'], 'SpecUnfinished' | 'PreviousSpecUnfinished'>,
+  flags: Pick<Service['Internal'], 'SpecUnfinished' | 'PreviousSpecUnfinished' | 'Canary'>,
 ): Service {
   const { UpdateStatus: _status, PreviousSpec: _previous, ...unchanged } = service;
   const {
@@ -127,6 +137,7 @@ function withSpecs(
     PreviousImage: _previousImage,
     ImageWatchError: _watchError,
     Rollout: _rollout,
+    Canary: _canary,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
     ...internal
@@ -146,6 +157,6 @@ function withSpecs(
   };
 }
 
-function newVersion(service: Service, before: Service, now: Timestamp): Change {
+function newVersion(service: Service, before: Service, now: Timestamp): ServiceChange {
   return { kind: 'put', table: 'service', object: withNextJobIteration(service, before, now), newVersion: true };
 }

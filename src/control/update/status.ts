@@ -107,6 +107,7 @@ export function rollBack(service: Service, message: string, context: LoopContext
     Image: _image,
     PreviousSpecVersion: _before,
     Rollout: _failed,
+    Canary: _canary,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
     ...internal

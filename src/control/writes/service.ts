@@ -5,6 +5,8 @@ import {
   checkReferencesExist,
   configReferences,
   findUnsupportedField,
+  hasHttpRoutes,
+  isEquivalentSpec,
   markVolumeClaims,
   newId,
   type Permissions,
@@ -15,6 +17,7 @@ import {
   type ServiceSpec,
   secretReferences,
   serviceModeKind,
+  taskNetworks,
   withNextJobIteration,
 } from '../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
@@ -50,6 +53,8 @@ export interface ServiceRequest extends KnownImage {
    * claims the nodes must verify. The caller must have authorized the spec.
    */
   readonly permissions: Permissions | undefined;
+  /** Updates all replicas although the spec has a canary label. A rollback must not wait for a promotion. */
+  readonly skipsCanary?: boolean;
   /** Resolves the spec's networks. By default, only a full ID or an exact name matches. */
   readonly findNetwork?: NetworkLookup;
   /**
@@ -123,16 +128,38 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
-  const update = { spec, credentials: request.credentials, image };
+  const update = { spec, credentials: request.credentials, image, skipsCanary: request.skipsCanary };
   const change = updateSpec(view, service, update, timeOfDay(view, context.now));
   const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
-  return {
-    id: service.ID,
-    name: service.Spec.Name ?? '',
-    transaction: specTransaction(view, service, spec, change),
-    warnings,
-  };
+  const transaction = specTransaction(view, service, spec, change);
+  const { PreviousSpec: stable, Internal } = change.object;
+  if (Internal.Canary === undefined || stable === undefined)
+    return { id: service.ID, name: service.Spec.Name ?? '', transaction, warnings };
+  const preconditions = [...transaction.preconditions, ...checkStableSpec(view, stable, spec)];
+  return { id: service.ID, name: service.Spec.Name ?? '', transaction: { ...transaction, preconditions }, warnings };
+}
+
+/** Throws unless tasks of `stable` can still be created beside a canary. Returns the preconditions that keep it so. */
+function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): readonly Precondition[] {
+  // The service has one set of virtual IPs and ports, which follows its current spec.
+  const endpointOf = (spec: ServiceSpec) => ({
+    TaskTemplate: { Networks: taskNetworks(spec) },
+    EndpointSpec: spec.EndpointSpec ?? {},
+  });
+  if (
+    !isEquivalentSpec(endpointOf(stable), endpointOf(canary)) ||
+    hasHttpRoutes(stable.Labels) !== hasHttpRoutes(canary.Labels)
+  )
+    throw controlError('canary-impossible', {
+      reason: 'it changes the networks or the published ports, or whether the service has routes',
+    });
+  return referencesOf(stable).flatMap(([table, references]) =>
+    references.map(({ id, name }): Precondition => {
+      if (view.get(table, id) !== undefined) return { kind: 'exists', table, id };
+      throw controlError('canary-impossible', { reason: `the ${table} ${name} of the stable version was removed` });
+    }),
+  );
 }
 
 /**

@@ -6,11 +6,13 @@ import { containerOptionLabels } from './container-options.ts';
 import {
   balancingAlgorithms,
   booleanType,
+  canarySizeType,
   choiceType,
   durationType,
   type LabelType,
   meshType,
   positiveDurationType,
+  promotionType,
   textType,
   volumeAffinities,
 } from './value-types.ts';
@@ -153,6 +155,23 @@ export const labelRegistry = {
     default: '0s',
     description:
       'Sets how long Ruche waits before replacing a task on a node that is down. If the node returns within this time, the task keeps running.',
+  },
+  'ruche.update.canary': {
+    scope: 'service',
+    type: canarySizeType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Limits each update to this many replicas, or to this share of them, until it is promoted. The other replicas keep the previous version.',
+  },
+  'ruche.update.promote': {
+    scope: 'service',
+    type: promotionType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: 'manual',
+    description:
+      'Sets when a canary is promoted: only by ruche rollout promote (manual), or also once all its tasks have run for this long without a failure.',
   },
   'ruche.update.deadline': {
     scope: 'service',

@@ -35,6 +35,27 @@ export const positiveDurationType: LabelType<number> = {
   parse: (text) => (parseDuration(text) === 0 ? undefined : durationType.parse(text)),
 };
 
+/** The slots of a canary are stored on the service and searched for each task. */
+export const MAX_CANARY_REPLICAS = 1_000;
+
+export const canarySizeType: LabelType<{ readonly value: number; readonly unit: 'replicas' | 'percent' }> = {
+  name: 'count or percentage',
+  expected: `a number of replicas from 1 to ${MAX_CANARY_REPLICAS}, or a percentage such as 10%`,
+  parse(text) {
+    const [, digits, percentSign] = /^([1-9]\d{0,3})(%?)$/.exec(text) ?? [];
+    const isPercentage = percentSign === '%';
+    if (digits === undefined || Number(digits) > (isPercentage ? 100 : MAX_CANARY_REPLICAS)) return undefined;
+    return { value: Number(digits), unit: isPercentage ? 'percent' : 'replicas' };
+  },
+};
+
+/** `manual`, or a duration in milliseconds. */
+export const promotionType: LabelType<'manual' | number> = {
+  name: 'manual or duration',
+  expected: 'manual, or a positive duration such as 10m',
+  parse: (text) => (text === 'manual' ? text : positiveDurationType.parse(text)),
+};
+
 export function choiceType<const T extends string>(choices: readonly T[]): LabelType<T> {
   const name = choices.join(', ');
   return { name, expected: `one of ${name}`, parse: (text) => choices.find((choice) => choice === text) };

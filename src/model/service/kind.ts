@@ -10,6 +10,7 @@ import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { nameKey } from '../names.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
+import { specsInUse } from './canary.ts';
 import { imageRequestOf, pinDigest, pinOf } from './image.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
@@ -44,17 +45,22 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     ...((service.Internal.Image ?? service.Internal.PreviousImage)
       ? [{ name: 'a pinned image', level: LEVEL_0_3 } as const]
       : []),
+    ...(service.Internal.Canary === undefined ? [] : [{ name: 'a canary', level: LEVEL_0_3 } as const]),
     ...(service.Internal.Rebalance === undefined ? [] : [{ name: 'rebalancing', level: LEVEL_0_3 } as const]),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {
     stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL],
-    // The IDs of the objects that the current spec references.
-    secret: (service) => distinctKeys(containerOf(service)?.Secrets?.map(({ SecretID }) => SecretID)),
-    config: (service) => {
-      const { Configs = [], Privileges } = containerOf(service) ?? {};
-      return distinctKeys([...Configs.map(({ ConfigID }) => ConfigID), Privileges?.CredentialSpec?.Config]);
-    },
+    // The IDs of the objects that the specs in use reference. A canary cannot change the networks.
+    secret: (service) =>
+      distinctKeys(containersInUse(service).flatMap(({ Secrets = [] }) => Secrets.map(({ SecretID }) => SecretID))),
+    config: (service) =>
+      distinctKeys(
+        containersInUse(service).flatMap(({ Configs = [], Privileges }) => [
+          ...Configs.map(({ ConfigID }) => ConfigID),
+          Privileges?.CredentialSpec?.Config,
+        ]),
+      ),
     network: (service) => distinctKeys(taskNetworks(service.Spec).map(({ Target }) => Target)),
     // Requested and allocated ports by `portKey`: in any publish mode, and in ingress mode only.
     port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
@@ -88,6 +94,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       ...changedAttribute('replicas', replicasOf(before), replicasOf(after)),
       // A new spec clears the update status. Swarm does not report that as a state change.
       ...(after.UpdateStatus && changedAttribute('updatestate', before.UpdateStatus?.State, after.UpdateStatus.State)),
+      ...changedAttribute('canary', canaryStateOf(before) ?? 'none', canaryStateOf(after) ?? 'none'),
       ...changedAttribute('rebalancestate', before.Internal.Rebalance?.State, after.Internal.Rebalance?.State),
     }),
   },
@@ -95,6 +102,9 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
 };
 
 const containerOf = (service: Service) => service.Spec.TaskTemplate?.ContainerSpec;
+const containersInUse = (service: Service) =>
+  specsInUse(service).flatMap(({ TaskTemplate }) => TaskTemplate?.ContainerSpec ?? []);
+const canaryStateOf = ({ Internal: { Canary } }: Service) => Canary && (Canary.IsWaiting ? 'waiting' : 'starting');
 const replicasOf = (service: Service) => service.Spec.Mode?.Replicated?.Replicas?.toString();
 const isIngress = (port: PortConfig) => port.PublishMode !== 'host';
 

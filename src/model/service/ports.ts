@@ -43,3 +43,9 @@ export function fixedPorts(ports: readonly PortConfig[] | undefined): readonly P
 export function portKey({ Protocol = 'tcp', PublishedPort = 0 }: PortConfig): string {
   return `${Protocol}/${PublishedPort}`;
 }
+
+export function hasFixedHostPort({ EndpointSpec }: ServiceSpec): boolean {
+  return (EndpointSpec?.Ports ?? []).some(
+    ({ PublishMode, PublishedPort = 0 }) => PublishMode === 'host' && PublishedPort !== 0,
+  );
+}

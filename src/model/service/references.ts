@@ -1,7 +1,7 @@
 import { modelError } from '../errors.ts';
+import { specsInUse } from './canary.ts';
 import type { ContainerSpec } from './container-spec.ts';
 import { checkPayloadFiles } from './payload-files.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 /** A reference from a service spec to a secret or config. Both the ID and the name must match a stored object. */
 export interface Reference {
@@ -35,17 +35,17 @@ export function checkReferencesExist(
   throw modelError('references-not-found', { object, names, isPlural: missing.length > 1 });
 }
 
-/** Throws Swarm's "in use" error if the current spec of any service references the secret or config. */
+/** Throws Swarm's "in use" error if a spec that any service uses references the secret or config. */
 export function checkUnused(
   object: 'secret' | 'config',
   target: Reference,
-  services: Iterable<{ readonly Spec: ServiceSpec }>,
+  services: Iterable<Parameters<typeof specsInUse>[0]>,
 ): void {
   const users: string[] = [];
-  for (const { Spec } of services) {
-    const container = Spec.TaskTemplate?.ContainerSpec ?? {};
-    const references = object === 'secret' ? secretReferences(container) : configReferences(container);
-    if (references.some(({ id }) => id === target.id)) users.push(Spec.Name ?? '');
+  const referencesOf = object === 'secret' ? secretReferences : configReferences;
+  for (const service of services) {
+    const references = specsInUse(service).flatMap((spec) => referencesOf(spec.TaskTemplate?.ContainerSpec ?? {}));
+    if (references.some(({ id }) => id === target.id)) users.push(service.Spec.Name ?? '');
   }
   if (users.length === 0) return;
   const params = { object, name: target.name, services: users.sort().join(', '), isPlural: users.length > 1 };

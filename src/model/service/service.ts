@@ -58,6 +58,14 @@ export interface ServiceInternal extends InternalMeta {
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;
+  readonly Canary?: Canary;
+}
+
+/** Limits the current spec to a few slots until it is promoted. All other slots run `PreviousSpec`. */
+export interface Canary {
+  readonly Slots: readonly number[];
+  /** Set once these slots have been updated and monitored. */
+  readonly IsWaiting?: true;
 }
 
 /** The rollout state that is persisted so that the failure ratio is counted across leader changes. */

@@ -6,6 +6,7 @@ import { checkLabels } from '../labels/check.ts';
 import { checkDnsName } from '../names.ts';
 import { parseConstraints } from '../node/constraint.ts';
 import { affinityRules } from './affinity.ts';
+import { checkCanaryLabels } from './canary.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
@@ -53,6 +54,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels, 'service');
   checkHttpRoutes(spec);
+  checkCanaryLabels(spec);
   const isGlobal = spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined;
   if (isGlobal && affinityRules(spec).length > 0) throw modelError('affinity-global');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))

@@ -1,4 +1,4 @@
-import { WAITING_MESSAGE } from '../../../src/control/index.ts';
+import { promotionTime, WAITING_MESSAGE } from '../../../src/control/index.ts';
 import { subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
@@ -66,11 +66,14 @@ function findServiceProblem(view: View, service: Service): string | undefined {
   if (!isSteady) return undefined;
   // Services may reserve more than the cluster has. Tasks that report this are allowed to stay pending.
   if (live.some(({ Status }) => isWaitingForCapacity(Status))) return undefined;
-  if (state !== undefined && inProgressStates.has(state)) return `is ${state}: ${service.UpdateStatus?.Message ?? ''}`;
+  const awaitsOperator = service.Internal.Canary?.IsWaiting === true && promotionTime(view, service) === undefined;
+  if (state !== undefined && inProgressStates.has(state) && !awaitsOperator)
+    return `is ${state}: ${service.UpdateStatus?.Message ?? ''}`;
   const image = service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
   // With limited restart attempts, a slot keeps its old task if the new task used up all attempts.
   const mayKeepOldTasks = isUpdatePaused(service) || !restartsAlways(service);
-  const outdated = mayKeepOldTasks ? undefined : live.find((task) => imageOfTask(view, task) !== image);
+  const updated = live.filter(({ Slot }) => service.Internal.Canary?.Slots.includes(Slot) !== false);
+  const outdated = mayKeepOldTasks ? undefined : updated.find((task) => imageOfTask(view, task) !== image);
   if (outdated !== undefined)
     return `task ${outdated.ID} uses image ${imageOfTask(view, outdated)} instead of ${image}`;
   const unallocated = networkWithoutVip(view, service);

@@ -2,6 +2,7 @@ import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
 import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
 import { brokenNodesContained } from './broken-nodes-contained.ts';
+import { canariesStaySmall } from './canaries-stay-small.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
@@ -90,6 +91,7 @@ export const invariants: readonly Invariant[] = [
   readsAreCurrent,
   featureLevelSupported,
   stacksMatchRevisions,
+  canariesStaySmall,
 ];
 
 /** Creates a fresh observer for each invariant. */

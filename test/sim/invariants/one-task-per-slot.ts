@@ -1,4 +1,4 @@
-import { compareStates, type ServiceId, type Task } from '../../../src/model/index.ts';
+import { compareStates, type ServiceId, specVersionOfSlot, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
@@ -75,7 +75,8 @@ function checkSlot(world: World, view: View, task: Task, overlaps: Overlaps): vo
  */
 function inspectSlot(view: View, task: Task): { readonly desired: number; readonly isSuccessorRunning: boolean } {
   const desired = tasksInSameSlot(view, task).filter(({ DesiredState }) => DesiredState === 'running');
-  const specVersion = view.get('service', task.ServiceID)?.Internal.SpecVersion;
+  const service = view.get('service', task.ServiceID);
+  const specVersion = service && specVersionOfSlot(service, task.Slot);
   const withCurrentSpec = desired.filter(
     ({ Internal }) => Internal.SpecVersion === specVersion && Internal.LeaveBy === undefined,
   );

@@ -48,6 +48,10 @@ export const paramsSchema = Type.Object(
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
     /** Mounts a local volume, with this volume affinity. */
     volume: Type.Optional(Type.Enum(['prefer', 'require', 'none'] as const)),
+    /** The number of replicas in a canary. 0 means that updates have none. */
+    canary: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** How long a canary must run before it is promoted. Without it, only a request promotes it. */
+    promoteMs: Type.Optional(Type.Integer({ minimum: 1 })),
     /** Deadline for a new task to reach the running state during an update. */
     updateDeadlineMs: Type.Optional(Type.Integer({ minimum: 0 })),
   },
@@ -74,6 +78,7 @@ export const requestSchema = Type.Union([
   request('force', { service }),
   /** Plans the moves of the service as `ruche rebalance` does, and starts them. */
   request('rebalance', { service }),
+  request('promote', { service }),
   request('rollback', { service }),
   request('remove', { service }),
   /** Without `subnet`, the cluster allocates one. */

@@ -56,12 +56,12 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
   const services = new Map<string, ServiceParams>();
   const drained = new Set<string>();
   const state: GeneratorState = { workers: hosts.workers, services, random, drainRandom };
-  const decorate = (request: Request) =>
-    withPlacement(
-      withNetworks(withSecret(withVolume(request, volumeRandom), secretRandom), networkRandom),
-      modeOf(request, services),
-      placementRandom,
-    );
+  const canaryRandom = randomStream(seed, 'canaries');
+  const decorate = (request: Request) => {
+    const attached = withNetworks(withSecret(withVolume(request, volumeRandom), secretRandom), networkRandom);
+    const mode = modeOf(request, services);
+    return withCanary(withPlacement(attached, mode, placementRandom), mode, canaryRandom);
+  };
   const setupRequests = [
     ...initialNetworkRequests(networkRandom),
     ...initialLabelRequests(hosts.workers, placementRandom),
@@ -76,6 +76,11 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
       ? availabilityRequest(hosts.workers, drained, random)
       : requestFor(service, state);
     if (request !== undefined) events.push({ atMs, request: decorate(request) });
+    if (request?.kind === 'update' && withProbability(canaryRandom, 0.3))
+      events.push({
+        atMs: Math.min(faultPhaseMs, atMs + canaryRandom.below(20_000)),
+        request: { kind: 'promote', service },
+      });
     if (request?.kind === 'remove') events.push(...recreateNetwork(atMs));
     if (withProbability(networkRandom, 0.1)) events.push({ atMs: atMs + 100, request: networkRequest(networkRandom) });
     if (withProbability(placementRandom, 0.08))
@@ -85,6 +90,14 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
     if (moved !== undefined) events.push({ atMs: atMs + 150, request: { kind: 'rebalance', service: moved } });
   }
   return events;
+}
+
+/** Gives some updates of replicated services a canary, and removes it again with others. */
+function withCanary(request: Request, mode: ServiceParams['mode'] | undefined, random: Random): Request {
+  if (request.kind !== 'update' || mode !== 'replicated') return request;
+  const canary = withProbability(random, 0.4) ? randomBetween(random, [1, 2]) : 0;
+  const promotion = withProbability(random, 0.3) ? { promoteMs: randomBetween(random, [1_000, 20_000]) } : {};
+  return { ...request, defaultSpec: { ...request.defaultSpec, canary, ...promotion } };
 }
 
 function modeOf(request: Request, services: ReadonlyMap<string, ServiceParams>): ServiceParams['mode'] | undefined {

@@ -118,8 +118,10 @@ function healthOf({ health }: ServiceParams) {
 const PARAMS_LABEL = 'sim.args';
 
 function labelsOf(params: ServiceParams): Record<string, string> {
-  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs, volume } = params;
+  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs, volume, canary = 0, promoteMs } = params;
   return {
+    ...(canary > 0 && { 'ruche.update.canary': String(canary) }),
+    ...(canary > 0 && promoteMs !== undefined && { 'ruche.update.promote': `${promoteMs}ms` }),
     ...(volume === undefined ? {} : { 'ruche.volume.affinity': volume }),
     ...(unreachableMs === undefined ? {} : { 'ruche.unreachable.timeout': `${unreachableMs}ms` }),
     ...(drainOrder === undefined ? {} : { 'ruche.drain.order': drainOrder }),

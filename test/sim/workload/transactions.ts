@@ -1,4 +1,5 @@
 import {
+  canaryPromotion,
   controlError,
   demoteNode,
   nodeRemoval,
@@ -62,6 +63,8 @@ export function buildTransaction(
       return update(request.service, {}, 1);
     case 'rebalance':
       return rebalance(view, getServiceByName(view, request.service), context);
+    case 'promote':
+      return canaryPromotion(getServiceByName(view, request.service));
     case 'rollback':
       return serviceRollback(view, getServiceByName(view, request.service), context.now).transaction;
     case 'remove':

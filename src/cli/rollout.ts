@@ -1,0 +1,100 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { RolloutStatus, WorkloadUsage } from '../api/index.ts';
+import { formatBytes, formatMs } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { alignColumns, paint, printable } from './output.ts';
+import { POLL_MS, retryDuringOutage } from './polling.ts';
+
+type Version = RolloutStatus['Current'];
+type Decision = 'promote' | 'abort';
+
+const print = (line: string) => process.stdout.write(`${line}\n`);
+const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}`;
+
+export function registerRollout(program: Command): void {
+  const rollout = program.command('rollout').description('Judge, promote or abort the canary of an update');
+  withConnection(rollout.command('status'))
+    .description('Show the new and the previous version of a service side by side')
+    .argument('<service>')
+    .option('--json', 'Print the status as JSON')
+    .action(async (service: string, options: ConnectionOptions & { readonly json?: true }) => {
+      const daemon = await resolveDaemon(options);
+      const status = await fetchApi<RolloutStatus>(daemon, `${pathOf(service)}/rollout`);
+      if (options.json) return void print(JSON.stringify(status, undefined, 2));
+      print(
+        formatRollout(status, await fetchApi<WorkloadUsage>(daemon, `${pathOf(status.ServiceID)}/usage?window=60`)),
+      );
+    });
+  const descriptions: Record<Decision, string> = {
+    promote: 'Update the remaining replicas. Exits with 1 unless all of them then run the new version',
+    abort: 'Return the canary to the previous version. Exits with 1 if that fails',
+  };
+  for (const decision of ['promote', 'abort'] as const)
+    withConnection(rollout.command(decision))
+      .description(descriptions[decision])
+      .argument('<service>')
+      .option('-d, --detach', 'Do not wait until the tasks have been replaced')
+      .action(async (service: string, options: ConnectionOptions & { readonly detach?: true }) => {
+        const daemon = await resolveDaemon(options);
+        const { ServiceID, Version } = await fetchApi<RolloutStatus>(daemon, `${pathOf(service)}/rollout`);
+        const path = `${pathOf(ServiceID)}/rollout/${decision}?version=${Version}`;
+        const status = await fetchApi<RolloutStatus>(daemon, path, { method: 'POST' });
+        print(`${decision === 'promote' ? 'Promoted' : 'Aborted'} the canary of ${printable(status.ServiceName)}.`);
+        if (!options.detach && !(await follow(daemon, status, decision))) process.exitCode = 1;
+      });
+}
+
+/** Prints the progress until the rollout ends. Returns whether it ended as the user decided. */
+async function follow(daemon: DaemonAddress, decided: RolloutStatus, decision: Decision): Promise<boolean> {
+  const [inProgress, finished] =
+    decision === 'promote' ? ['updating', 'completed'] : ['rollback_started', 'rollback_completed'];
+  let lastLine = '';
+  for (let status = decided; ; ) {
+    const { Rollout, Current, Previous, Version } = status;
+    if (Version !== decided.Version || (Rollout !== undefined && Rollout.State !== inProgress)) {
+      const hasSucceeded = Version === decided.Version && Rollout?.State === finished;
+      const wasReplaced = Version !== decided.Version && Rollout?.State.startsWith('rollback') !== true;
+      const message = wasReplaced ? 'another update has replaced this one' : (Rollout?.Message ?? '');
+      print(paint(hasSucceeded ? 'green' : 'red', printable(message)));
+      return hasSucceeded;
+    }
+    // Without a status, the leader has not seen the spec yet, or it has found nothing to replace.
+    if (Rollout === undefined && Previous === undefined) return true;
+    const line = `${Current.Ready} ready with ${Current.Image}, ${Previous?.Tasks ?? 0} left to replace`;
+    if (line !== lastLine) print(printable(line));
+    lastLine = line;
+    await sleep(POLL_MS);
+    status = await retryDuringOutage(() => fetchApi<RolloutStatus>(daemon, `${pathOf(decided.ServiceID)}/rollout`));
+  }
+}
+
+function formatRollout(status: RolloutStatus, usage: WorkloadUsage): string {
+  const { ServiceName, Rollout, PromotesAt, Current, Previous } = status;
+  const hasCanary = Rollout?.Canary !== undefined;
+  const headline = `${ServiceName}: ${Rollout?.Message ?? 'no update is in progress'}`;
+  const rows = [
+    ['VERSION', 'IMAGE', 'READY', 'FAILURES', 'CPU PER TASK', 'MEMORY PER TASK'],
+    formatVersion(hasCanary ? 'canary' : 'current', Current, usage),
+    ...(Previous === undefined ? [] : [formatVersion(hasCanary ? 'stable' : 'previous', Previous, usage)]),
+  ];
+  const notes = usage.Missing.map(({ ID, Error: error }) => `The usage of node ${ID} is missing: ${error}`);
+  if (PromotesAt !== undefined) {
+    const remainingSeconds = Math.max(0, Math.round((Date.parse(PromotesAt) - Date.now()) / 1000));
+    notes.push(`The canary is promoted in ${formatMs(remainingSeconds * 1000)}, unless one of its tasks fails.`);
+  }
+  if (hasCanary) notes.push(`To return to the stable version, run: ruche rollout abort ${ServiceName}`);
+  const sections = [[printable(headline)], alignColumns(rows), notes.map(printable)];
+  return sections.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n');
+}
+
+function formatVersion(name: string, version: Version, usage: WorkloadUsage): readonly string[] {
+  const running = new Set(version.RunningTaskIDs);
+  const samples = usage.Tasks.filter(({ ID }) => running.has(ID)).map(({ Sample }) => Sample);
+  const mean = (field: 'NanoCPUs' | 'MemoryBytes') =>
+    samples.reduce((total, sample) => total + sample[field], 0) / samples.length;
+  const figures =
+    samples.length === 0 ? ['-', '-'] : [`${(mean('NanoCPUs') / 1e7).toFixed(1)}%`, formatBytes(mean('MemoryBytes'))];
+  return [name, version.Image, `${version.Ready}/${version.Tasks}`, String(version.Failures), ...figures];
+}

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { StackWorld, service } from '../../../test/support/control/stack-world.ts';
+import { canaryPromotion } from '../update/index.ts';
+
+const shop = (version: number) => [
+  service('api', `api:${version}`, { Labels: { 'ruche.update.canary': '1' }, Mode: { Replicated: { Replicas: 3 } } }),
+  service('web', `web:${version}`, { after: { api: 'healthy' } }),
+];
+
+/** A deployment whose canary has waited for longer than the deadline. */
+function waiting(): StackWorld {
+  const world = new StackWorld();
+  expect(world.deploy(shop(1)).State).toBe('succeeded');
+  world.start(shop(2), { TimeoutSeconds: 20 });
+  world.run(45);
+  return world;
+}
+
+test('a deployment waits for a canary without a deadline, and holds back the services that depend on it', () => {
+  const world = waiting();
+  expect(JSON.stringify(world.stack.Deployment.Services)).toContain('ruche rollout promote shop_api');
+  expect(world.images).toEqual({ api: 'api:2', web: 'web:1' });
+  world.apply([canaryPromotion(world.named('api'))]);
+  expect(world.finish().State).toBe('succeeded');
+  expect(world.images).toEqual({ api: 'api:2', web: 'web:2' });
+});
+
+test('an aborted canary fails the deployment', () => {
+  const world = waiting();
+  world.rollBackService(world.named('api').ID);
+  expect(world.finish().State).toBe('rolled-back');
+  expect(world.images).toEqual({ api: 'api:1', web: 'web:1' });
+});
+
+test('a rollback of the stack has no canary', () => {
+  const world = waiting();
+  world.apply([canaryPromotion(world.named('api'))]);
+  world.finish();
+  expect(world.rollBack().State).toBe('succeeded');
+  expect(world.images).toEqual({ api: 'api:1', web: 'web:1' });
+});

@@ -1,0 +1,44 @@
+import { modelError } from '../errors.ts';
+import { labelValue } from '../labels/lookup.ts';
+import { MAX_CANARY_REPLICAS } from '../labels/value-types.ts';
+import { localVolumeMounts } from './local-volumes.ts';
+import { desiredReplicas, serviceModeKind } from './policies.ts';
+import { hasFixedHostPort } from './ports.ts';
+import type { Service } from './service.ts';
+import type { ServiceSpec } from './service-spec.ts';
+
+/** Returns how many replicas an update to this spec changes before it waits, or `undefined` if it does not wait. */
+export function canarySize(spec: ServiceSpec): number | undefined {
+  const size = labelValue(spec, 'ruche.update.canary');
+  if (size === undefined) return undefined;
+  if (size.unit === 'replicas') return size.value;
+  return Math.min(MAX_CANARY_REPLICAS, Math.ceil((desiredReplicas(spec) * size.value) / 100));
+}
+
+/**
+ * Returns the version of the task template that a slot must run. Until a canary is promoted, that is the previous
+ * version for all other slots.
+ */
+export function specVersionOfSlot({ Internal }: Service, slot: number): number {
+  const { Canary, SpecVersion, PreviousSpecVersion = SpecVersion } = Internal;
+  return Canary === undefined || Canary.Slots.includes(slot) ? SpecVersion : PreviousSpecVersion;
+}
+
+/** Returns the specs from which the service creates tasks: the current one, and during a canary the previous one. */
+export function specsInUse(service: Pick<Service, 'Spec'> & Partial<Service>): readonly ServiceSpec[] {
+  const { Spec, PreviousSpec, Internal } = service;
+  return Internal?.Canary === undefined || PreviousSpec === undefined ? [Spec] : [Spec, PreviousSpec];
+}
+
+/** Throws if a spec has canary labels that cannot take effect. */
+export function checkCanaryLabels(spec: ServiceSpec): void {
+  if (labelValue(spec, 'ruche.update.canary') === undefined) {
+    if (spec.Labels?.['ruche.update.promote'] !== undefined) throw modelError('promote-without-canary');
+    return;
+  }
+  const reject = (reason: string) => modelError('canary-unsupported', { reason });
+  if (serviceModeKind(spec) !== 'replicated') throw reject('only a replicated service has a share of tasks to try');
+  if (hasFixedHostPort(spec)) throw reject('clients reach a fixed host port on one node, not through a load balancer');
+  if (localVolumeMounts(spec.TaskTemplate).length > 0)
+    throw reject('the old version might not be able to use a local volume that the new one has written');
+}

@@ -1,0 +1,64 @@
+import { post, USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { bytes, cores, shortImage, sum } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import type { RolloutStatus, ServiceSummary, WorkloadUsage } from '../data/types.ts';
+import { Action, Confirm } from './action.tsx';
+import { Card, Loading, Table } from './basics.tsx';
+
+const REFRESH_MS = 2_000;
+
+/** Compares a service's canary with its stable version, and offers to promote or abort it. */
+export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service: ServiceSummary }) {
+  const path = `${V1}/services/${ID}`;
+  const { data, error } = useApi<RolloutStatus>(`${path}/rollout`, { everyMs: REFRESH_MS, version: Version });
+  const usage = useApi<WorkloadUsage>(`${path}/usage?window=60`, { everyMs: USAGE_MS }).data;
+  if (data === undefined) return <Loading error={error} />;
+  const rows = [{ ID: 'Canary', ...data.Current }, ...(data.Previous ? [{ ID: 'Stable', ...data.Previous }] : [])];
+  const perTask = (field: 'NanoCPUs' | 'MemoryBytes', format: typeof bytes) => (row: RolloutStatus['Current']) => {
+    const samples = usage?.Tasks.filter((task) => row.RunningTaskIDs.includes(task.ID)) ?? [];
+    return samples.length === 0 ? '–' : format(sum(samples, ({ Sample }) => Sample[field]) / samples.length);
+  };
+  // A dialog that is open while the service changes is closed by its key, so that nobody decides on an unseen version.
+  const decide = (decision: string) => () => post(`${path}/rollout/${decision}?version=${data.Version}`);
+  const isPaused = data.Rollout?.State === 'paused';
+  const actions = (
+    <span className="row" key={data.Version}>
+      <Action
+        label="Promote"
+        kind="primary"
+        subject={Name}
+        denied={denial.operate(Stack) ?? (isPaused ? 'The canary has failed.' : undefined)}
+      >
+        <Confirm verb="Promote" command={`ruche rollout promote ${Name}`} run={decide('promote')}>
+          The remaining replicas are updated to {data.Current.Image}.
+        </Confirm>
+      </Action>
+      <Action label="Abort" subject={Name} denied={denial.operate(Stack)}>
+        <Confirm verb="Abort" isDestructive command={`ruche rollout abort ${Name}`} run={decide('abort')}>
+          The service returns to its previous spec, with {data.Previous?.Image}.
+        </Confirm>
+      </Action>
+    </span>
+  );
+  return (
+    <Card title="Canary" aside={actions}>
+      <Table
+        rows={rows}
+        empty=""
+        columns={{
+          Version: (row) => row.ID,
+          Image: ({ Image }) => shortImage(Image),
+          Ready: ({ Ready, Tasks }) => `${Ready} of ${Tasks}`,
+          Failures: ({ Failures }) => Failures,
+          'CPU per task': perTask('NanoCPUs', cores),
+          'Memory per task': perTask('MemoryBytes', bytes),
+        }}
+      />
+      {data.PromotesAt && (
+        <p className="muted">
+          The canary is promoted at {new Date(data.PromotesAt).toLocaleTimeString()}, unless one of its tasks fails.
+        </p>
+      )}
+    </Card>
+  );
+}
