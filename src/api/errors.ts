@@ -324,6 +324,16 @@ export const apiError = defineErrors({
       `${object} ${id} is ambiguous (${matches} matches found)${candidates === undefined ? '' : `: use one of these IDs: ${formatList(candidates)}`}`,
   },
   'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
+  'stack-tag-unchecked': {
+    kind: 'unavailable',
+    message: ({ image, service, reason }: { image: string; service: string; reason: string }) =>
+      `cannot check whether ${image} has moved, so nothing was changed: ${reason}; try again, or keep the image that ${service} runs with --pull missing`,
+  },
+  'stack-image-absent': {
+    kind: 'invalid',
+    message: ({ image, service }: { image: string; service: string }) =>
+      `the cluster has no image ${image}, and the pull policy of ${service} is "never": build or load the image on a manager, or use --pull missing`,
+  },
   'image-in-cluster': {
     kind: 'notFound',
     message: ({ image }: { image: string }) =>

@@ -169,6 +169,11 @@ export const cliError = defineErrors({
     message: ({ services }: { services: string }) =>
       `this command cannot build images yet, and nothing was changed; build the images of ${services} with "docker build", and replace "build" with "image"`,
   },
+  'registry-helper-failed': {
+    kind: 'unavailable',
+    message: ({ program, address, reason }: { program: string; address: string; reason: string }) =>
+      `${program} cannot provide the credentials for ${address}: ${reason}`,
+  },
   'stack-change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
   'stack-revision-invalid': {
     kind: 'invalid',

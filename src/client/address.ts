@@ -34,9 +34,9 @@ export function dockerAddress(
   options: { readonly host?: string; readonly context?: string },
   env: Environment,
 ): DaemonAddress | undefined {
-  const directory = env.DOCKER_CONFIG || join(homedir(), '.docker');
+  const directory = configDirectory(env);
   const host = options.host ?? (env.DOCKER_HOST || undefined);
-  const current = () => readJson<{ currentContext?: string }>(join(directory, 'config.json'))?.currentContext;
+  const current = () => readDockerConfig(env).currentContext;
   const context = options.context ?? (host === undefined ? env.DOCKER_CONTEXT || current() : undefined);
   if (context && context !== 'default') return contextAddress(directory, context);
   if (host === undefined) return undefined;
@@ -74,6 +74,23 @@ function parseHost(host: string, tls: RemoteAddress['tls']): DaemonAddress {
 function readTls(directory: string, rejectUnauthorized: boolean): NonNullable<RemoteAddress['tls']> {
   const read = (name: string) => ifExists(() => readFileSync(join(directory, `${name}.pem`)));
   return { ca: read('ca'), cert: read('cert'), key: read('key'), rejectUnauthorized };
+}
+
+/** The parts of the docker CLI's `config.json` that Ruche uses. */
+export interface DockerConfig {
+  readonly currentContext?: string;
+  readonly auths?: Readonly<Record<string, { auth?: string; identitytoken?: string; registrytoken?: string }>>;
+  readonly credHelpers?: Readonly<Record<string, string>>;
+  readonly credsStore?: string;
+}
+
+/** Reads the configuration of the docker CLI, which is empty if there is no file. */
+export function readDockerConfig(env: Environment): DockerConfig {
+  return readJson<DockerConfig>(join(configDirectory(env), 'config.json')) ?? {};
+}
+
+function configDirectory(env: Environment): string {
+  return env.DOCKER_CONFIG || join(homedir(), '.docker');
 }
 
 function readJson<T>(file: string): T | undefined {

@@ -1,5 +1,5 @@
 /** A minimal client for the daemon's API over a Unix socket, TCP, TLS or SSH, used by the CLI and the lab. */
-export { type DaemonAddress, dockerAddress, formatAddress } from './address.ts';
+export { type DaemonAddress, dockerAddress, formatAddress, readDockerConfig } from './address.ts';
 export {
   type ApiResponse,
   callApi,

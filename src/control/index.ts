@@ -58,7 +58,7 @@ export {
   uploadCreation,
   uploadExpiry,
 } from './image-catalog/index.ts';
-export { type ImageQuery, type ImageResolver, imageJobs } from './images/index.ts';
+export { describeResolutionFailure, type ImageQuery, type ImageResolver, imageJobs } from './images/index.ts';
 export {
   type AcmeOrder,
   type CertificateIssuer,
@@ -98,6 +98,7 @@ export {
   type VolumeExplanation,
 } from './scheduler/index.ts';
 export {
+  type AcceptedRequest,
   acceptStackRequest,
   type Candidate,
   type CandidateContext,
@@ -114,6 +115,8 @@ export {
   type ServiceChange,
   type Submission,
   servicesOfStack,
+  type TagLookup,
+  tagLookups,
 } from './stack/index.ts';
 export {
   type AttachmentRequest,

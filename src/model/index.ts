@@ -433,7 +433,7 @@ export {
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export { acceptServiceSpec, isImageName } from './service/validate.ts';
-export { type StackRequest, stackRequestSchema } from './stack/request.ts';
+export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
   dependencyConditions,
   type RevisionContent,

@@ -33,6 +33,7 @@ import type { Operation } from '../v1/openapi.ts';
 import { list } from '../v1/schemas.ts';
 import { runInSlices } from '../v1/slices.ts';
 import { describeDeployment, describeRevision, describeStack, listStacks } from './describe.ts';
+import { resolveTags } from './resolve-tags.ts';
 import {
   deploymentStatusSchema,
   revisionSchema,
@@ -96,7 +97,8 @@ export function stackOperations(ports: ApiPorts): readonly Operation[] {
       query: dryRun,
       request: stackRequestSchema,
       response: submissionSchema,
-      route: route('POST /ruche/v1/stacks/{name}/deploy', 'stack', 'update', (exchange) =>
+      // A registry may take longer than the deadline of other requests, so the lookups have their own.
+      route: unboundedRoute('POST /ruche/v1/stacks/{name}/deploy', 'stack', 'update', (exchange) =>
         deploy(ports, exchange).then(json),
       ),
     },
@@ -136,8 +138,10 @@ async function deploy(ports: ApiPorts, exchange: Exchange) {
   // The specs together may cost as much to check as one spec of the Docker API.
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });
-  const request = await runInSlices(acceptStackRequest(exchange.param('name'), body), exchange.signal);
+  const accepted = await runInSlices(acceptStackRequest(exchange.param('name'), body), exchange.signal);
+  const { request, warnings } = await resolveTags(ports, accepted, exchange.signal);
   return submit(ports, exchange, {
+    warnings,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
       authorizeNetworks(view, context.permissions, request.networks);

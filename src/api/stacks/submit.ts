@@ -14,6 +14,7 @@ export interface SubmitRequest {
   readonly candidateOf: (view: View, context: CandidateContext) => Candidate;
   readonly timeoutSeconds?: number | undefined;
   readonly forgetsVolumes?: boolean;
+  readonly warnings?: readonly string[];
 }
 
 /** Returns the name under which a request appears in the history of a stack. */
@@ -76,6 +77,6 @@ export async function submit(ports: ApiPorts, exchange: Exchange, request: Submi
       StartsTasks: startsTasks,
       ...(reason && { Reason: reason }),
     })),
-    Warnings: [...submission.warnings],
+    Warnings: [...(request.warnings ?? []), ...submission.warnings],
   };
 }

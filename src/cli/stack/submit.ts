@@ -9,6 +9,9 @@ import { cliError } from '../errors.ts';
 import { alignColumns, printable } from '../output.ts';
 import { stackPath, waitForResult } from './wait.ts';
 
+/** A manager waits up to 45 seconds for registries. */
+const REQUEST_TIMEOUT_MS = 90_000;
+
 export interface SubmitFlags extends ConnectionOptions {
   readonly yes?: true;
   readonly detach?: true;
@@ -40,7 +43,7 @@ export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSecond
 export async function submitAndWait(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
   const { name, action, body } = request;
   // The status 404 of a rollback means that the stack or the revision is unknown.
-  const options = { body, ...(action === 'deploy' && { since: '0.3' }) };
+  const options = { body, timeoutMs: REQUEST_TIMEOUT_MS, ...(action === 'deploy' && { since: '0.3' }) };
   const send = (query = '') => fetchApi<SubmissionResult>(daemon, `${stackPath(name)}/${action}${query}`, options);
   if (!flags.yes) await confirmRemovals(await send('?dry-run=true'));
   const result = await send();

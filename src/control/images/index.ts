@@ -4,7 +4,7 @@ import { imageResolutionJob } from './resolution-job.ts';
 import type { ImageResolver } from './resolver.ts';
 import { imageWatchJob } from './watch-job.ts';
 
-export type { ImageQuery, ImageResolver } from './resolver.ts';
+export { describeFailure as describeResolutionFailure, type ImageQuery, type ImageResolver } from './resolver.ts';
 
 export function imageJobs(resolver: Pick<ImageResolver, 'resolve'>): readonly LeaderJob[] {
   return [imageResolutionJob(resolver), imageWatchJob(resolver)];

@@ -25,11 +25,13 @@ import {
   type ServiceSpec,
   type StoredStack,
   secretReferences,
+  type Task,
   taskNetworks,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { StagedView } from '../runtime/staged-view.ts';
+import { isLive } from '../tasks/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContext } from '../writes/index.ts';
 import { contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
@@ -73,7 +75,7 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
       const resolved = resolver.withPayloadIds(resolver.withNetworkIds(service.Spec));
       const accepted = acceptContainerLabels(markVolumeClaims(resolved, context.permissions, live?.Spec), live?.Spec);
       const Spec = live ? keepDeclaredSites(view, live, keepResolvedImage(accepted, live.Spec, service.Pin)) : accepted;
-      const Pin = choosePin(Spec, service.Pin, live);
+      const Pin = choosePin(view, Spec, service.Pin, live);
       const Credentials = service.Credentials ?? (live && reusableCredentials(live, Spec));
       return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
     }),
@@ -299,13 +301,28 @@ function keepResolvedImage(spec: ServiceSpec, live: ServiceSpec, known: ImagePin
 }
 
 /** Unless the caller has resolved the tag, a service keeps its image while its reference is the same. */
-function choosePin(spec: ServiceSpec, known: ImagePin | undefined, live: Service | undefined): ImagePin | undefined {
+function choosePin(
+  view: View,
+  spec: ServiceSpec,
+  known: ImagePin | undefined,
+  live: Service | undefined,
+): ImagePin | undefined {
   const reference = imageReferenceOf(spec);
   if (!isMutableReference(reference)) return undefined;
+  if (known !== undefined && live !== undefined && runsWithoutPin(view, live, spec, known)) return undefined;
   return known ?? (reference === imageReferenceOf(live?.Spec) ? pinOf(live?.Internal.Image) : undefined);
 }
 
+/** A service from before image pins may already run the image. A pin would then replace its tasks for nothing. */
+function runsWithoutPin(view: View, live: Service, spec: ServiceSpec, pin: ImagePin): boolean {
+  if (live.Internal.Image !== undefined || pin.Source !== 'cluster' || !haveSameContainers(live.Spec, spec))
+    return false;
+  const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
+  const hasImage = ({ Status }: Task) => pin.Images.some(({ ID }) => ID === Status.ContainerStatus?.ImageID);
+  return tasks.length > 0 && tasks.every(hasImage);
+}
+
 /** The credentials of a service may be someone else's, so they must not go to another registry. */
-function reusableCredentials(live: Service, spec: ServiceSpec) {
+export function reusableCredentials(live: Service, spec: ServiceSpec) {
   return registryOf(live.Spec) === registryOf(spec) ? live.Internal.Credentials : undefined;
 }

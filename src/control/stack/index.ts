@@ -17,5 +17,6 @@ export { compareStack, matchesRevision, type ServiceChange } from './compare.ts'
 export { cancelDeployment } from './failure.ts';
 export { contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { stackLoop } from './loop.ts';
-export { acceptStackRequest } from './request.ts';
+export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
+export { type TagLookup, tagLookups } from './tags.ts';

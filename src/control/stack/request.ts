@@ -8,6 +8,8 @@ import {
   isJob,
   type NetworkSpec,
   nameKey,
+  type PullPolicy,
+  pullPolicies,
   type RevisionService,
   type ServiceDependency,
   type ServiceSpec,
@@ -26,6 +28,8 @@ export interface AcceptedRequest {
   readonly stack: string;
   /** A caller that has resolved a tag may add its `Pin`. Clients cannot send one. */
   readonly services: readonly RevisionService[];
+  /** The keys are the names of the services. */
+  readonly pullPolicies: ReadonlyMap<string, PullPolicy>;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -56,7 +60,8 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
   checkMembers(stack, 'config', Configs);
 
   const services = new Map<string, RevisionService>();
-  for (const { Spec: requested = {}, DependsOn = [], RegistryAuth } of Services) {
+  const policies = new Map<string, PullPolicy>();
+  for (const { Spec: requested = {}, DependsOn = [], RegistryAuth, PullPolicy = 'always' } of Services) {
     const name = nameOfSpec(requested);
     const service = about(`service ${name}`, () => ({
       Spec: acceptServiceSpec(withNamesAsIds(requested)),
@@ -64,14 +69,17 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
       ...(RegistryAuth && { Credentials: { RegistryAuth } }),
     }));
     if (service.Spec.Networks !== undefined) throw invalidStack(`service ${name}: move Networks into TaskTemplate`);
+    if (!pullPolicies.includes(PullPolicy))
+      throw invalidStack(`service ${name}: the pull policy must be one of ${pullPolicies.join(', ')}`);
     services.set(name, service);
+    policies.set(name, PullPolicy);
     yield;
   }
   const payloads = {
     secret: Secrets.map((spec) => about(`secret ${spec.Name}`, () => acceptSecretSpec(spec))),
     config: Configs.map((spec) => about(`config ${spec.Name}`, () => acceptConfigSpec(spec))),
   };
-  return { stack, services: [...services.values()], networks: Networks, payloads };
+  return { stack, services: [...services.values()], pullPolicies: policies, networks: Networks, payloads };
 }
 
 /** Runs a check, and adds the name of its object to the message of an error for the user. */

@@ -6,6 +6,12 @@ import { serviceSpecSchema } from '../service/service-spec.ts';
 import { dependencyConditions } from './revision.ts';
 
 /**
+ * When a deployment looks up a tag in its registry: every time, only if the service does not have the tag yet, or never.
+ */
+export const pullPolicies = ['always', 'missing', 'never'] as const;
+export type PullPolicy = (typeof pullPolicies)[number];
+
+/**
  * The body of a deployment. The specs are those of the Docker API, except that services refer to networks, secrets and
  * configs only by name. An object that they name and that is not listed here is external.
  */
@@ -24,6 +30,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       ),
       /** The value of Docker's header `X-Registry-Auth`. Without it, a service keeps its credentials. */
       RegistryAuth: string(),
+      /** The default is `always`. */
+      PullPolicy: stringEnum('string', ...pullPolicies),
     }),
   ),
   Networks: list(networkCreateSchema),

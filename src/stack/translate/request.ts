@@ -1,15 +1,20 @@
-import type { StackRequest } from '../../model/index.ts';
+import type { PullPolicy, StackRequest } from '../../model/index.ts';
 import type { Stack, StackPayload } from './stack.ts';
 
 /** The number of bytes that are converted at once. A longer argument list would overflow the call stack. */
 const CHUNK_BYTES = 8_192;
 
-/** Returns the body that deploys a stack. It contains the values of the stack's secrets. */
-export function stackRequestOf({ services, networks, secrets, configs }: Stack): StackRequest {
+/**
+ * Returns the body that deploys a stack. It contains the values of the stack's secrets.
+ *
+ * @param pull Overrides the `pull_policy` of all services.
+ */
+export function stackRequestOf({ services, networks, secrets, configs }: Stack, pull?: PullPolicy): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
-    Services: services.map(({ spec, dependsOn }) => ({
+    Services: services.map(({ spec, dependsOn, pullPolicy }) => ({
       Spec: spec,
+      PullPolicy: pull ?? policyOf(pullPolicy),
       DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
         Service: names.get(service) ?? service,
         Condition: condition,
@@ -21,6 +26,12 @@ export function stackRequestOf({ services, networks, secrets, configs }: Stack):
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),
   };
+}
+
+/** Every deployment checks a tag that has an interval such as `daily`, and an image to `build` is in no registry. */
+function policyOf(key: string | undefined): PullPolicy {
+  if (key === 'missing' || key === 'never') return key;
+  return key === 'build' ? 'never' : 'always';
 }
 
 function withData(payload: StackPayload) {

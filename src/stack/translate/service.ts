@@ -100,6 +100,8 @@ export function translateService(
     }),
   };
   validateSpec(spec, place);
+  if (/^(refresh|daily|weekly|every_)/.test(service.pull_policy ?? ''))
+    place.key('pull_policy').note('Every deployment checks the tag. To check it in between, set ruche.image.watch.');
   return {
     mounts,
     service: compact<StackService>({

@@ -23,9 +23,8 @@ export interface ProjectFlags {
   readonly json?: true;
 }
 
-/** Prints what the project in the working directory would become on a cluster. */
-export async function printDryRun(flags: ProjectFlags): Promise<void> {
-  const stack = await readStack(flags);
+/** Prints what a project would become on a cluster. */
+export function printTranslation(stack: Stack, flags: ProjectFlags): void {
   process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
 }
 
