@@ -298,6 +298,27 @@ services:
 volumes: {data: {}}`,
     },
   },
+  'the empty profile': {
+    files: {
+      'compose.yaml': `
+services:
+  chosen: {image: a, profiles: ["\${UNSET:-}"]}
+  listed: {image: a, profiles: ["", debug]}
+  disabled: {image: a, profiles: [debug]}`,
+    },
+  },
+  'a lone dash, a merged list and carriage returns': {
+    files: {
+      'compose.yaml':
+        'x-all: &all [{image: a}, {tty: true}]\rservices:\r  app:\r    <<: *all\r    command: [wget, -O, -, url, -]\r',
+    },
+  },
+  'half of a ulimit': {
+    files: {
+      'compose.yaml': 'services: {app: {image: a, ulimits: {nofile: {soft: 1, hard: 3}}}}',
+      'compose.override.yaml': 'services: {app: {ulimits: {nofile: {soft: 2}}}}',
+    },
+  },
   'anchors and documents': {
     files: {
       'compose.yaml': `

@@ -59,8 +59,6 @@ function checkService(service: ComposeService, reject: Reject): void {
   const [testKind = 'NONE'] = service.healthcheck?.test ?? [];
   if (!['CMD', 'CMD-SHELL', 'NONE'].includes(testKind))
     reject(['healthcheck', 'test'], 'the list must start with CMD, CMD-SHELL or NONE');
-  if (service.container_name !== undefined && (service.scale ?? service.deploy?.replicas ?? 1) > 1)
-    reject(['container_name'], 'several replicas cannot share a container name; use a network alias');
   for (const [index, { action, target }] of (service.develop?.watch ?? []).entries())
     if (target === undefined && action.startsWith('sync')) reject(['develop', 'watch', index], 'add a "target"');
 

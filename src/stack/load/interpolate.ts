@@ -32,7 +32,7 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
     let value: string;
     if (matched === '$$') value = '$';
     else if (name === undefined) failSyntax(at);
-    else if (operator === '}') value = lookup(name) ?? unsetVariable(name, at, scope);
+    else if (operator === '}') value = lookup(name) ?? unsetVariable(name, depth > 0, at, scope);
     else {
       const end = closingBrace(text, reference.lastIndex) ?? failSyntax(at);
       const operand = text.slice(reference.lastIndex, end);
@@ -76,8 +76,12 @@ function closingBrace(text: string, start: number): number | undefined {
   return last;
 }
 
-function unsetVariable(name: string, at: Location, scope: Scope): string {
-  scope.note('warning', at, `The variable ${name} is not set, so it is empty.`);
+/** @param isNested Whether the reference is inside another one. Stack files often have a password hash there. */
+function unsetVariable(name: string, isNested: boolean, at: Location, scope: Scope): string {
+  const advice = isNested
+    ? ' Unlike "docker stack deploy", Compose also substitutes variables in a default value. Write $$ for a literal dollar sign.'
+    : '';
+  scope.note('warning', at, `The variable ${name} is not set, so it is empty.${advice}`);
   return '';
 }
 

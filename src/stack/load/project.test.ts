@@ -55,6 +55,24 @@ describe('values', () => {
     ]);
   });
 
+  test('accepts a lone dash in a list, an alias of a list after a merge key, and carriage returns', () => {
+    expect(modelOf('a lone dash, a merged list and carriage returns').services.app).toMatchObject({
+      image: 'a',
+      tty: true,
+      command: ['wget', '-O', '-', 'url', '-'],
+    });
+  });
+
+  test.each([
+    `user: \${HASH:-$2y$05$salt}`,
+    'command: "a #b c"',
+  ])('warns that docker stack deploy reads %j differently', (keys) => {
+    expect(load(serviceCase(keys)).notes[0]).toMatchObject({
+      level: 'warning',
+      message: expect.stringContaining('"docker stack deploy"'),
+    });
+  });
+
   test('treats the names of prototype properties as ordinary keys', () => {
     const { services } = load(single('services: {__proto__: {image: a, labels: {__proto__: b}}}')).model;
     expect(JSON.stringify(services)).toContain('{"__proto__":{"image":"a","labels":{"__proto__":"b"}');
@@ -92,6 +110,14 @@ describe('several files', () => {
     });
   });
 
+  test('merges the two limits of a ulimit', () => {
+    expect(modelOf('half of a ulimit').services.app?.ulimits).toEqual({ nofile: { soft: 2, hard: 3 } });
+  });
+
+  test('enables the empty profile by default', () => {
+    expect(Object.keys(modelOf('the empty profile').services)).toEqual(['chosen', 'listed']);
+  });
+
   test('leaves out the services of other profiles with their volumes', () => {
     const { services, volumes } = modelOf('profiles');
     expect([Object.keys(services), volumes]).toEqual([['always', 'enabled'], undefined]);
@@ -105,6 +131,7 @@ describe('errors', () => {
     ['user: 1000', '4: services.app.user: expected a string; write "1000"'],
     ['ports:\n- 80\n- 99999', '6: services.app.ports[1]: invalid port "99999"'],
     ['ports:', '4: services.app.ports: the value is missing'],
+    ['volumes: [{type: tmpfs, target: /a, tmpfs: {mode: "1777"}}]', 'tmpfs.mode: expected an octal number'],
     ['mem_limit: lots', '4: services.app.mem_limit: expected a size'],
     ['volumes: [dat:/a]', '4: services.app.volumes[0]: "dat" is not under the top-level key "volumes"; did you mean'],
     ['depends_on: {other: {condition: service_healty}}', 'did you mean "service_healthy"?'],
@@ -136,7 +163,8 @@ describe('errors', () => {
     expect(errorOf({ files: { 'compose.yaml': 'include: [a.yml]', 'a.yml': 'include: [./x/../compose.yaml]' } })).toBe(
       'a.yml:1: include[0]: the files include each other: compose.yaml -> a.yml -> compose.yaml',
     );
-    expect(errorOf(single('x-a: &a {b: *a}'))).toContain('an alias refers to the value that contains it');
+    for (const text of ['x-a: &a {b: *a}', 'x-a: &a [{<<: *a}]'])
+      expect(errorOf(single(text))).toContain('an alias refers to the value that contains it');
   });
 });
 

@@ -57,7 +57,9 @@ export function loadProject(request: ProjectRequest): Project {
   const name = projectName(reader, request, paths, reader.scope(directory, variables));
   const scope = reader.scope(directory, new Map([...variables, ['COMPOSE_PROJECT_NAME', name]]));
   const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
-  const profiles = request.profiles?.length ? request.profiles : splitList(variables.get('COMPOSE_PROFILES'), ',');
+  // As in Compose, the empty profile is enabled by default. Files rely on that with `profiles: ["${NAME:-}"]`.
+  const defaultProfiles = (variables.get('COMPOSE_PROFILES') ?? '').split(',').map((profile) => profile.trim());
+  const profiles = request.profiles?.length ? request.profiles : defaultProfiles;
   const file = readField(fileField, source);
   const model = resolveModel({ reader, scope, source, file, name, profiles });
   checkConsistency(model, file, source);

@@ -96,7 +96,8 @@ const environment: Field<Readonly<Record<string, string | null>>> = {
 const ulimitPair = struct({ soft: integer, hard: integer }, { required: ['soft', 'hard'] });
 const ulimit: Field<number | ValueOf<typeof ulimitPair>> = {
   expand: (tree, scope) => (tree.kind === 'scalar' ? integer : ulimitPair).expand(tree, scope),
-  merge: (_base, override) => override,
+  merge: (base, override) =>
+    base.kind === 'mapping' && override.kind === 'mapping' ? ulimitPair.merge(base, override) : override,
   read: (tree) => (tree.kind === 'scalar' ? integer.read(tree) || { soft: 0, hard: 0 } : ulimitPair.read(tree)),
   isOmitted: () => false,
 };
@@ -264,6 +265,13 @@ function identifyPort(item: Tree): string {
 /** Keeps the mark that `expandPath` has put on the source of a bind mount. */
 const mountSource: Field<string> = { ...string, expand: (tree, scope) => ({ ...tree, ...string.expand(tree, scope) }) };
 
+/** Compose takes only a number here. A string such as "1777" must not be read as a decimal one. */
+const tmpfsMode = withShortForm(count, (tree) =>
+  tree.kind === 'scalar' && typeof tree.value === 'string'
+    ? failType(tree, 'an octal number without quotes, such as 01777')
+    : tree,
+);
+
 const mount = withShortForm(
   struct(
     {
@@ -279,7 +287,7 @@ const mount = withShortForm(
         selinux: choice('z', 'Z'),
       }),
       volume: struct({ labels, nocopy: boolean, subpath: string }),
-      tmpfs: struct({ size, mode: count }),
+      tmpfs: struct({ size, mode: tmpfsMode }),
       image: struct({ subpath: string }),
     },
     { required: ['type', 'target'] },

@@ -20,6 +20,8 @@ const MAX_PORT = 65_535;
 const propagations = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
 const consistencies = ['cached', 'delegated', 'consistent'];
 const commandEscapes: Readonly<Record<string, string>> = { n: '\n', t: '\t' };
+const COMMENT_WARNING =
+  'The command gets "#" and the rest as arguments, as in Docker Compose. "docker stack deploy" drops them as a comment. Remove the comment, or quote the argument.';
 
 function requireText(tree: Tree): string {
   return textOf(tree) ?? failType(tree, 'a string');
@@ -234,7 +236,10 @@ export function expandCommand(tree: Tree, scope: Scope): Tree {
       const message = `No shell runs this command, so it ends before "${character}", as in Docker Compose. To run all of it, write: sh -c '...'`;
       scope.note('warning', tree.at, message);
       break;
-    } else append(character);
+    } else {
+      if (character === '#' && word === undefined) scope.note('warning', tree.at, COMMENT_WARNING);
+      append(character);
+    }
   }
   if (closing !== undefined) invalid(`the closing ${closing} is missing`);
   endWord();

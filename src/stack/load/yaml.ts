@@ -19,7 +19,7 @@ const tags: ReadonlyMap<string | undefined, 'reset' | 'override'> = new Map([
  * @param file The name of the file in locations.
  */
 export function parseYaml(text: string, file: string, budget: Budget): Tree[] {
-  let result = tokenize(text.replaceAll('\r\n', '\n'), file, budget);
+  let result = tokenize(text.replaceAll(/\r\n?/g, '\n'), file, budget);
   while (typeof result === 'string') result = tokenize(result, file, budget);
   const { tokens, lineAt } = result;
   const composer = new Composer({ schema: 'failsafe', uniqueKeys: false, strict: false, resolveKnownTags: false });
@@ -68,7 +68,7 @@ function tokenize(text: string, file: string, budget: Budget): Tokens | string {
   budget.spend('bytes', text.length, here());
   const tokens: CST.Token[] = [];
   let isScalarBody = false;
-  for (const lexeme of new Lexer().lex(text)) {
+  for (const lexeme of withLoneDashes(new Lexer().lex(text))) {
     budget.spend('tokens', 1, here());
     if (parser.stack.length > MAX_DEPTH) fail(here(), `the values are nested more than ${MAX_DEPTH} deep`, 'too-large');
     const start = isScalarBody ? undefined : startOfUnfinishedValue(lexeme, parser);
@@ -84,6 +84,30 @@ function tokenize(text: string, file: string, budget: Budget): Tokens | string {
   }
   for (const token of parser.end()) tokens.push(token);
   return { tokens, lineAt: (offset) => countUpTo(lineStarts, offset) };
+}
+
+/**
+ * Turns the dash in `[wget, -O, -, URL]` into a string. YAML requires quotes there, but Compose does not. The lexer takes
+ * the dash for the start of a list item, and follows it with an empty scalar or with the end of the collection.
+ */
+function* withLoneDashes(lexemes: Iterable<string>): Generator<string> {
+  /** A dash, and then possibly the marker of a scalar, until the next lexeme shows what they mean. */
+  let held: string[] = [];
+  let isScalarBody = false;
+  for (const lexeme of lexemes) {
+    if (held.length === 1 && lexeme === CST.SCALAR) held.push(lexeme);
+    else if (held.length === 2 && lexeme === '') {
+      yield* [CST.SCALAR, '-'];
+      held = [];
+    } else {
+      if (held.length === 1 && (lexeme === ']' || lexeme === '}')) yield CST.SCALAR;
+      yield* held;
+      held = lexeme === '-' && !isScalarBody ? [lexeme] : [];
+      if (held.length === 0) yield lexeme;
+    }
+    isScalarBody = lexeme === CST.SCALAR;
+  }
+  yield* held;
 }
 
 /** Returns the offset of the quoted string or the flow collection that the lexer has just cut short, if any. */
@@ -243,8 +267,9 @@ class TreeBuilder {
 
   /** Returns the operands of a merge key. Their keys get the path of the mapping that they are merged into. */
   private mergedMappings(value: ParsedNode | null, at: Location): readonly Tree[] {
-    if (value === null || isAlias(value) || isScalar(value) || isMap(value)) return [this.build(value, at)];
-    return value.items.map((item) => this.build(item, at));
+    const node = value === null ? null : this.resolve(value, at);
+    if (node === null || isScalar(node) || isMap(node)) return [this.build(node, at)];
+    return node.items.map((item) => this.build(item, at));
   }
 }
 

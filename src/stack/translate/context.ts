@@ -59,7 +59,12 @@ export class Place {
 
   note(message: string, level: Note['level'] = 'info'): void {
     this.spend('values', 10);
-    this.translation.notes.push({ level, ...located(this.location, message) });
+    const { notes } = this.translation;
+    const note = { level, ...located(this.location, message) };
+    // All ports of a range have the same location.
+    const previous = notes.at(-1);
+    const isRepeated = previous?.file === note.file && previous.key === note.key && previous.message === note.message;
+    if (!isRepeated) notes.push(note);
   }
 
   warn(message: string): void {

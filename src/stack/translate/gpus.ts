@@ -29,8 +29,15 @@ export function translateGpus(service: ComposeService, options: ContainerOptions
     for (const entry of entries) options.add(LABEL, entry, at);
     if (entries.length > 0) last = at;
   };
-  for (const [index, { source }] of (service.devices ?? []).entries())
-    if (isCdiName(source)) add([source], place.key('devices', index));
+  for (const [index, { source, target = source, permissions = 'rwm' }] of (service.devices ?? []).entries()) {
+    if (!isCdiName(source)) continue;
+    const at = place.key('devices', index);
+    // The short form is split at colons, but a name can contain one: `nvidia.com/gpu=0:1` is a part of GPU 0.
+    const isSplitName = /^\d+$/.test(target);
+    if ((target === source || isSplitName) && permissions === 'rwm')
+      add([isSplitName ? `${source}:${target}` : source], at);
+    else at.reject('invalid', 'a CDI device has no target and no permissions; write only its name');
+  }
   for (const [index, request] of (service.gpus ?? []).entries()) {
     const at = place.key('gpus', index);
     // This key implies the capability.

@@ -19,6 +19,9 @@ export interface PlacedMount {
   readonly volumeKind?: 'external' | 'managed';
 }
 
+/** The usual modes of a directory, as they read if their leading zero was forgotten. */
+const DECIMAL_MODES = /^1?7[057][057]$/;
+
 const unsupportedTypes = {
   image: 'services cannot mount images; copy the files into the image of the service',
   cluster: 'cluster volumes are not supported; use a volume with a driver, such as NFS',
@@ -43,6 +46,8 @@ export function translateMounts(service: ComposeService, payloads: Payloads, ser
     if (type === 'volume') mounts.push(translateVolume(volume, place));
     else if (type === 'tmpfs') {
       const { size, mode } = volume.tmpfs ?? {};
+      if (mode !== undefined && DECIMAL_MODES.test(String(mode)))
+        place.key('tmpfs', 'mode').warn(`The decimal number ${mode} is the mode 0${mode.toString(8)}. Write 0${mode}.`);
       const TmpfsOptions =
         volume.tmpfs && compact<TmpfsOptions>({ SizeBytes: size ? Number(size) : undefined, Mode: mode });
       mounts.push({ place, mount: compact<Mount>({ ...commonFields(volume, place), Type: type, TmpfsOptions }) });

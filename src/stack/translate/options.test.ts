@@ -26,12 +26,18 @@ test.each([
   ['security_opt: ["apparmor:a", systempaths=unconfined]', { 'security-opt': 'apparmor=a,systempaths=unconfined' }],
   ['gpus: all', { gpus: 'all' }],
   ['devices: [a.com/fpga=0]', { gpus: 'a.com/fpga=0' }],
+  ['devices: ["nvidia.com/gpu=0:1"]', { gpus: 'nvidia.com/gpu=0:1' }],
   [reserving('{capabilities: [gpu], count: 2}'), { gpus: '2' }],
   [reserving('{capabilities: [gpu], device_ids: ["1"]}'), { gpus: 'device=1' }],
   [reserving('{capabilities: [gpu], driver: cdi, device_ids: [a.com/gpu=all]}'), { gpus: 'a.com/gpu=all' }],
   [`runtime: nvidia\n${reserving('{capabilities: [gpu], driver: nvidia, count: 1}')}`, { gpus: 'nvidia.com/gpu:1' }],
   ['runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]', { gpus: 'nvidia.com/gpu=0,nvidia.com/gpu=2' }],
   ['ports: ["127.0.0.1:10000-19999:10000-19999/udp"]', { 'publish-addresses': '127.0.0.1:10000-19999/udp' }],
+  ['ports: ["127.0.0.1:100-1999:100-1999"]', { 'publish-addresses': '127.0.0.1:100-1999/tcp' }],
+  [
+    'ports: ["127.0.0.1:2:2", "127.0.0.1:2:2/udp", "127.0.0.1:1:1", "127.0.0.1::3", "127.0.0.1:4:4"]',
+    { 'publish-addresses': '127.0.0.1:1-2/tcp,127.0.0.1:4/tcp,127.0.0.1:2/udp,127.0.0.1:0/tcp' },
+  ],
   ['ports: ["127.0.0.1::80", "8080:80"]', { 'publish-addresses': '127.0.0.1:0/tcp' }],
   [
     'ports: ["127.0.0.1:53:53", "[::1]:53:53", "192.0.2.1:53:53"]',
@@ -49,12 +55,24 @@ test('only the port that has an address leaves the routing mesh', () => {
 });
 
 test('an update first stops a task that holds a device', () => {
-  for (const keys of ['gpus: all', 'devices: [/dev/ttyUSB0]']) expect(specOf(keys).UpdateConfig).toBeUndefined();
+  const labels = ['labels: [ruche.container.gpus=1]', 'labels: [ruche.container.devices=/dev/ttyUSB0]'];
+  for (const keys of ['gpus: all', 'devices: [/dev/ttyUSB0]', ...labels])
+    expect(specOf(keys).UpdateConfig, keys).toBeUndefined();
+});
+
+test.each([
+  '"127.0.0.1::1-500"',
+  '"127.0.0.1:1-500:1-500"',
+  '"1-500:1-500", "[::1]:1-500:1-500"',
+])('the ports %s get one note about their address', (ports) => {
+  const { notes } = stackOf(serviceCase(`ports: [${ports}]`));
+  expect(notes.filter(({ message }) => /host-mode|IPv6/.test(message))).toHaveLength(1);
 });
 
 test.each([
   ['devices: ["/dev/fuse,/dev/sda"]', 'devices[0]'],
   ['devices: [/etc/passwd]', 'devices[0]'],
+  ['devices: ["a.com/fpga=0:/dev/fpga"]', 'devices[0]'],
   ['pid: "service:other"', 'pid'],
   ['ipc: "container:db"', 'ipc'],
   ['memswap_limit: 1g', 'memswap_limit'],

@@ -54,7 +54,7 @@ function translateAddresses(written: readonly ComposePort[], options: ContainerO
   const targetOf = ({ published, target, protocol }: ComposePort) => `${published} ${target} ${protocol}`;
   const isIpv6 = (port: ComposePort) => singleAddress(port)?.includes(':') === true;
   const onIpv4 = new Set(written.filter((port) => !isIpv6(port)).map(targetOf));
-  const ranges: AddressRange[] = [];
+  const restricted: AddressRange[] = [];
   const placed = written.flatMap((port, index): PlacedPort[] => {
     const [address, place] = [singleAddress(port), list.key(index)];
     if (address === undefined) return [{ port, place }];
@@ -65,24 +65,19 @@ function translateAddresses(written: readonly ComposePort[], options: ContainerO
       return [];
     }
     const { first, count } = parsePortRange(port.published ?? '0') ?? { first: 0, count: 1 };
-    const protocol = port.protocol.toLowerCase();
-    const previous = ranges.at(-1);
-    const continuesRange =
-      previous?.address === address && previous.protocol === protocol && previous.last + 1 === first;
-    if (continuesRange && previous.first !== 0) previous.last += count;
-    else ranges.push({ address, protocol, first, last: first + count - 1, place });
+    restricted.push({ address, protocol: port.protocol.toLowerCase(), first, last: first + count - 1, place });
     return [{ port: { ...port, mode: port.mode === 'ingress' ? 'host' : port.mode }, place }];
   });
-  for (const { address, protocol, first, last, place } of ranges) {
+  const unnumbered = placed.filter(({ port }) => (port.published ?? '0') === '0');
+  const unnumberedByProtocol = Map.groupBy(unnumbered, ({ port }) => port.protocol.toLowerCase());
+  for (const { address, protocol, first, last, place } of mergeRanges(restricted)) {
     // One entry covers all ports without a number, so they must agree on the address.
-    const differs = ({ port }: PlacedPort) =>
-      (port.published ?? '0') === '0' && port.protocol.toLowerCase() === protocol && singleAddress(port) !== address;
-    if (first === 0 && placed.some(differs)) {
+    if (first === 0 && unnumberedByProtocol.get(protocol)?.some(({ port }) => singleAddress(port) !== address)) {
       place.reject(
         'unsupported',
         'ports without a published number must all have the same address; give this one a number',
       );
-      continue;
+      break;
     }
     const numbers = first === last ? first : `${first}-${last}`;
     options.add('ruche.container.publish-addresses', `${address}:${numbers}/${protocol}`, place);
@@ -93,6 +88,20 @@ function translateAddresses(written: readonly ComposePort[], options: ContainerO
     );
   }
   return placed;
+}
+
+/** Joins the ranges that touch. They can come in any order, because the model sorts the ports of a range as text. */
+function mergeRanges(ranges: readonly AddressRange[]): AddressRange[] {
+  const groups = Map.groupBy(ranges, ({ address, protocol, first }) => `${address} ${protocol} ${first === 0}`);
+  return [...groups.values()].flatMap((group) => {
+    const merged: AddressRange[] = [];
+    for (const range of group.sort((a, b) => a.first - b.first)) {
+      const previous = merged.at(-1);
+      if (previous === undefined || range.first > previous.last + 1) merged.push({ ...range });
+      else previous.last = Math.max(previous.last, range.last);
+    }
+    return merged;
+  });
 }
 
 /** Returns `undefined` if the port is published on all addresses. The loader has checked the address. */

@@ -23,6 +23,7 @@ import { validateSpec } from './validate.ts';
 /** The label in which `docker stack deploy` records the image as the file names it. */
 const IMAGE_LABEL = 'com.docker.stack.image';
 const AFFINITY_LABEL = 'ruche.volume.affinity';
+const DEVICE_LABELS = ['ruche.container.devices', 'ruche.container.gpus'];
 
 const conditions = {
   service_started: 'started',
@@ -81,7 +82,8 @@ export function translateService(
     mounts: Mounts,
     ports,
     usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
-    usesDevices: options.has('ruche.container.devices') || options.has('ruche.container.gpus'),
+    // The file can also set these labels by itself, as it must for `docker stack deploy`.
+    usesDevices: DEVICE_LABELS.some((label) => own(TaskTemplate.ContainerSpec?.Labels, label) !== undefined),
   };
   const spec: ServiceSpec = {
     Name: `${stackName}_${key}`,

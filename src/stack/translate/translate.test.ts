@@ -71,6 +71,20 @@ describe('services', () => {
     ]);
   });
 
+  test('lets replicas share a container name, as docker stack deploy does', () => {
+    const { Networks } = specOf('container_name: fixed\ndeploy: {replicas: 2}').TaskTemplate ?? {};
+    expect(Networks?.[0]?.Aliases).toEqual(['app', 'fixed']);
+  });
+
+  test('warns about the mode of a tmpfs without a leading zero', () => {
+    const warningsFor = (mode: string) =>
+      stackOf(serviceCase(`volumes: [{type: tmpfs, target: /a, tmpfs: {mode: ${mode}}}]`))
+        .notes.filter(({ level }) => level === 'warning')
+        .map(({ message }) => message);
+    expect(warningsFor('1777')).toEqual(['The decimal number 1777 is the mode 03361. Write 01777.']);
+    expect(warningsFor('01777')).toEqual([]);
+  });
+
   test('makes aliases of container names and links', () => {
     const stack = stackOf(serviceCase('container_name: fixed\nlinks: ["other:db"]'));
     expect(['app', 'other'].map((key) => specIn(stack, key).TaskTemplate?.Networks)).toEqual([
