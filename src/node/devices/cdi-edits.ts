@@ -15,10 +15,14 @@ export function withCdiDevices(
   // Several devices of one file share an object, which must be applied only once.
   const edits = [...new Set(devices.flatMap((device) => device.edits))];
   const hooks = hooksOf(edits);
-  const { Env = [], HostConfig = {} } = create;
+  const { HostConfig = {} } = create;
+  // The device's values come last, so that a service cannot select other GPUs through NVIDIA_VISIBLE_DEVICES. A Docker
+  // Engine that applies the device by itself needs them too, because it omits them from health checks and `docker exec`.
+  const variables = [...(create.Env ?? []), ...edits.flatMap(({ env = [] }) => env)];
+  const Env = lastOfEach(variables, (entry) => entry.split('=', 1)[0]);
   if (hooks !== undefined && engine === 'docker') {
     const DeviceRequests = [{ Driver: 'cdi', DeviceIDs: devices.map(({ kind, name }) => `${kind}=${name}`) }];
-    return { create: { ...create, HostConfig: { ...HostConfig, DeviceRequests } } };
+    return { create: { ...create, Env, HostConfig: { ...HostConfig, DeviceRequests } } };
   }
   const { Devices = [], Mounts = [], GroupAdd = [] } = HostConfig;
   const addedDevices = edits
@@ -31,12 +35,10 @@ export function withCdiDevices(
   const addedMounts = edits.flatMap(({ mounts = [] }) => mounts).map(toBindMount);
   // As in other runtimes, group 0 is never added.
   const addedGroups = edits.flatMap(({ additionalGids = [] }) => additionalGids).filter((gid) => gid !== 0);
-  // The device's values come last, so that a service cannot select other GPUs through NVIDIA_VISIBLE_DEVICES.
-  const variables = [...Env, ...edits.flatMap(({ env = [] }) => env)];
   return {
     create: {
       ...create,
-      Env: lastOfEach(variables, (entry) => entry.split('=', 1)[0]),
+      Env,
       HostConfig: {
         ...HostConfig,
         Devices: lastOfEach([...Devices, ...addedDevices], ({ PathInContainer }) => PathInContainer),

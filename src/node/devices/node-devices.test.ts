@@ -73,8 +73,12 @@ test('runs shared hooks once, and leaves devices with hooks to a Docker Engine',
     createContainer: [{ path: '/bin/hook', args: ['hook', 'link'] }],
   });
   const docker = await start(GPUS + HOOK, 'docker');
-  expect(docker.devices.addTo({ Image: 'i' }, names)).toEqual({
-    create: { Image: 'i', HostConfig: { DeviceRequests: [{ Driver: 'cdi', DeviceIDs: names }] } },
+  expect(docker.devices.addTo({ Image: 'i', Env: ['VISIBLE=all'] }, names)).toEqual({
+    create: {
+      Image: 'i',
+      Env: ['VISIBLE=void'],
+      HostConfig: { DeviceRequests: [{ Driver: 'cdi', DeviceIDs: names }] },
+    },
   });
 });
 
