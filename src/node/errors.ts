@@ -11,6 +11,16 @@ export const nodeError = defineErrors({
     message: ({ name }: { name: string }) =>
       `the CDI device ${name} is no longer on this node: generate its specification again`,
   },
+  'engine-ports-too-many': {
+    kind: 'invalid',
+    message: ({ count, limit }: { count: number; limit: number }) =>
+      `${count} host-mode ports would stall the Docker Engine of this node, so the limit is ${limit}: attach the service to an overlay network, or use the host network`,
+  },
+  'engine-loopback-exposed': {
+    kind: 'invalid',
+    message: ({ address }: { address: string }) =>
+      `the Docker Engine of this node would let other hosts reach a port on ${address}: attach the service to an overlay network, or upgrade to Docker 28`,
+  },
   'acme-failed': {
     kind: 'unavailable',
     message: ({ server, reason }: { server: string; reason: string }) => `the order at ${server} failed: ${reason}`,

@@ -206,6 +206,18 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', { ti
     await expectIsolation();
   });
 
+  test('a loopback port without an overlay network is private, or its task is rejected', async () => {
+    await deploy('bridged', SERVE, 'network_mode: bridge', 'ports: ["127.0.0.1:5434:80"]');
+    const outcome = await waitFor(
+      'the task is running or rejected',
+      async () => (await tasksOf('bridged')).find(({ Status }) => /running|rejected/.test(Status.State))?.Status,
+      START_TIMEOUT_MS,
+    );
+    if (engine === 'docker' && outcome.State === 'rejected') expect(outcome.Err).toContain('upgrade to Docker 28');
+    else await waitForResponse('host', '127.0.0.1/5434');
+    expect(await get('outside', '127.0.0.1/5434')).toBe('');
+  });
+
   const onEmbedded = skipUnless(engine === 'embedded', 'the node publishes this range in the same way on both engines');
 
   test('publishes a range of 10,000 ports in the routing mesh, and updates its service', onEmbedded, async () => {
@@ -225,6 +237,14 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', { ti
       '10000',
     );
     expect(fixture.daemon.output).not.toMatch(/quarantined|failed to configure netd/);
+  });
+
+  test('publishes a range of 10,000 ports on one address', async () => {
+    const serve = SERVE.replace('exec httpd', 'exec httpd -p 29999');
+    await deploy('private', serve, 'ports: ["127.0.0.1:20000-29999:20000-29999"]');
+    await running('private');
+    await waitForResponse('host', '127.0.0.1/29999');
+    expect(await get('outside', `${HOST}/29999`)).toBe('');
   });
 
   test('gives each task exactly the GPU that it was assigned', async () => {

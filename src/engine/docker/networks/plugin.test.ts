@@ -54,6 +54,20 @@ async function callPlugin(path: string, payload: object = {}): Promise<unknown> 
 
 const Options = { 'ruche.network': 'net1' };
 
+test('creates the endpoint of a container with 10,000 ports', async () => {
+  const ports = Array.from({ length: 10_000 }, (_, index) => ({ Proto: 6, Port: 10_000 + index }));
+  const bindings = ports.map((port) => ({ ...port, IP: '', HostIP: '', HostPort: port.Port, HostPortEnd: port.Port }));
+  const request = {
+    EndpointID: 'e1',
+    Interface: { Address: '10.0.1.5/24' },
+    Options: { 'com.docker.network.endpoint.exposedports': ports, 'com.docker.network.portmap': bindings },
+  };
+  expect(JSON.stringify(request).length).toBeGreaterThan(1024 * 1024);
+  expect(await callPlugin('NetworkDriver.CreateEndpoint', request)).toEqual({
+    Interface: { MacAddress: '02:42:0a:00:01:05' },
+  });
+});
+
 test('allocates and releases the addresses and interfaces of a container', async () => {
   expect(await callPlugin('Plugin.Activate')).toEqual({ Implements: ['NetworkDriver', 'IpamDriver'] });
   const pool = { PoolID: 'net1 10.0.1.0/24', Pool: '10.0.1.0/24' };

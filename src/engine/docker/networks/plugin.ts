@@ -10,7 +10,8 @@ import { DriverProtocol } from './protocol.ts';
 /** The directory in which Docker Engines discover external plugins. The socket's file name is the driver name. */
 const PLUGIN_DIRECTORY = '/run/docker/plugins';
 
-const MAX_REQUEST_BYTES = 1024 * 1024;
+/** A request for an endpoint lists the container's ports, with about 120 bytes for each. */
+const MAX_REQUEST_BYTES = 16 * 1024 * 1024;
 
 export interface DriverPluginOptions {
   /** The driver name that engines use. */

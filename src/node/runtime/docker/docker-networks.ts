@@ -11,6 +11,7 @@ import { listTaskContainers, portsOfTasks, requireNetwork } from '../task-contai
 import { ContainerLinks } from './container-links.ts';
 import { ContainerSandboxes } from './container-sandboxes.ts';
 import { EngineNetworks } from './engine-networks.ts';
+import { checkEnginePorts } from './engine-ports.ts';
 import { retryMissedStarts } from './missed-starts.ts';
 import { StandaloneContainers } from './standalone-containers.ts';
 
@@ -90,12 +91,13 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     dns: { address: nameServer, mode: 'forwarded' },
     prepare: async (taskId, ids, ports, signal) => {
       await networks.waitForIngressRelease(ports, signal);
-      if (ids.length === 0) return undefined;
-      await networks.waitForJoin(taskId, ids, signal);
+      if (ids.length > 0) await networks.waitForJoin(taskId, ids, signal);
       const records = ids.map((id) => requireNetwork(currentRecords, id));
       for (const record of records) await engineNetworks.ensure(record);
-      if (records.every(({ Driver }) => Driver !== undefined)) return undefined;
-      return { ports: await networks.publish(taskId, ports) };
+      const hasOverlay = records.some(({ Driver }) => Driver === undefined);
+      if (hasOverlay) return { ports: await networks.publish(taskId, ports) };
+      await checkEnginePorts(ports, async () => (await connection.versions(signal)).negotiated);
+      return undefined;
     },
     endpoints: ({ ServiceID, NetworksAttachments = [] }) =>
       NetworksAttachments.map(({ Network, Addresses }) => {
