@@ -329,6 +329,11 @@ export const apiError = defineErrors({
     message: ({ image, service, reason }: { image: string; service: string; reason: string }) =>
       `cannot check whether ${image} has moved, so nothing was changed: ${reason}; try again, or keep the image that ${service} runs with --pull missing`,
   },
+  'stack-plan-outdated': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `stack ${name} or one of its image tags has changed since the plan was made, so nothing was deployed: run the command again to see the new plan`,
+  },
   'stack-image-absent': {
     kind: 'invalid',
     message: ({ image, service }: { image: string; service: string }) =>

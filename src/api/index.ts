@@ -50,7 +50,7 @@ export type {
   TunnelsPort,
   UploadProgress,
 } from './ports.ts';
-export type { DeploymentStatus, RevisionInfo, StackInfo, StackSummary, SubmissionResult } from './stacks/schemas.ts';
+export type { DeploymentStatus, FieldChange, Plan, RevisionInfo, StackInfo, StackSummary } from './stacks/schemas.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
 export type {
   CatalogImage,

@@ -1,10 +1,12 @@
 import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { formatBytes } from '../base/index.ts';
+import type { Plan } from '../api/index.ts';
+import { formatBytes, formatList } from '../base/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import {
   formatDiagnostic,
   loadProject,
+  type Note,
   type Stack,
   type StackPayload,
   type StackService,
@@ -12,6 +14,7 @@ import {
 } from '../stack/index.ts';
 import { alignColumns, paint, plural } from './output.ts';
 import { localFiles, withFile } from './project-files.ts';
+import type { LocalNotes } from './stack/format-plan.ts';
 
 const MAX_LISTED_PORTS = 4;
 
@@ -43,6 +46,24 @@ export async function readStack(flags: ProjectFlags): Promise<Stack> {
     name: flags.name,
   });
   return translateProject(project, files);
+}
+
+/**
+ * Chooses the notes about the translation that a plan shows. They would be the same in every release, so only a dry run
+ * and the first deployment have them all. Later plans have those about new services.
+ */
+export function notesForPlan(stack: Stack, plan: Plan, { dryRun }: { readonly dryRun?: true }): LocalNotes {
+  const created = new Set(plan.Changes.filter(({ Action }) => Action === 'create').map(({ Name }) => Name));
+  const prefixes = stack.services
+    .filter(({ spec }) => created.has(spec.Name ?? ''))
+    .map(({ key }) => `services.${key}.`);
+  const showsAll = dryRun === true || plan.Current === undefined;
+  const isShown = ({ level, key }: Note) =>
+    level === 'info' && (showsAll || prefixes.some((prefix) => `${key}.`.startsWith(prefix)));
+  const notes = [...Map.groupBy(stack.notes.filter(isShown), ({ message }) => message)].map(
+    ([message, group]) => `${formatList(group.map(({ key }) => key.replace(/^services\./, '')))}: ${message}`,
+  );
+  return { notes, warnings: stack.notes.filter(({ level }) => level === 'warning').map(formatDiagnostic) };
 }
 
 function formatJson(stack: Stack): string {
@@ -83,7 +104,7 @@ function formatStack(stack: Stack): string[] {
     ...notes('info', paint('bold', 'Notes:')),
     ...notes('warning', paint('yellow', 'Warnings:')),
     '',
-    'This was a dry run. The cluster was not contacted.',
+    'The cluster was not contacted. To compare the stack with it, use --dry-run.',
   ];
 }
 

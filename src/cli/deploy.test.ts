@@ -25,15 +25,15 @@ async function deploy(...flags: string[]): Promise<string> {
   }
 }
 
-test('a dry run prints the services, the other objects and the notes', async () => {
-  const output = await deploy('--dry-run');
+test('the offline mode prints the services, the other objects and the notes', async () => {
+  const output = await deploy('--offline');
   expect(output).toMatch(/shop_web +replicated \(1\) +nginx:latest +\*:80->80\/tcp/);
   expect(output).toMatch(/secret +shop_token +from a file/);
   expect(output).toContain('compose.yaml:2: services.web.expose: This key has no effect');
 });
 
 test('the JSON has the specs, but not the content of a secret', async () => {
-  const { services, secrets } = JSON.parse(await deploy('--dry-run', '--json'));
+  const { services, secrets } = JSON.parse(await deploy('--offline', '--json'));
   expect(services[0].spec.Name).toBe('shop_web');
   expect(Object.keys(secrets[0]).sort()).toEqual(['kind', 'name', 'origin', 'spec']);
 });

@@ -1,16 +1,16 @@
 import { type Command, Option } from 'commander';
+import type { Plan } from '../api/index.ts';
 import { formatList } from '../base/index.ts';
 import { type PullPolicy, pullPolicies } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
-import { printable } from './output.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
-import { type SubmitFlags, submitAndWait, timeoutField, withSubmitOptions } from './stack/submit.ts';
+import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
 interface DeployFlags extends ProjectFlags, SubmitFlags {
-  readonly dryRun?: true;
+  readonly offline?: true;
   readonly pull?: PullPolicy;
   readonly withRegistryAuth?: true;
 }
@@ -18,7 +18,9 @@ interface DeployFlags extends ProjectFlags, SubmitFlags {
 export function registerDeploy(program: Command): void {
   const command = program
     .command('deploy')
-    .description('Deploy a Compose project, and roll it back if it fails. Exits with 0 only if the new revision runs')
+    .description(
+      'Plan and deploy a Compose project, and roll it back if it fails. Exits with 0 only if the new revision runs',
+    )
     .option(
       '-f, --file <file>',
       'Compose file, or - for stdin (repeatable; default: compose.yaml and its override)',
@@ -33,18 +35,17 @@ export function registerDeploy(program: Command): void {
       ),
     )
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
-    .option('--dry-run', 'Print the services and the notes about their translation, and change nothing')
-    .option('--json', 'Print the result as JSON. With --dry-run, print the specs without secrets and configs');
+    .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
 }
 
 async function deploy(flags: DeployFlags): Promise<void> {
   // The YAML library and the Compose schema would slow down the start of every other command.
-  const { printTranslation, readStack } = await import('./deploy-project.ts');
-  const { formatDiagnostic, stackRequestOf } = await import('../stack/index.ts');
+  const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
+  const { stackRequestOf } = await import('../stack/index.ts');
   const timeout = timeoutField(flags);
   const stack = await readStack(flags);
-  if (flags.dryRun) return printTranslation(stack, flags);
+  if (flags.offline) return printTranslation(stack, flags);
   const daemon = await resolveDaemon(flags);
 
   const built = stack.services.filter(({ build }) => build !== undefined).map(({ key }) => key);
@@ -52,7 +53,6 @@ async function deploy(flags: DeployFlags): Promise<void> {
 
   const request = { ...stackRequestOf(stack, flags.pull), ...timeout };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
-  for (const note of stack.notes.filter(({ level }) => level === 'warning'))
-    process.stderr.write(`Warning: ${printable(formatDiagnostic(note))}\n`);
-  await submitAndWait(daemon, { name: stack.name, action: 'deploy', body }, flags);
+  const notesFor = (plan: Plan) => notesForPlan(stack, plan, flags);
+  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor }, flags);
 }

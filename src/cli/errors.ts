@@ -174,6 +174,16 @@ export const cliError = defineErrors({
     message: ({ program, address, reason }: { program: string; address: string; reason: string }) =>
       `${program} cannot provide the credentials for ${address}: ${reason}`,
   },
+  'stack-plan-unconfirmed': {
+    kind: 'invalid',
+    message: ({ risks }: { risks: string }) =>
+      `nothing was changed, because this plan ${risks}; to apply it, add --yes`,
+  },
+  'stack-submission-unknown': {
+    kind: 'unavailable',
+    message: ({ name, cause }: { name: string; cause: unknown }) =>
+      `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
+  },
   'stack-change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
   'stack-revision-invalid': {
     kind: 'invalid',

@@ -63,7 +63,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche deploy': [
     'ruche deploy',
     'ruche deploy --yes --timeout 30m',
-    'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop --json',
+    'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop',
+    'ruche deploy --offline --json',
   ],
   'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],
   'ruche port-forward': [

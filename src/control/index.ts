@@ -100,6 +100,8 @@ export {
 export {
   type AcceptedRequest,
   acceptStackRequest,
+  anonymousVolumeWarnings,
+  asRevisionService,
   type Candidate,
   type CandidateContext,
   cancelDeployment,
@@ -107,9 +109,14 @@ export {
   candidateOfRevision,
   compareStack,
   contentOf,
+  dataLeftBehind,
   decideSubmission,
+  failureLogJob,
+  type LogTailReader,
   latestRecord,
+  manualChanges,
   matchesRevision,
+  predictFit,
   removalCandidate,
   rollbackTarget,
   type ServiceChange,
@@ -117,6 +124,7 @@ export {
   servicesOfStack,
   type TagLookup,
   tagLookups,
+  taskEffects,
 } from './stack/index.ts';
 export {
   type AttachmentRequest,

@@ -14,6 +14,7 @@ export {
   certificateJobs,
   clusterCredentials,
   credentialRefreshJob,
+  failureLogJob,
   findUpload,
   type ImageQuery,
   type ImageResolver,
@@ -23,6 +24,7 @@ export {
   imageUses,
   isReplicationSettled,
   type LeaderJob,
+  type LogTailReader,
   recordCopy,
   uploadExpiry,
 } from '../control/index.ts';

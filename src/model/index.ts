@@ -342,7 +342,7 @@ export type {
   RestartPolicy,
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
-export { haveSameContainers, isEquivalentSpec } from './service/equivalence.ts';
+export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   type ClusterImage,
@@ -449,6 +449,7 @@ export {
   type DeploymentFailure,
   type DeploymentState,
   deploymentStates,
+  type FailureLog,
   isInProgress,
   KEPT_REVISIONS,
   progressStates,

@@ -1,8 +1,13 @@
 import { contentOf, latestRecord, matchesRevision, servicesOfStack } from '../../control/index.ts';
 import {
+  type Deployment,
+  httpRoutes,
+  isJob,
+  isTerminal,
   type Permissions,
   pinDigest,
   presentServiceSpec,
+  proxySettings,
   type RevisionRecord,
   type ServiceProgress,
   type StoredStack,
@@ -51,15 +56,38 @@ export function describeRevision(view: View, stack: StoredStack, record: Revisio
   };
 }
 
-export function describeDeployment(stack: StoredStack, record: RevisionRecord): DeploymentStatus {
+export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
   const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
   return {
     Index: stack.Internal.Revision,
     Revision: describeRecord(record),
-    Services: (deployment?.Services ?? []).map(describeProgress),
-    Rollback: (deployment?.Rollback ?? []).map(describeProgress),
+    Services: (deployment?.Services ?? []).map((entry) => describeProgress(view, entry)),
+    Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
+    ...describeFailureLog(deployment),
+    URLs: deployment !== undefined && record.State === 'succeeded' ? urlsOf(view, stack.Spec.Name) : [],
   };
+}
+
+function describeFailureLog(
+  deployment: Deployment | undefined,
+): Pick<DeploymentStatus, 'FailureLog' | 'FailureLogError'> {
+  const log = deployment?.FailureLog;
+  if (log?.State === 'read') return { FailureLog: [...log.Lines] };
+  if (log?.State === 'unavailable') return { FailureLogError: log.Reason };
+  return log !== undefined && deployment?.Phase === 'ended' ? { FailureLogError: 'it was not read in time' } : {};
+}
+
+function urlsOf(view: View, stack: string): string[] {
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined) return [];
+  const routes = [...servicesOfStack(view, stack).values()].flatMap(({ Spec }) => httpRoutes(Spec.Labels));
+  return routes.flatMap(({ Hosts, Path, Tls }) => {
+    const [scheme, port, defaultPort] =
+      Tls === 'off' ? ['http', settings.HttpPort, 80] : ['https', settings.HttpsPort, 443];
+    const suffix = `${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
+    return Hosts.map((host) => `${scheme}://${host}${suffix}`);
+  });
 }
 
 /** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
@@ -79,15 +107,22 @@ function describeRecord({ Notes = [], ...record }: RevisionRecord): RevisionInfo
   return { ...record, Notes: [...Notes] };
 }
 
-function describeProgress(entry: ServiceProgress): DeploymentStatus['Services'][number] {
+function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus['Services'][number] {
   const { Name, Action, State, WaitsFor = [], Message, TaskID, Ready, Desired } = entry;
+  const [live] = view.byName('service', Name);
+  const status = view.get('task', TaskID ?? '')?.Status;
+  const isRoutine =
+    State === 'rolling' && status !== undefined && status.Err === undefined && !isTerminal(status.State);
   return {
     Name,
     Action,
+    Job: isJob(live?.Spec ?? {}),
     State,
     WaitsFor: [...WaitsFor],
     ...(Message && { Message }),
     ...(TaskID && { TaskID }),
+    ...(isRoutine && { Routine: true }),
+    ...(State === 'rolling' && live?.Internal.Canary?.IsWaiting && { AwaitsPromotion: true }),
     Ready,
     Desired,
   };

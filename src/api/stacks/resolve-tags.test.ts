@@ -88,3 +88,13 @@ test('the policy never rejects a new tag that the cluster does not have', async 
   const { body } = await api.send(operator, 'POST', `${SHOP}/deploy`, stack({ PullPolicy: 'never' }, 'app:2'));
   expect(body.message).toContain('has no image app:2');
 });
+
+test('a plan is not applied if its tag has moved since', async () => {
+  publish(2);
+  const { Fingerprint, Changes } = await plan(stack());
+  expect(Changes[0].Fields).toEqual([
+    { Field: 'image', Action: 'change', Before: `alpine:latest@${digest(1)}`, After: `alpine:latest@${digest(2)}` },
+  ]);
+  publish(3);
+  await expect(api.root('POST', `${SHOP}/deploy?plan=${Fingerprint}`, stack())).rejects.toThrow('since the plan');
+});

@@ -39,12 +39,13 @@ test('an operator deploys, follows and rolls back a stack, and the audit log has
   const body = { ...web({ User: 'nobody' }), Secrets: [{ Name: 'shop_key', Labels, Data: btoa('hunter2') }] };
   const index = storeIndex();
   const plan = await api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
-  expect([plan.body.Changes, storeIndex()]).toEqual([
+  const { Fit: _onlyInDryRun, ...decided } = plan.body;
+  expect([decided.Changes, storeIndex()]).toMatchObject([
     [{ Name: 'shop_web', Action: 'update', StartsTasks: true }],
     index,
   ]);
   expect((await api.send(operator, 'POST', `${SHOP}/deploy?dry-run=yes`, body)).status).toBe(400);
-  expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).body).toEqual(plan.body);
+  expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).body).toEqual(decided);
   expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).status).toBe(409);
   expect(await finish()).toMatchObject({ Number: 2, User: 'olga', State: 'succeeded' });
   expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).body).toMatchObject({ Unchanged: true });

@@ -36,20 +36,25 @@ import { describeDeployment, describeRevision, describeStack, listStacks } from 
 import { resolveTags } from './resolve-tags.ts';
 import {
   deploymentStatusSchema,
+  planSchema,
   revisionSchema,
   rollbackRequestSchema,
   stackInfoSchema,
   stackSummarySchema,
-  submissionSchema,
 } from './schemas.ts';
-import { booleanParameter, submit, userOf } from './submit.ts';
+import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
 
 /** How long a request for the next step of a deployment waits. The client then asks again, which detects a dead manager. */
 const MAX_WAIT_MS = 10_000;
 
-const dryRun = { 'dry-run': 'With `true`, the response is the same, but nothing is written.' };
+const planQuery = {
+  'dry-run': 'With `true`, nothing is written, and the plan also predicts whether the tasks fit.',
+  plan: 'The `Fingerprint` of a dry run. The request fails with status 409 if its plan is no longer the same.',
+  'show-values': 'With `true`, the plan has the values of environment variables and of driver options.',
+};
 
 export function stackOperations(ports: ApiPorts): readonly Operation[] {
+  const submit = submitter(ports);
   const viewOf = ({ signal }: Exchange) => consistentView(ports.swarm, signal);
   return [
     {
@@ -94,22 +99,22 @@ export function stackOperations(ports: ApiPorts): readonly Operation[] {
     {
       id: 'deployStack',
       summary: 'Start the deployment of a new revision',
-      query: dryRun,
+      query: planQuery,
       request: stackRequestSchema,
-      response: submissionSchema,
+      response: planSchema,
       // A registry may take longer than the deadline of other requests, so the lookups have their own.
       route: unboundedRoute('POST /ruche/v1/stacks/{name}/deploy', 'stack', 'update', (exchange) =>
-        deploy(ports, exchange).then(json),
+        deploy(ports, submit, exchange).then(json),
       ),
     },
     {
       id: 'rollBackStack',
       summary: 'Start the deployment of a copy of an earlier revision, without running its jobs',
-      query: dryRun,
+      query: planQuery,
       request: rollbackRequestSchema,
-      response: submissionSchema,
+      response: planSchema,
       route: route('POST /ruche/v1/stacks/{name}/rollback', 'stack', 'update', (exchange) =>
-        rollBack(ports, exchange).then(json),
+        rollBack(submit, exchange).then(json),
       ),
     },
     {
@@ -123,16 +128,16 @@ export function stackOperations(ports: ApiPorts): readonly Operation[] {
     {
       id: 'removeStack',
       summary: 'Start the removal of a stack. Its volumes stay',
-      query: { ...dryRun, 'forget-volumes': 'With `true`, the cluster forgets on which nodes the volumes are.' },
-      response: submissionSchema,
+      query: { ...planQuery, 'forget-volumes': 'With `true`, the cluster forgets on which nodes the volumes are.' },
+      response: planSchema,
       route: route('DELETE /ruche/v1/stacks/{name}', 'stack', 'delete', (exchange) =>
-        remove(ports, exchange).then(json),
+        remove(submit, exchange).then(json),
       ),
     },
   ];
 }
 
-async function deploy(ports: ApiPorts, exchange: Exchange) {
+async function deploy(ports: ApiPorts, submit: Submit, exchange: Exchange) {
   const body = await readDocument(exchange, stackRequestSchema, MAX_STACK_BYTES);
   requireFeature(requireManager(ports.swarm).view(), { name: 'deploying a stack', level: LEVEL_0_3 });
   // The specs together may cost as much to check as one spec of the Docker API.
@@ -140,7 +145,7 @@ async function deploy(ports: ApiPorts, exchange: Exchange) {
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });
   const accepted = await runInSlices(acceptStackRequest(exchange.param('name'), body), exchange.signal);
   const { request, warnings } = await resolveTags(ports, accepted, exchange.signal);
-  return submit(ports, exchange, {
+  return submit(exchange, {
     warnings,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
@@ -150,9 +155,9 @@ async function deploy(ports: ApiPorts, exchange: Exchange) {
   });
 }
 
-async function rollBack(ports: ApiPorts, exchange: Exchange) {
+async function rollBack(submit: Submit, exchange: Exchange) {
   const { Revision, TimeoutSeconds } = await readRequest(exchange, rollbackRequestSchema);
-  return submit(ports, exchange, {
+  return submit(exchange, {
     timeoutSeconds: TimeoutSeconds,
     candidateOf(view, context) {
       const stack = findStack(view, exchange);
@@ -172,13 +177,14 @@ async function cancel(ports: ApiPorts, exchange: Exchange) {
     authorizeRollback(view, exchange.identity?.permissions, stack.Spec.Name, fallback);
     return cancelDeployment(view, stack, userOf(exchange), now);
   });
-  const stack = findStack(requireManager(ports.swarm).view(), exchange);
-  return describeDeployment(stack, latestRecord(stack));
+  const view = requireManager(ports.swarm).view();
+  const stack = findStack(view, exchange);
+  return describeDeployment(view, stack, latestRecord(stack));
 }
 
-async function remove(ports: ApiPorts, exchange: Exchange) {
+async function remove(submit: Submit, exchange: Exchange) {
   const name = exchange.param('name');
-  return submit(ports, exchange, {
+  return submit(exchange, {
     forgetsVolumes: booleanParameter(exchange, 'forget-volumes'),
     candidateOf(view) {
       const hasObjects = (['service', 'network', 'secret', 'config'] as const).some(
@@ -195,7 +201,7 @@ async function watchDeployment(ports: ApiPorts, exchange: Exchange) {
   const describe = (view: View) => {
     const stack = findStack(view, exchange);
     const revision = exchange.query.get('revision');
-    return describeDeployment(stack, revision === null ? latestRecord(stack) : findRecord(stack, revision));
+    return describeDeployment(view, stack, revision === null ? latestRecord(stack) : findRecord(stack, revision));
   };
   const status = describe(await consistentView(ports.swarm, exchange.signal));
   if (exchange.query.get('after') !== String(status.Index) || !isInProgress(status.Revision.State)) return status;

@@ -74,10 +74,13 @@ export type Revision = Type.Static<typeof revisionSchema>;
 const serviceProgress = named('ServiceProgress', {
   Name: text(),
   Action: oneOf(...serviceActions),
+  Job: flag(),
   State: oneOf(...progressStates),
   WaitsFor: list(text(), 'The services whose conditions are not met yet.'),
   Message: optional(text('What the service waits for, or why it failed.')),
   TaskID: optional(text('The task that the message is about.')),
+  Routine: optional(flag('The message is about a task that is starting without an error.')),
+  AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
   Ready: integer('The number of tasks that have run or completed so far.'),
   Desired: integer(),
 });
@@ -88,6 +91,9 @@ export const deploymentStatusSchema = named('DeploymentStatus', {
   Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
   Rollback: list(serviceProgress, 'The services that the automatic rollback restores or removes.'),
   Suspended: flag('Whether the deadline is suspended.'),
+  FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
+  FailureLogError: optional(text('Why those lines could not be read.')),
+  URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
 });
 export type DeploymentStatus = Type.Static<typeof deploymentStatusSchema>;
 
@@ -99,18 +105,67 @@ export const rollbackRequestSchema = Type.Object(
   { title: 'RollbackRequest', additionalProperties: false },
 );
 
-export const submissionSchema = named('SubmissionResult', {
-  Revision: integer('The new revision, or the current one if the stack is unchanged.'),
-  CopyOf: optional(integer('The revision that a rollback copies.')),
-  Unchanged: flag('If true, the stack already runs what was requested, and there is no deployment.'),
-  Changes: list(
-    named('ServiceChange', {
-      Name: text(),
-      Action: oneOf(...serviceActions),
-      StartsTasks: flag('Whether all tasks of the service are new afterward.'),
-      Reason: optional(text('Why the service is written although it matches the revision.')),
+const fieldChange = named('FieldChange', {
+  Field: text('A name that resembles the key of a Compose file, such as `environment.PORT`.'),
+  Action: oneOf('add', 'change', 'remove'),
+  Before: optional(text()),
+  After: optional(text()),
+  Redacted: optional(flag('The values are left out, because they may contain a password. See `show-values`.')),
+  OverwritesManual: optional(flag('Another command has changed this field since the last revision.')),
+});
+export type FieldChange = Type.Static<typeof fieldChange>;
+
+const serviceChange = named('ServiceChange', {
+  Name: text(),
+  Action: oneOf(...serviceActions),
+  Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
+  StartsTasks: flag('Whether all tasks of the service are new afterward.'),
+  Reason: optional(text('Why the service is written although it matches the revision.')),
+  WaitsFor: list(text(), 'The services that it depends on.'),
+  Tasks: named('TaskEffects', { Started: integer(), Replaced: integer(), Stopped: integer() }),
+  Rollout: optional(
+    named('PlannedRollout', {
+      Order: oneOf('start-first', 'stop-first'),
+      Canary: optional(integer('The number of tasks after which the update waits for its promotion.')),
+      Parallelism: integer('0 means all at once.'),
     }),
   ),
+  Fields: list(fieldChange, 'The differences from the live service, or from the defaults for a new one.'),
+});
+
+export const planSchema = named('Plan', {
+  Stack: text(),
+  Revision: integer('The new revision, or the current one if the stack is unchanged.'),
+  Current: optional(integer('The last revision that ran completely.')),
+  CopyOf: optional(integer('The revision that a rollback copies.')),
+  Adopts: optional(integer('The revision that first records the live services, because they match no other.')),
+  Unchanged: flag('If true, the stack already runs what was requested, and there is no deployment.'),
+  Fingerprint: text('Repeat the request with this value as `plan` to apply exactly this plan.'),
+  Changes: list(serviceChange, 'All services, in the order of their dependencies.'),
+  Objects: list(
+    named('ObjectChange', {
+      Kind: oneOf('network', 'secret', 'config'),
+      Name: text(),
+      Action: oneOf('create', 'update', 'relabel', 'remove'),
+      Version: optional(text('The name of the version that has the new content.')),
+    }),
+  ),
+  ManualChanges: list(
+    named('ManualChange', { Name: text(), Action: oneOf('create', 'update', 'remove'), Fields: list(fieldChange) }),
+    'What other commands have done to the services since the last revision.',
+  ),
+  Fit: optional(
+    named(
+      'Fit',
+      {
+        State: oneOf('fits', 'does-not-fit', 'unknown'),
+        Reason: optional(text('Why the state is unknown.')),
+        Unplaced: list(named('UnplacedService', { Service: text(), Reason: text() })),
+      },
+      'Whether the tasks find nodes. Only a dry run that has changes predicts it.',
+    ),
+  ),
+  DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   Warnings: list(text()),
 });
-export type SubmissionResult = Type.Static<typeof submissionSchema>;
+export type Plan = Type.Static<typeof planSchema>;

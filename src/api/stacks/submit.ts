@@ -7,7 +7,9 @@ import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiPorts } from '../ports.ts';
 import { commit, consistentView, requireManager } from '../swarm/manager-access.ts';
-import type { SubmissionResult } from './schemas.ts';
+import { type FitChecker, fitChecker } from './fit.ts';
+import { type Decision, describePlan, fingerprintOf } from './plan.ts';
+import type { Plan } from './schemas.ts';
 
 export interface SubmitRequest {
   /** Resolves the request against a view. It is called again in the step that commits. */
@@ -34,12 +36,26 @@ export function booleanParameter({ query }: Exchange, name: string): boolean {
  * Authorizes a new revision, and stores it unless the request is a dry run. Nothing is written before the whole revision
  * has been validated and authorized. The response does not wait for the deployment.
  */
-export async function submit(ports: ApiPorts, exchange: Exchange, request: SubmitRequest): Promise<SubmissionResult> {
+export type Submit = (exchange: Exchange, request: SubmitRequest) => Promise<Plan>;
+
+export function submitter(ports: ApiPorts): Submit {
+  const checkFit = fitChecker(ports);
+  return (exchange, request) => submit(ports, checkFit, exchange, request);
+}
+
+async function submit(
+  ports: ApiPorts,
+  checkFit: FitChecker,
+  exchange: Exchange,
+  request: SubmitRequest,
+): Promise<Plan> {
   const { swarm, random } = ports;
   const { signal } = exchange;
   const isDryRun = booleanParameter(exchange, 'dry-run');
+  // Only the operators of a stack get this far, and they can inspect its services anyway.
+  const showsValues = booleanParameter(exchange, 'show-values');
   const permissions = exchange.identity?.permissions;
-  const decide = (view: View, now: Instant) => {
+  const decide = (view: View, now: Instant): Decision => {
     const visible = (full: View) => visibleView(full, permissions);
     const candidate = request.candidateOf(view, { now, random, permissions, visible });
     const submission = decideSubmission(candidate, {
@@ -53,30 +69,25 @@ export async function submit(ports: ApiPorts, exchange: Exchange, request: Submi
     const specs = candidate.content.Services.map(({ Spec }) => Spec);
     const revision = { number: submission.revision, copyOf: candidate.copyOf, specs };
     exchange.subject = { id: undefined, name: candidate.stack, revision };
-    return { candidate, submission };
+    return { view, candidate, submission };
   };
 
-  let decided = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
-  const { preparations } = decided.candidate;
-  if (!isDryRun && (preparations.length > 0 || decided.submission.transaction !== undefined)) {
-    await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
-    await commit(swarm, signal, 'the stack', (view, now) => {
-      decided = decide(view, now);
-      if (decided.candidate.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
-      return decided.submission.transaction ?? { preconditions: [], changes: [] };
-    });
-  }
-  const { candidate, submission } = decided;
-  return {
-    Revision: submission.revision,
-    ...(candidate.copyOf !== undefined && { CopyOf: candidate.copyOf }),
-    Unchanged: submission.transaction === undefined,
-    Changes: submission.changes.map(({ name, action, startsTasks, reason }) => ({
-      Name: name,
-      Action: action,
-      StartsTasks: startsTasks,
-      ...(reason && { Reason: reason }),
-    })),
-    Warnings: [...(request.warnings ?? []), ...submission.warnings],
-  };
+  const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
+  const described = describePlan(planned, showsValues);
+  const plan = { ...described, Warnings: [...(request.warnings ?? []), ...described.Warnings] };
+  const outdated = () => apiError('stack-plan-outdated', { name: plan.Stack });
+  if ((exchange.query.get('plan') ?? plan.Fingerprint) !== plan.Fingerprint) throw outdated();
+  if (isDryRun) return checkFit(plan, planned, signal);
+
+  const { preparations } = planned.candidate;
+  if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
+  await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
+  await commit(swarm, signal, 'the stack', (view, now) => {
+    const decided = decide(view, now);
+    if (decided.candidate.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+    // The response must describe what is deployed. From here on, the loop notices changes by others.
+    if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
+    return decided.submission.transaction ?? { preconditions: [], changes: [] };
+  });
+  return plan;
 }

@@ -6,14 +6,15 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from '../connec
 import { cliError } from '../errors.ts';
 import { alignColumns, printable } from '../output.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
-import { type SubmitFlags, submitAndWait, timeoutField, withSubmitOptions } from './submit.ts';
+import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
 import {
   describeFailure,
   describeResult,
   followDeployment,
-  progressPrinter,
+  printJson,
+  reportResult,
   stackPath,
-  waitForResult,
+  watchDeployment,
 } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
@@ -42,12 +43,11 @@ export function registerStack(program: Command): void {
     .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
     .argument('<stack>', 'Name of the stack')
     .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
-    .option('--json', 'Print the result as JSON')
     .action(async (name: string, revision: string | undefined, flags: SubmitFlags) => {
       if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
         throw cliError('stack-revision-invalid', { text: revision });
       const body = { ...(revision && { Revision: Number(revision) }), ...timeoutField(flags) };
-      await submitAndWait(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
+      await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
     });
 
   withConnection(stack.command('wait'))
@@ -55,7 +55,9 @@ export function registerStack(program: Command): void {
     .argument('<stack>', 'Name of the stack')
     .option('--json', 'Print the result as JSON')
     .action(async (name: string, options: JsonOptions) => {
-      await waitForResult(await resolveDaemon(options), name, undefined, options);
+      const status = await watchDeployment(await resolveDaemon(options), name, undefined, options);
+      reportResult(name, status, options);
+      printJson(options, status);
     });
 
   withConnection(stack.command('cancel'))
@@ -64,9 +66,9 @@ export function registerStack(program: Command): void {
     .action(async (name: string, options: ConnectionOptions) => {
       const daemon = await resolveDaemon(options);
       const canceled = await fetchApi<DeploymentStatus>(daemon, `${stackPath(name)}/cancel`, { body: {} });
-      const { Revision } =
-        (await followDeployment(daemon, name, canceled.Revision.Number, progressPrinter())) ?? canceled;
-      process.stdout.write(`${describeResult(name, Revision).join('\n')}\n`);
+      const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;
+      const { Revision } = status;
+      process.stdout.write(`\n${describeResult(name, status).join('\n')}\n`);
       // The command has done its job if the stack is back, or if there was nothing to return to.
       if (Revision.State !== 'rolled-back' && Revision.RollbackTo !== undefined) process.exitCode = 1;
     });

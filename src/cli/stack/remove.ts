@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { StackInfo, SubmissionResult } from '../../api/index.ts';
+import type { Plan, StackInfo } from '../../api/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { confirm } from './submit.ts';
-import { describeResult, followDeployment, progressPrinter, stackPath } from './wait.ts';
+import { describeResult, followDeployment, stackPath } from './wait.ts';
 
 /** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */
 const IN_USE_ATTEMPTS = 30;
@@ -37,11 +37,11 @@ async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: b
   const response = await callApi(daemon, `${stackPath(name)}?forget-volumes=${forgetsVolumes}`, { method: 'DELETE' });
   if (!response.ok && response.status === 404) return false;
   if (!response.ok) throw responseError(response);
-  const { Revision } = response.body as SubmissionResult; // The cast follows the documented response format.
+  const { Revision } = response.body as Plan; // The cast follows the documented response format.
   // A stack without volumes is deleted at the end, so there may be no final status.
-  const status = await followDeployment(daemon, name, Revision, progressPrinter());
+  const status = await followDeployment(daemon, name, Revision);
   if (status !== undefined && status.Revision.State !== 'succeeded') {
-    process.stdout.write(`${describeResult(name, status.Revision).join('\n')}\n`);
+    process.stdout.write(`${describeResult(name, status).join('\n')}\n`);
     process.exitCode = 1;
   }
   return true;

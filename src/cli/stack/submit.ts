@@ -1,20 +1,33 @@
 import type { Command } from 'commander';
-import type { SubmissionResult } from '../../api/index.ts';
-import { formatList } from '../../base/index.ts';
+import type { Plan } from '../../api/index.ts';
+import { formatList, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { parseDuration } from '../../model/index.ts';
 import { prompt } from '../access/prompt.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { alignColumns, printable } from '../output.ts';
-import { stackPath, waitForResult } from './wait.ts';
+import { printable } from '../output.ts';
+import { formatPlan, type LocalNotes } from './format-plan.ts';
+import {
+  detachOnInterrupt,
+  INTERRUPTED,
+  printJson,
+  reportResult,
+  screenOf,
+  stackPath,
+  watchDeployment,
+} from './wait.ts';
 
-/** A manager waits up to 45 seconds for registries. */
+/** A manager waits up to 45 seconds for registries, and up to 10 for its forecast. */
 const REQUEST_TIMEOUT_MS = 90_000;
+/** After this time, the command says what a request is waiting for. */
+const SLOW_REQUEST_MS = 3_000;
 
 export interface SubmitFlags extends ConnectionOptions {
   readonly yes?: true;
+  readonly dryRun?: true;
   readonly detach?: true;
+  readonly showValues?: true;
   readonly timeout?: string;
   readonly json?: true;
 }
@@ -23,13 +36,18 @@ interface Request {
   readonly name: string;
   readonly action: 'deploy' | 'rollback';
   readonly body: object;
+  /** Returns the notes about the Compose files that belong in this plan. */
+  readonly notesFor?: (plan: Plan) => LocalNotes;
 }
 
 export function withSubmitOptions(command: Command): Command {
   return command
-    .option('-y, --yes', 'Do not prompt before removing services')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('--show-values', 'Show the values of environment variables and driver options in the plan')
+    .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Return as soon as the deployment has started')
-    .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)');
+    .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)')
+    .option('--json', 'Print the plan and the result as JSON, and everything else to stderr');
 }
 
 export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: number } {
@@ -39,40 +57,90 @@ export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSecond
   return { TimeoutSeconds: seconds };
 }
 
-/** Starts a deployment and waits for it. The exit status is 1 unless the new revision runs in the end. */
-export async function submitAndWait(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
-  const { name, action, body } = request;
-  // The status 404 of a rollback means that the stack or the revision is unknown.
-  const options = { body, timeoutMs: REQUEST_TIMEOUT_MS, ...(action === 'deploy' && { since: '0.3' }) };
-  const send = (query = '') => fetchApi<SubmissionResult>(daemon, `${stackPath(name)}/${action}${query}`, options);
-  if (!flags.yes) await confirmRemovals(await send('?dry-run=true'));
-  const result = await send();
-  for (const warning of result.Warnings) process.stderr.write(`Warning: ${printable(warning)}\n`);
-  const isFinal = result.Unchanged || flags.detach;
-  if (!flags.json) process.stdout.write(`${describeSubmission(name, result).join('\n')}\n`);
-  else if (isFinal) process.stdout.write(`${JSON.stringify(result, undefined, 2)}\n`);
-  if (!isFinal) await waitForResult(daemon, name, result.Revision, flags);
-  else if (!result.Unchanged && !flags.json) process.stdout.write(`To follow it, run: ruche stack wait ${name}\n`);
+/**
+ * Shows the plan of a request, applies exactly that plan, and waits for the deployment. The exit status is 1 unless the
+ * new revision runs in the end.
+ */
+export async function planAndApply(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
+  const { name } = request;
+  const print = (...lines: readonly string[]) => screenOf(flags).write(`${lines.join('\n')}\n`);
+  const plan = await send(daemon, request, { 'dry-run': 'true', 'show-values': String(flags.showValues === true) });
+  print(...formatPlan(plan, request.notesFor?.(plan)));
+  const hasWork = !plan.Unchanged || plan.Objects.length > 0;
+  if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
+  if (flags.dryRun || !hasWork) return printJson(flags, plan);
+
+  if (!flags.yes) await confirmPlan(plan);
+  await apply(daemon, request, plan);
+  if (plan.Unchanged) {
+    print(`The labels are updated. Revision ${plan.Revision} is still running.`);
+    return printJson(flags, plan);
+  }
+  print('', `Deploying revision ${plan.Revision} of ${name}.`);
+  if (flags.detach) {
+    print(`To follow it, run: ruche stack wait ${name}`);
+    return printJson(flags, plan);
+  }
+  const status = await watchDeployment(daemon, name, plan.Revision, flags);
+  reportResult(name, status, flags);
+  printJson(flags, { ...plan, Deployment: status });
 }
 
 export async function confirm(question: string): Promise<void> {
   if (!process.stdin.isTTY) process.stderr.write(`${question}\n`);
-  const answer = await prompt(`${question} [y/N] `, '--yes');
+  const answer = await prompt(`${question} [y/N] `, '--yes').catch(exitIfInterrupted);
   if (!/^y(es)?$/i.test(answer.trim())) throw cliError('stack-change-declined');
 }
 
-async function confirmRemovals({ Changes }: SubmissionResult): Promise<void> {
-  const removed = Changes.filter(({ Action }) => Action === 'remove').map(({ Name }) => Name);
-  if (removed.length > 0) await confirm(`This removes ${formatList(removed)}. Continue?`);
+/** At a prompt, Ctrl-C and Ctrl-D reject the question instead of sending a signal. */
+function exitIfInterrupted(error: unknown): never {
+  if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
+  process.stderr.write('\nNothing was changed.\n');
+  process.exit(INTERRUPTED);
 }
 
-function describeSubmission(name: string, { Revision, CopyOf, Unchanged, Changes }: SubmissionResult): string[] {
-  if (Unchanged) return [`The stack ${name} is unchanged. Revision ${Revision} is running.`];
-  const rows = Changes.filter(({ Action }) => Action !== 'none').map(({ Name, Action, Reason }) => [
-    `  ${Action}`,
-    Name,
-    Reason === undefined ? '' : `(${Reason})`,
-  ]);
-  const copy = CopyOf === undefined ? '' : `, a copy of revision ${CopyOf}`;
-  return [`Deploying revision ${Revision} of ${name}${copy}.`, ...alignColumns(rows)];
+/** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */
+async function confirmPlan({ Changes, DataWarnings, Fit }: Plan): Promise<void> {
+  if (process.stdin.isTTY) {
+    process.stderr.write('\n');
+    return confirm('Apply this plan?');
+  }
+  const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
+  const risks = [
+    removed.length > 0 && `removes ${printable(formatList(removed))}`,
+    DataWarnings.length > 0 && 'leaves data behind',
+    Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
+  ].filter((risk) => risk !== false);
+  if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: risks.join(' and ') });
+}
+
+async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: Plan): Promise<void> {
+  const { name } = request;
+  const advice = `The deployment may have started. To find out, run "ruche stack history ${name}".`;
+  const stopListening = detachOnInterrupt(() => advice);
+  try {
+    await send(daemon, request, { plan: Fingerprint });
+  } catch (cause) {
+    const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
+    throw isUnanswered ? cliError('stack-submission-unknown', { name, cause }) : cause;
+  } finally {
+    stopListening();
+  }
+}
+
+async function send(
+  daemon: DaemonAddress,
+  { name, action, body }: Request,
+  query: Record<string, string>,
+): Promise<Plan> {
+  const isDeploy = action === 'deploy';
+  const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
+  const notice = setTimeout(() => process.stderr.write(`${waiting}\n`), SLOW_REQUEST_MS);
+  // The status 404 of a rollback means that the stack or the revision is unknown.
+  const options = { body, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
+  try {
+    return await fetchApi<Plan>(daemon, `${stackPath(name)}/${action}?${new URLSearchParams(query)}`, options);
+  } finally {
+    clearTimeout(notice);
+  }
 }

@@ -1,36 +1,58 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { DeploymentStatus, RevisionInfo } from '../../api/index.ts';
-import { RucheError } from '../../base/index.ts';
+import { formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { cliError } from '../errors.ts';
 import { paint, printable } from '../output.ts';
+import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
 
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
 const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
 
 /** The exit status of a process that SIGINT has ended. */
-const INTERRUPTED = 130;
+export const INTERRUPTED = 130;
 
 export const stackPath = (name: string): string => `/ruche/v1/stacks/${encodeURIComponent(name)}`;
 
-/** Prints the progress and the result of a deployment, and sets the exit status to 1 unless it has succeeded. */
-export async function waitForResult(
-  daemon: DaemonAddress,
-  name: string,
-  revision: number | undefined,
-  { json }: { readonly json?: true },
-): Promise<void> {
-  const status = await followDeployment(daemon, name, revision, json ? undefined : progressPrinter());
-  if (status === undefined) throw responseError({ status: 404, message: `stack ${name} has no such deployment` });
-  const lines = json ? [JSON.stringify(status, undefined, 2)] : describeResult(name, status.Revision);
-  process.stdout.write(`${lines.join('\n')}\n`);
+interface OutputFlags {
+  readonly json?: true;
+}
+
+/** Returns where the text for people goes. With `--json`, the standard output has only the document. */
+export const screenOf = ({ json }: OutputFlags): Screen => (json ? process.stderr : process.stdout);
+
+export function printJson({ json }: OutputFlags, document: object): void {
+  if (json) process.stdout.write(`${JSON.stringify(document, undefined, 2)}\n`);
+}
+
+/** Makes Ctrl-C print a message and end this process. Returns the function that undoes this. */
+export function detachOnInterrupt(finish: () => string): () => void {
+  const detach = () => {
+    const message = finish();
+    process.stderr.write(`\n${message}\n`);
+    process.exit(INTERRUPTED);
+  };
+  process.once('SIGINT', detach);
+  return () => void process.off('SIGINT', detach);
+}
+
+/** Like `followDeployment`, but the deployment must exist. */
+export async function watchDeployment(...args: Parameters<typeof followDeployment>): Promise<DeploymentStatus> {
+  const status = await followDeployment(...args);
+  if (status === undefined) throw responseError({ status: 404, message: `stack ${args[1]} has no such deployment` });
+  return status;
+}
+
+/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded. */
+export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags): void {
+  screenOf(flags).write(`\n${describeResult(name, status).join('\n')}\n`);
   if (status.Revision.State !== 'succeeded') process.exitCode = 1;
 }
 
 /**
- * Follows a deployment through elections and restarts of the manager. Ctrl-C ends only this process.
+ * Shows the progress of a deployment, and follows it through elections and restarts of the manager. Ctrl-C ends only this process.
  *
  * @param revision The default is the newest one.
  * @returns The final status, or `undefined` if the stack or the revision does not exist, or no longer does.
@@ -39,31 +61,34 @@ export async function followDeployment(
   daemon: DaemonAddress,
   name: string,
   revision: number | undefined,
-  onStatus?: (status: DeploymentStatus) => void,
+  flags: OutputFlags = {},
 ): Promise<DeploymentStatus | undefined> {
-  const detach = () => {
-    process.stderr.write(
-      `\nThe cluster continues. Follow it with "ruche stack wait ${name}", or end it with "ruche stack cancel ${name}".\n`,
-    );
-    process.exit(INTERRUPTED);
-  };
-  process.once('SIGINT', detach);
+  const display = progressDisplay(screenOf(flags));
+  const stopListening = detachOnInterrupt(() => {
+    display.close();
+    return [
+      'Detached. The cluster continues the deployment.',
+      `  To follow it:  ruche stack wait ${name}`,
+      `  To cancel it:  ruche stack cancel ${name}`,
+    ].join('\n');
+  });
   try {
     const query = new URLSearchParams(revision === undefined ? {} : { revision: String(revision) });
     for (;;) {
-      const status = await fetchStatus(daemon, name, query);
+      const status = await fetchStatus(daemon, name, query, display);
       if (status === undefined) return undefined;
-      onStatus?.(status);
+      display.update(status);
       if (!isInProgress(status.Revision.State)) return status;
       query.set('revision', String(status.Revision.Number));
       query.set('after', String(status.Index));
     }
   } finally {
-    process.off('SIGINT', detach);
+    stopListening();
+    display.close();
   }
 }
 
-async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearchParams) {
+async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearchParams, display: ProgressDisplay) {
   const giveUpAt = performance.now() + MAX_OUTAGE_MS;
   for (let attempt = 1; ; attempt++) {
     const response = await callApi(daemon, `${stackPath(name)}/deployment?${query}`).catch((error: unknown) => {
@@ -75,32 +100,9 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearch
     if (response.status === 404) return undefined;
     if (response.status < 500 || !query.has('revision')) throw responseError(response);
     if (performance.now() > giveUpAt) throw cliError('stack-watch-failed', { name, cause: responseError(response) });
-    if (attempt === 1) process.stderr.write(`Waiting for the manager: ${printable(response.message)}\n`);
+    if (attempt === 1) display.announce(`Waiting for the manager: ${printable(response.message)}`);
     await delay(RETRY_DELAY_MS);
   }
-}
-
-/** Returns a function that prints a line whenever the state of a service changes. */
-export function progressPrinter(): (status: DeploymentStatus) => void {
-  const printed = new Map<string, string>();
-  const printOnce = (key: string, line: string) => {
-    if (printed.get(key) !== line) process.stdout.write(`${printable(line)}\n`);
-    printed.set(key, line);
-  };
-  const printServices = (phase: string, entries: DeploymentStatus['Services']) => {
-    for (const { Name, Action, State, Ready, Desired, Message } of entries) {
-      const isQuiet = State === 'waiting' ? Message === undefined : Action === 'none' && State === 'done';
-      if (isQuiet && !printed.has(`${phase} ${Name}`)) continue;
-      const count = State === 'waiting' || Desired === 0 ? '' : ` ${Ready}/${Desired}`;
-      const state = Action === 'remove' && State === 'done' ? 'removed' : State;
-      printOnce(`${phase} ${Name}`, `${Name}: ${state}${count}${Message === undefined ? '' : `, ${Message}`}`);
-    }
-  };
-  return ({ Revision, Services, Rollback }) => {
-    printServices('deploy', Services);
-    if (Rollback.length > 0) printOnce('rollback', `Rolling back to revision ${Revision.RollbackTo}.`);
-    printServices('rollback', Rollback);
-  };
 }
 
 /** Says why a deployment failed, or returns an empty string. */
@@ -108,16 +110,32 @@ export function describeFailure({ Failure }: RevisionInfo): string {
   return [Failure?.Service, Failure?.Message].filter((part) => part !== undefined).join(': ');
 }
 
-export function describeResult(name: string, revision: RevisionInfo): string[] {
-  const { Number: number, Origin, State, RollbackTo, Notes } = revision;
+export function describeResult(name: string, status: DeploymentStatus): string[] {
+  const { Revision: revision, URLs } = status;
+  const { Number: number, Origin, State, RollbackTo, Notes, Failure, CreatedAt, EndedAt = CreatedAt } = revision;
   const notes = Notes.map(printable);
+  if (State === 'succeeded' && Origin === 'removal') return [paint('green', `The stack ${name} is removed.`), ...notes];
   if (State === 'succeeded') {
-    const text = Origin === 'removal' ? `The stack ${name} is removed.` : `Revision ${number} of ${name} is running.`;
-    return [paint('green', text), ...notes];
+    const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
+    const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
+    return [result, ...URLs.map((url) => `  ${printable(url)}`), ...notes];
   }
+  const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
     paint('red', printable(`Revision ${number} of ${name} failed: ${describeFailure(revision)}`)),
+    ...describeLog(status),
     ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`] : []),
     ...notes,
+    ...(remains ? [printable(`To investigate, run: ruche explain ${Failure.Service}`)] : []),
   ];
+}
+
+/** The prefix keeps a container's line from passing for one of this command, or for a command of a CI system. */
+function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus): string[] {
+  if (FailureLogError !== undefined)
+    return [printable(`The log of the failed task is unavailable: ${FailureLogError}`)];
+  if (FailureLog === undefined) return [];
+  if (FailureLog.length === 0) return ['The failed task wrote nothing to its log.'];
+  const lines = FailureLog.map((line) => `  ${paint('dim', '|')} ${printable(line)}`);
+  return ['', printable(`Last log lines of ${Revision.Failure?.Service}:`), ...lines, ''];
 }

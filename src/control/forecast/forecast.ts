@@ -13,6 +13,8 @@ export interface Scenario {
   readonly drain?: readonly NodeId[];
   /** Other writes, such as a new or a changed service. Each is decided on the state that the previous ones left. */
   readonly writes?: readonly ((view: View, context: LoopContext) => Transaction)[];
+  /** Reads the predicted state before it is undone. Outcomes do not show an update that waits beside a running task. */
+  readonly inspect?: (view: View) => void;
 }
 
 export interface Prediction {
@@ -65,7 +67,7 @@ export class Forecast {
    *
    * @throws {RucheError} `forecast-write-failed` if the preconditions of a write do not hold. Errors of `writes` pass through.
    */
-  *predict({ lose = [], drain = [], writes = [] }: Scenario): Generator<undefined, Prediction> {
+  *predict({ lose = [], drain = [], writes = [], inspect }: Scenario): Generator<undefined, Prediction> {
     const store = this.#store;
     const lost = new Set(lose);
     const quorum = quorumWithout(store, lost);
@@ -81,6 +83,7 @@ export class Forecast {
         if (!rehearsal.apply([write(store, rehearsal.context)])) throw controlError('forecast-write-failed');
       yield* rehearsal.settle();
     }
+    inspect?.(store);
 
     for (const changed of rehearsal.changes) {
       const task = changed.table === 'task' ? (changed.after ?? changed.before) : undefined;

@@ -19,6 +19,7 @@ function waiting(): StackWorld {
 test('a deployment waits for a canary without a deadline, and holds back the services that depend on it', () => {
   const world = waiting();
   expect(JSON.stringify(world.stack.Deployment.Services)).toContain('ruche rollout promote shop_api');
+  expect(world.stack.Deployment.Services[0]).toMatchObject({ Ready: 1, Desired: 3 });
   expect(world.images).toEqual({ api: 'api:2', web: 'web:1' });
   world.apply([canaryPromotion(world.named('api'))]);
   expect(world.finish().State).toBe('succeeded');

@@ -3,6 +3,7 @@
  *
  * - `request.ts` and `candidate.ts` turn a request or an old revision into the content of a new revision.
  * - `compare.ts` compares such content with the live services. Plans and deployments both use it.
+ * - `effects.ts` and `fit.ts` tell a plan what the changes mean for tasks and data, and whether the tasks find nodes.
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
  * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
  */
@@ -14,8 +15,11 @@ export {
   removalCandidate,
 } from './candidate.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+export { anonymousVolumeWarnings, asRevisionService, dataLeftBehind, manualChanges, taskEffects } from './effects.ts';
 export { cancelDeployment } from './failure.ts';
+export { failureLogJob, type LogTailReader } from './failure-log.ts';
 export { contentOf, latestRecord, servicesOfStack } from './find.ts';
+export { predictFit } from './fit.ts';
 export { stackLoop } from './loop.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';

@@ -6,6 +6,7 @@ import { eachInSteps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled, Worklist } from '../runtime/worklist.ts';
 import { Batch } from './batch.ts';
 import { failDeployment } from './failure.ts';
+import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
 import { stackOfSpec } from './find.ts';
 import { cleanUp, removeServices } from './finish.ts';
 import { RolloutStep } from './rollout.ts';
@@ -52,10 +53,11 @@ export function stackLoop(): Loop {
       return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
     const stack = { ...stored, Volumes: rememberVolumes(view, stored.Spec.Name, stored.Volumes) };
     const batch = new Batch(view);
-    const { next, scanned = 0 } =
+    const { next: advanced, scanned = 0 } =
       rejection === undefined
         ? advance(view, stack, batch, context)
         : { next: failDeployment(view, stack, { Message: rejection }, context.now) };
+    const next = advanced && requestFailureLog(view, advanced, context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
     const isIdle = isUnchanged && stored.Deployment.Phase === 'ended';
     return {
@@ -94,6 +96,7 @@ function advance(
   context: LoopContext,
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
   const { Phase } = stack.Deployment;
+  if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
       const step = new RolloutStep(view, stack, batch, context);

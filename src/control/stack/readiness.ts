@@ -67,15 +67,15 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const replicas = slots.map((slot) => assessReplica(view, service, slot, since, now));
   const desired = nodes?.size ?? desiredReplicas(service.Spec);
   const countAt = (minimum: Stage) => replicas.filter(({ stage }) => hasReached(stage, minimum)).length;
-  const ready = Math.min(desired, countAt(isJob(service.Spec) ? 'ready' : 'running'));
+  const { Canary } = service.Internal;
+  // The stable replicas beside a canary say nothing about the new version, whether they run or fail.
+  const updated = replicas.filter(({ task }) => Canary?.Slots.includes(task?.Slot ?? 0) ?? true);
+  const readyStage = isJob(service.Spec) ? 'ready' : 'running';
+  const ready = Math.min(desired, updated.filter(({ stage }) => hasReached(stage, readyStage)).length);
   const counts = { ready, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };
 
   if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
-  const { Canary } = service.Internal;
-  // A stable replica that fails beside a canary says nothing about the new version.
-  const failed = replicas.find(
-    ({ stage, task }) => stage === 'failed' && (Canary?.Slots.includes(task?.Slot ?? 0) ?? true),
-  );
+  const failed = updated.find(({ stage }) => stage === 'failed');
   if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeTask(failed.task) };
   if (Canary?.IsWaiting)
     return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };

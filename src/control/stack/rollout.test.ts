@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { toReplicas } from '../../../test/support/control/specs.ts';
 import { job, StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { pinOf, type ServiceSpec } from '../../model/index.ts';
+import { failureLogJob } from './failure-log.ts';
 import { withProgressTime } from './progress.ts';
 
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
@@ -295,4 +296,20 @@ test('a suspension stops the deadline, which starts again afterward', () => {
   expect(suspended.ProgressAt).toBeUndefined();
   expect(withProgressTime(suspended, { hasProgressed: false, isSuspended: false }, 9_000).ProgressAt).toBe(9_000);
   expect(withProgressTime(running, { hasProgressed: false, isSuspended: false }, 9_000).ProgressAt).toBe(0);
+});
+
+test('keeps a failed task until its log is stored, and stores the log without control characters', () => {
+  const world = deployedShop();
+  const logs = failureLogJob(() => expect.unreachable());
+  world.start([...shop(), job('seed', 'job:bad')]);
+  while (world.record.Failure === undefined) world.run(0.5);
+  world.run(2);
+  expect(logs.input(world.view, world.stack.ID)?.ServiceID).toBe(world.named('seed').ID);
+  const outcome = { kind: 'succeeded', result: ['\x1b[31mno table\x1b[0m\x07!\n'] } as const;
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([logs.record(world.view, world.stack.ID, outcome, context) ?? expect.unreachable()]);
+  world.run(1);
+  expect(world.images.seed).toBeUndefined();
+  expect(world.finish().State).toBe('rolled-back');
+  expect(world.stack.Deployment.FailureLog).toEqual({ State: 'read', Lines: ['no table !'] });
 });

@@ -2,6 +2,7 @@ import { assert, formatList, formatMs, RucheError } from '../../base/index.ts';
 import {
   type DeploymentFailure,
   isJob,
+  localVolumeMounts,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -14,6 +15,7 @@ import { serviceRemoval, type WriteContext } from '../writes/index.ts';
 import type { Batch } from './batch.ts';
 import { matches } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
+import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
 import {
   activeProgress,
@@ -149,7 +151,7 @@ export class RolloutStep {
       this.#observe(rolling);
       return;
     }
-    if (this.#batch.isFull) return;
+    if (this.#batch.isFull || this.#holdsFailedTask(Name, live)) return;
     if (Action === 'replace' && live !== undefined) {
       this.#remove(entry, live, 'waiting');
       return;
@@ -176,6 +178,15 @@ export class RolloutStep {
       const message = isForeignPort ? `a service outside this stack uses port ${error.params.port}` : reasonOf(error);
       this.#set(withState(entry, isConflict ? 'waiting' : 'failed', { message }));
     }
+  }
+
+  /**
+   * Restoring the failed service can delete the task whose log is being read. A service with local volumes does not wait,
+   * because its new image could reach the data in the meantime.
+   */
+  #holdsFailedTask(name: string, live: Service | undefined): boolean {
+    if (latestRecord(this.#stack).Failure?.Service !== name) return false;
+    return awaitsFailureLog(this.#stack, this.#context.now) && localVolumeMounts(live?.Spec.TaskTemplate).length === 0;
   }
 
   /** Fails the blocked services once no other service can release what they need. */

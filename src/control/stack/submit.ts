@@ -50,8 +50,12 @@ export interface SubmitOptions extends WriteContext {
 export interface Submission {
   readonly changes: readonly ServiceChange[];
   readonly warnings: readonly string[];
+  /** The number of replicas in the canary of each service that starts with one. */
+  readonly canaries?: ReadonlyMap<string, number>;
   /** The number of the new revision, or that of the current one if there is nothing to do. */
   readonly revision: number;
+  /** The number under which the live services are recorded first, if they match no revision. */
+  readonly adopted?: number | undefined;
   /**
    * Stores the revision and starts its deployment. It is valid only once the candidate has no preparations left, and it
    * is absent if the stack already runs the candidate.
@@ -81,7 +85,9 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
-  const warnings = [...rehearse(view, changes, options), ...(origin === 'rollback' ? dataWarnings(view, changes) : [])];
+  const rehearsal = rehearse(view, changes, options);
+  const canaries = origin === 'rollback' ? new Map<string, number>() : rehearsal.canaries;
+  const warnings = [...rehearsal.warnings, ...(origin === 'rollback' ? dataWarnings(view, changes) : [])];
 
   const CreatedAt = timeOfDay(view, now);
   const added: { readonly record: RevisionRecord; readonly content: RevisionContent }[] = [];
@@ -144,7 +150,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ),
     ],
   };
-  return { changes, warnings, revision: record.Number, transaction };
+  const adopted = fallback?.number === undefined ? RollbackTo : undefined;
+  return { changes, warnings, canaries, revision: record.Number, adopted, transaction };
 }
 
 /**
@@ -207,18 +214,21 @@ function expiredRecords(records: readonly RevisionRecord[], running: number | un
 /**
  * Decides all writes of a deployment on a copy of the state, so that a conflict is found before anything has changed.
  *
- * @returns The warnings of the writes.
+ * @returns The warnings of the writes, and the sizes of the canaries that they start.
  */
-function rehearse(view: View, changes: readonly ServiceChange[], context: WriteContext): string[] {
+function rehearse(view: View, changes: readonly ServiceChange[], context: WriteContext) {
   const staged = new StagedView(view);
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   const warnings: string[] = [];
+  const canaries = new Map<string, number>();
   const write = ({ name, action, live, desired }: ServiceChange) => {
     if (desired === undefined) return;
     const isReplaced = action === 'replace' && live !== undefined;
     if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
     const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback: false, volumes: [] };
     const written = about(`service ${name}`, () => writeService(staged, request, context));
+    const { Canary } = written.service.Internal;
+    if (Canary !== undefined) canaries.set(name, Canary.Slots.length);
     // A rule can name a service that is written later.
     const premature = affinityWarnings(staged, desired.Spec);
     warnings.push(...written.warnings.filter((text) => !premature.includes(text)).map((text) => `${name}: ${text}`));
@@ -244,7 +254,7 @@ function rehearse(view: View, changes: readonly ServiceChange[], context: WriteC
   }
   for (const { name, desired } of written)
     warnings.push(...affinityWarnings(staged, desired?.Spec ?? {}).map((text) => `${name}: ${text}`));
-  return warnings;
+  return { warnings, canaries };
 }
 
 /** A renamed service conflicts with its old self, which is removed only after the new one runs. */

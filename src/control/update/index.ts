@@ -14,4 +14,4 @@ export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';
 export { withRolledBackImage } from './rolled-back-images.ts';
 export { rollBackSpec, updateSpec } from './spec-change.ts';
-export { isPaused, isRolling, isUpdateUnfinished } from './status.ts';
+export { hasFallenBack, isPaused, isRolling, isUpdateUnfinished } from './status.ts';

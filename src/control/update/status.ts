@@ -50,7 +50,8 @@ export function startRollout(service: Service, slots: number, surplus: number, c
 
 const FALLBACK_NOTE = ' (start-first fell back to stop-first, because an old task blocked its replacement)';
 
-function hasFallenBack(service: Service): boolean {
+/** Reports whether the current update has stopped an old task first, against its order. The service must have an update. */
+export function hasFallenBack(service: Service): boolean {
   return statusOf(service).Message.endsWith(FALLBACK_NOTE);
 }
 

@@ -22,7 +22,8 @@ export function haveSameContainers(a: ServiceSpec, b: ServiceSpec): boolean {
   return equalCanonical(normalTask(taskSpecOf(a), a.EndpointSpec), normalTask(taskSpecOf(b), b.EndpointSpec));
 }
 
-function normalService(spec: ServiceSpec): unknown {
+/** Returns the normal form of a whole spec. */
+export function normalService(spec: ServiceSpec): unknown {
   const { TaskTemplate: _task, Networks: _networks, EndpointSpec, ...rest } = spec;
   const task = taskSpecOf(spec);
   return {

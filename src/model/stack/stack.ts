@@ -43,6 +43,13 @@ export interface DeploymentFailure {
   readonly TaskID?: TaskId;
 }
 
+/** The end of the log of the task that failed a deployment. The leader reads it before a rollback removes the task. */
+export type FailureLog =
+  /** The task is kept until the store time `WaitUntil`. */
+  | { readonly State: 'requested'; readonly WaitUntil: Instant }
+  | { readonly State: 'read'; readonly Lines: readonly string[] }
+  | { readonly State: 'unavailable'; readonly Reason: string };
+
 /** An entry of a stack's history. The specs are in the `StackRevision` with the same number. */
 export interface RevisionRecord {
   readonly Number: number;
@@ -98,6 +105,7 @@ export interface Deployment {
   readonly ProgressAt?: Instant;
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
+  readonly FailureLog?: FailureLog;
   /** Makes a removal forget where the volumes are, because the user has deleted them. */
   readonly ForgetsVolumes?: true;
 }

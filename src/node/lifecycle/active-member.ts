@@ -144,6 +144,7 @@ export class ActiveMember {
             options.onCommit(commit);
             this.#images.onCommit(commit);
           },
+          taskLogs: (...request) => this.taskLogs(...request),
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
           },

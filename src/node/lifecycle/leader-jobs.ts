@@ -1,22 +1,50 @@
 import type { Clock } from '../../base/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import {
   certificateJobs,
   credentialRefreshJob,
+  failureLogJob,
   type ImageResolver,
   imageJobs,
   type LeaderJob,
+  type LogTailReader,
 } from '../../manager/index.ts';
-import { registryCredentialsOf } from '../../model/index.ts';
+import { registryCredentialsOf, type Task } from '../../model/index.ts';
 import { certificateIssuer } from '../certificates/issuer.ts';
 import { runCredentialHelper } from '../images/credential-helper.ts';
+
+/** Only this much of each log record is decoded, because the node that sends it is not trusted. */
+const MAX_RECORD_BYTES = 2_048;
+
+export type TaskLogs = (
+  task: Task,
+  options: ContainerLogOptions,
+  signal: AbortSignal,
+) => AsyncIterable<ContainerLogBatch>;
 
 /**
  * Creates the leader's jobs with their real I/O. The simulator creates the same jobs with simulated I/O. See
  * docs/checklists/new-leader-job.md.
  */
-export function createLeaderJobs(wall: Pick<Clock, 'now'>, images: ImageResolver): readonly LeaderJob[] {
+export function createLeaderJobs(
+  wall: Pick<Clock, 'now'>,
+  logs: TaskLogs,
+  images: ImageResolver,
+): readonly LeaderJob[] {
   const refreshCredentials = credentialRefreshJob(async (helper, registry, signal) =>
     registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),
   );
-  return [...certificateJobs(certificateIssuer(wall)), ...imageJobs(images), refreshCredentials];
+  const readFailureLogs = failureLogJob(tailReader(logs));
+  return [...certificateJobs(certificateIssuer(wall)), ...imageJobs(images), refreshCredentials, readFailureLogs];
+}
+
+function tailReader(logs: TaskLogs): LogTailReader {
+  return async (task, tail, signal) => {
+    let lines: string[] = [];
+    for await (const batch of logs(task, { stdout: true, stderr: true, follow: false, tail }, signal)) {
+      const texts = batch.slice(-tail).map(({ bytes }) => Buffer.from(bytes.subarray(0, MAX_RECORD_BYTES)).toString());
+      lines = [...lines, ...texts].slice(-tail);
+    }
+    return lines;
+  };
 }

@@ -9,7 +9,7 @@ import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
-import { createLeaderJobs } from './leader-jobs.ts';
+import { createLeaderJobs, type TaskLogs } from './leader-jobs.ts';
 import type { Member } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
@@ -20,6 +20,7 @@ export interface ManagerComponentOptions {
   readonly identity: NodeIdentity;
   readonly peers: Peers;
   readonly imageResolver: ImageResolver;
+  readonly taskLogs: TaskLogs;
   /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
@@ -204,7 +205,7 @@ function startThread(
 
 function openManager(
   { clock, wall, random, log, fatal, metrics, version }: MemberContext,
-  { member, identity, bootstrap, onRemoved, peers, imageResolver }: ManagerComponentOptions,
+  { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs }: ManagerComponentOptions,
   thread: RaftThread,
   onRestored: () => void,
 ): Promise<Manager> {
@@ -231,7 +232,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
-    jobs: createLeaderJobs(wall, imageResolver),
+    jobs: createLeaderJobs(wall, taskLogs, imageResolver),
   });
 }
 

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { importImages } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
@@ -88,12 +89,12 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
   expect(await deploy({})).toMatchObject({ status: 0, stdout: expect.stringContaining('unchanged') });
 
   const web = await tasksOf('web');
-  const failedJob = await deploy({ version: 2, migration: 'exit 3' });
+  const failedJob = await deploy({ version: 2, migration: 'echo no such table; exit 3' });
   expect(failedJob).toMatchObject({
     status: 1,
     stdout: expect.stringContaining('shop_migrate: task: non-zero exit (3)'),
   });
-  expect(failedJob.stdout).toContain('The stack is back at revision 2');
+  expect(failedJob.stdout).toMatch(/\| no such table\n\nThe stack is back at revision 2/);
   const badImage = await deploy({ version: 2, image: 'localhost:1/missing' });
   expect(badImage).toMatchObject({ status: 1, stdout: expect.stringMatching(/failed: shop_web: .*missing/) });
   expect([await served(), await tasksOf('web')]).toEqual(['1, page 1', web]);
@@ -103,7 +104,7 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
   host = swarm.managers.find((manager) => manager !== leader) ?? '';
   const args = await deployArguments({ version: 2, migration: 'sleep 5' });
   const client = spawn(process.execPath, [BUNDLE, ...args, ...address()], { stdio: ['ignore', 'pipe', 'inherit'] });
-  await once(client.stdout, 'data');
+  for await (const line of createInterface({ input: client.stdout })) if (line.startsWith('Deploying revision')) break;
   client.kill('SIGKILL');
   const waiting = ruche('stack', 'wait', 'shop');
   await waitFor('the migration runs', async () => /Running/.test(await docker('service', 'ps', 'shop_migrate')));
@@ -133,4 +134,34 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
     stdout: expect.stringContaining('Deleted the volume shop_data'),
   });
   expect(JSON.parse((await ruche('stack', 'ls', '--json')).stdout)).toEqual([]);
+});
+
+test('deploys a tag that has moved, and keeps the log of a new service that is rolled back', {
+  timeout: 300_000,
+}, async () => {
+  const file = join(directory, 'blog.yaml');
+  const web = `web: {image: blog:1, command: [sh, -c, ${SERVE}], deploy: {update_config: {monitor: 1s}}}`;
+  const build = (version: number) =>
+    importImages({ socket: swarm.socketOf(host) }, { 'blog:1': [`ENV VERSION=${version}`] });
+  const deployBlog = (...flags: string[]) => ruche('deploy', '--name', 'blog', '-f', file, ...flags);
+  await writeFile(file, `services: {${web}}`);
+  await build(1);
+  expect((await deployBlog()).status).toBe(0);
+  await build(2);
+  expect((await deployBlog('--dry-run')).stdout).toContain('blog:1 has moved');
+  expect(JSON.parse((await deployBlog('--json')).stdout)).toMatchObject({
+    Changes: [{ Action: 'update', Tasks: { Replaced: 1 } }],
+    Deployment: { Revision: { Number: 2, State: 'succeeded' } },
+  });
+  expect(await succeed(process.execPath, [BUNDLE, 'exec', ...address(), 'blog_web', 'env'])).toContain('VERSION=2');
+
+  const broken = `worker: {image: blog:1, restart: "no", command: [sh, -c, 'echo missing setting >&2; exit 1']}`;
+  await writeFile(file, `services: {${web}, ${broken}}`);
+  expect((await deployBlog('--detach')).status).toBe(0);
+  await waitFor('the rollback ends', async () => /rolled back/.test((await ruche('stack', 'history', 'blog')).stdout));
+  expect(await docker('service', 'ls', '-q', '-f', 'name=blog_worker')).toBe('');
+  expect(await ruche('stack', 'wait', 'blog')).toMatchObject({
+    status: 1,
+    stdout: expect.stringContaining('| missing setting'),
+  });
 });

@@ -1,5 +1,5 @@
 import { type Clock, type Random, sleep, wallTime, withTimeout } from '../../../src/base/index.ts';
-import { certificateJobs, imageJobs, type LeaderJob } from '../../../src/control/index.ts';
+import { certificateJobs, failureLogJob, imageJobs, type LeaderJob } from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -41,7 +41,10 @@ export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[]
         (inner) => simulatedCall(environment, inner, movedTag),
       ),
   });
-  return [...certificates, ...images];
+  const failureLogs = failureLogJob(({ ID }, _count, signal) =>
+    simulatedCall(environment, signal, () => [`log of ${ID}`]),
+  );
+  return [failureLogs, ...certificates, ...images];
 }
 
 /** Simulates a call to an outside server, which takes time, and sometimes fails or hangs until `signal` aborts. */

@@ -1,0 +1,181 @@
+import type { FieldChange, Plan } from '../../api/index.ts';
+import { formatList, sanitizeLine } from '../../base/index.ts';
+import { paint, plural, printable, type Style } from '../output.ts';
+
+type ServiceChange = Plan['Changes'][number];
+type Action = ServiceChange['Action'] | Plan['Objects'][number]['Action'] | FieldChange['Action'];
+
+/** The signs are those of `terraform plan`, so that a log without colors is just as readable. */
+const signs: Readonly<Record<Action, readonly [string, Style]>> = {
+  none: [' ', 'dim'],
+  create: ['+', 'green'],
+  add: ['+', 'green'],
+  update: ['~', 'yellow'],
+  change: ['~', 'yellow'],
+  relabel: ['~', 'yellow'],
+  restart: ['~', 'yellow'],
+  run: ['>', 'yellow'],
+  replace: ['!', 'red'],
+  remove: ['-', 'red'],
+};
+
+const MAX_VALUE_CHARACTERS = 160;
+/** When a long value is shortened, this much stays before its first difference. */
+const CONTEXT_CHARACTERS = 30;
+/** Two values that are longer together get a line each. */
+const MAX_PAIR_CHARACTERS = 60;
+/** A longer name does not push the values of all other fields to the right. */
+const MAX_ALIGNED_NAME = 40;
+
+/** What the client knows beyond the cluster's plan. Both are lines about the Compose files. */
+export interface LocalNotes {
+  readonly notes?: readonly string[];
+  readonly warnings?: readonly string[];
+}
+
+/** Returns the lines of a plan. What needs attention comes last, next to the prompt. */
+export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes = {}): string[] {
+  const changed = plan.Changes.filter(({ Action }) => Action !== 'none');
+  const isChanged = (name: string) => changed.some(({ Name }) => Name === name);
+  const isUnchanged = plan.Unchanged && plan.Objects.length === 0;
+  const blocks = [
+    isUnchanged ? [] : formatTitle(plan),
+    // A service that does not change causes no noticeable wait.
+    ...changed.map((change) => formatService({ ...change, WaitsFor: change.WaitsFor.filter(isChanged) })),
+    plan.Objects.map(formatObject),
+    section('bold', 'Notes:', notes.map(printable)),
+    section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
+    section('yellow', 'Warnings:', [...warnings, ...plan.Warnings].map(printable)),
+    section('red', 'Data that is left behind:', plan.DataWarnings.map(printable)),
+    section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
+    isUnchanged ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`] : formatSummary(plan),
+  ];
+  return blocks.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));
+}
+
+function section(style: Style, heading: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : [paint(style, heading), ...lines.map((line) => `  ${line}`)];
+}
+
+function formatTitle({ Stack, Revision, Current, CopyOf, Adopts }: Plan): string[] {
+  const copy = CopyOf === undefined ? '' : `, a copy of revision ${CopyOf}`;
+  const from = Current === undefined || Current === Revision ? '' : `${Current} -> `;
+  const title = paint('bold', `Plan for stack ${Stack}: revision ${from}${Revision}${copy}`);
+  if (Adopts === undefined) return [title];
+  return [title, `The services are first saved as revision ${Adopts}, so that a failure can return to them.`];
+}
+
+function sign(action: Action): string {
+  const [text, style] = signs[action];
+  return paint(style, text);
+}
+
+function formatService(change: ServiceChange): string[] {
+  const { Name, Action, Reason, Fields } = change;
+  const reason = Reason === undefined ? '' : `, because ${printable(Reason)}`;
+  const heading = `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${describeTasks(change)}${reason}`;
+  return [heading, ...formatFields(Fields).map((line) => `    ${line}`)];
+}
+
+function describeTasks({
+  Action,
+  Mode,
+  Tasks: { Started, Replaced, Stopped },
+  Rollout,
+  WaitsFor,
+}: ServiceChange): string {
+  const isJob = Mode.endsWith('-job');
+  const effects = [
+    Stopped > 0 && `stops ${plural(Stopped, 'task')}${Action === 'remove' ? ' at the end' : ''}`,
+    Started > 0 && (isJob ? 'runs the job' : `starts ${plural(Started, 'task')}`),
+    Replaced > 0 && `replaces ${plural(Replaced, 'task')}${describeRollout(Replaced, Rollout)}`,
+  ].filter((effect) => effect !== false);
+  if (effects.length === 0)
+    return isJob ? 'the job does not run' : Action === 'update' ? 'no task restarts' : 'no tasks';
+  return effects.join(', ') + (WaitsFor.length === 0 ? '' : ` after ${printable(formatList(WaitsFor))}`);
+}
+
+function describeRollout(count: number, rollout: ServiceChange['Rollout']): string {
+  if (rollout === undefined) return '';
+  const { Order, Parallelism, Canary } = rollout;
+  if (count === 1 && Canary === undefined) return ` (${Order})`;
+  const canary = Canary === undefined ? '' : `a canary of ${Canary}, then `;
+  const pace = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;
+  return ` (${canary}${pace}, ${Order})`;
+}
+
+function formatFields(fields: readonly FieldChange[]): string[] {
+  const width = Math.max(...fields.map(({ Field }) => Field.length).filter((length) => length <= MAX_ALIGNED_NAME), 0);
+  return fields.flatMap((field) => {
+    const name = sanitizeLine(field.Field).padEnd(width);
+    const [first, second] = formatValues(field);
+    const manual = field.OverwritesManual ? paint('yellow', '  (overwrites a manual change)') : '';
+    const line = `${sign(field.Action)} ${name}  ${first}`;
+    return second === undefined ? line + manual : [line, `${' '.repeat(name.length + 1)}-> ${second}${manual}`];
+  });
+}
+
+/** Returns the text of a field, and the new value separately if it needs its own line. */
+function formatValues({ Field, Before, After, Redacted }: FieldChange): readonly [string, string?] {
+  if (Redacted) return [paint('dim', '(hidden)')];
+  const texts = [Before, After].filter((value) => value !== undefined).map(escapeValue);
+  const [old = '', current] = Field === 'image' ? texts.map(shortenDigests) : texts;
+  if (current === undefined) return [shorten(old, 0)];
+  const [tag, digest] = old.split('@');
+  if (Field === 'image' && digest !== undefined && current.startsWith(`${tag}@`))
+    return [`${tag} has moved: ${digest} -> ${current.slice(`${tag}@`.length)}`];
+  if (old.length + current.length <= MAX_PAIR_CHARACTERS) return [`${old} -> ${current}`];
+  let common = 0;
+  while (common < old.length && old[common] === current[common]) common++;
+  const isLong = Math.max(old.length, current.length) > MAX_VALUE_CHARACTERS;
+  const start = isLong ? Math.max(0, common - CONTEXT_CHARACTERS) : 0;
+  return [shorten(old, start), shorten(current, start)];
+}
+
+/** Quotes a value whose emptiness, outer spaces or line breaks would otherwise be invisible. */
+function escapeValue(value: string): string {
+  return sanitizeLine(/^$|^\s|\s$|\p{Cc}/u.test(value) ? JSON.stringify(value) : value);
+}
+
+function shortenDigests(image: string): string {
+  return image.replaceAll(/sha256:([0-9a-f]{12})[0-9a-f]{52}/g, '$1');
+}
+
+function shorten(text: string, start: number): string {
+  const end = start + MAX_VALUE_CHARACTERS;
+  return `${start > 0 ? '...' : ''}${text.slice(start, end)}${end < text.length ? '...' : ''}`;
+}
+
+function formatObject({ Kind, Name, Action, Version }: Plan['Objects'][number]): string {
+  const line = `${sign(Action)} ${Action} ${Kind} ${paint('bold', printable(Name))}`;
+  if (Version !== undefined) return `${line}: the content changes, to version ${printable(Version)}`;
+  return Action === 'remove' && Kind !== 'network' ? `${line}, once no kept revision needs it` : line;
+}
+
+function formatManualChanges({ ManualChanges }: Plan): string[] {
+  const verbs = { create: 'created', update: 'changed', remove: 'removed' };
+  return ManualChanges.flatMap(({ Name, Action, Fields }) => [
+    `${printable(Name)} was ${verbs[Action]}`,
+    ...formatFields(Fields).map((line) => `  ${line}`),
+  ]);
+}
+
+function formatUnplaced({ Fit }: Plan): string[] {
+  return (Fit?.Unplaced ?? []).map(({ Service, Reason }) => printable(`${Service}: ${Reason}`));
+}
+
+function formatSummary({ Changes, ManualChanges, Fit }: Plan): string[] {
+  const counts = (['create', 'update', 'replace', 'restart', 'run', 'remove', 'none'] as const).flatMap((action) => {
+    const { length } = Changes.filter(({ Action }) => Action === action);
+    return length === 0 ? [] : `${length} ${action === 'none' ? 'unchanged' : `to ${action}`}`;
+  });
+  const hasChanges = Changes.some(({ Action }) => Action !== 'none');
+  const hasHidden = [...Changes, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
+  const fits = hasChanges && Fit?.State === 'fits' ? ' All tasks fit.' : '';
+  return [
+    hasHidden && paint('dim', 'Values that may contain a password are hidden. To see them, add --show-values.'),
+    `Services: ${counts.join(', ')}.${fits}`,
+    !hasChanges && 'The deployment restarts nothing. It records the revision once all services are ready.',
+    Fit?.Reason !== undefined && paint('yellow', `It is unknown whether the tasks fit: ${printable(Fit.Reason)}.`),
+  ].filter((line) => line !== false);
+}

@@ -1,0 +1,68 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { DeploymentStatus } from '../../api/index.ts';
+import { progressDisplay } from './progress.ts';
+
+type Entry = DeploymentStatus['Services'][number];
+
+const entry = (Name: string, fields: Partial<Entry> = {}): Entry => ({
+  Name,
+  Action: 'update',
+  Job: false,
+  State: 'rolling',
+  WaitsFor: [],
+  Ready: 0,
+  Desired: 2,
+  ...fields,
+});
+
+function status(Services: Entry[], Rollback: Entry[] = []): DeploymentStatus {
+  const failure = Rollback.length > 0 && { Failure: { Service: 'web', Message: 'crashed' } };
+  const Revision = { Number: 2, Origin: 'deploy', State: 'deploying', CreatedAt: '', RollbackTo: 1 } as const;
+  return { Index: 1, Revision: { ...Revision, Notes: [], ...failure }, Services, Rollback, Suspended: false, URLs: [] };
+}
+
+function open(terminal: object = {}) {
+  const writes: string[] = [];
+  return { writes, display: progressDisplay({ ...terminal, write: (text: string) => writes.push(text) }, {}) };
+}
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+test('a log gets each change once, a line during a silence, and no control characters', () => {
+  const { writes, display } = open();
+  display.update(status([entry('web')]));
+  display.update(status([entry('web', { Routine: true, Message: 'the task is in the state assigned' })]));
+  vi.advanceTimersByTime(30_000);
+  const failed = entry('web', { State: 'failed', Message: '\x1b[2Jcrashed' });
+  display.update(status([failed], [entry('web', { State: 'done', Ready: 2 })]));
+  display.close();
+  expect(writes.join('').split('\n')).toEqual([
+    '[0:00] web  updating     0/2',
+    '[0:30] web  updating     0/2  the task is in the state assigned',
+    '[0:30] web  failed       0/2  crashed',
+    '',
+    'Rolling back to revision 1, because web failed.',
+    '[0:30] web  restored     2/2',
+    '',
+  ]);
+});
+
+test.each([{}, { isTTY: true }])('a waiting canary shows the commands that end the wait (%j)', (terminal) => {
+  const { writes, display } = open(terminal);
+  display.update(status([entry('web', { AwaitsPromotion: true })]));
+  display.close();
+  expect(writes.join('')).toMatch(
+    /To continue: +ruche rollout promote web.*\n.*To roll back: +ruche rollout abort web/,
+  );
+});
+
+test('a frame fits in the terminal and keeps the active services, and the last one has all', () => {
+  const { writes, display } = open({ isTTY: true, rows: 6, columns: 40 });
+  const done = Array.from({ length: 9 }, (_, at) => entry(`done${at}`, { State: 'done' }));
+  display.update(status([...done, entry('web', { Message: 'x'.repeat(99) })]));
+  expect(writes.at(-1)?.match(/\n/g)).toHaveLength(5);
+  expect(writes.at(-1)).toMatch(/web +updating +0\/2 +x{1,20}…/);
+  display.close();
+  expect(writes.at(-1)?.match(/\n/g)).toHaveLength(10);
+});

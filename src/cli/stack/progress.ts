@@ -1,0 +1,263 @@
+/** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
+import type { DeploymentStatus } from '../../api/index.ts';
+import { isInProgress } from '../../model/index.ts';
+import { paint, printable, type Style } from '../output.ts';
+
+type Entry = DeploymentStatus['Services'][number];
+
+const FRAME_MS = 100;
+const SPINNER = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏';
+/** A log gets a line after this much silence, because some CI systems end a job that prints nothing. */
+const HEARTBEAT_MS = 30_000;
+/** The length of the longest state. */
+const STATE_WIDTH = 'interrupted'.length;
+
+export interface Screen {
+  readonly isTTY?: boolean;
+  readonly columns?: number;
+  readonly rows?: number;
+  write(text: string): unknown;
+}
+
+export interface ProgressDisplay {
+  update(status: DeploymentStatus): void;
+  /** Prints a line that stays. */
+  announce(line: string): void;
+  /** Stops the timers, and leaves the last state on the screen. */
+  close(): void;
+}
+
+interface Row {
+  readonly name: string;
+  readonly kind: 'idle' | 'active' | 'done' | 'failed';
+  readonly state: string;
+  readonly count: string;
+  readonly message: string;
+  /** A task usually starts within moments, so its states are not worth a line in a log. */
+  readonly isRoutine: boolean;
+}
+
+/** Shows one phase: the deployment, or its rollback. */
+interface Renderer {
+  /** @param notice Tells the user what to do, if the deployment waits for a person. */
+  show(rows: readonly Row[], notice: readonly string[]): void;
+  announce(line: string): void;
+  close(): void;
+}
+
+export function progressDisplay(screen: Screen, env = process.env): ProgressDisplay {
+  const startedAt = performance.now();
+  // Some CI systems provide a terminal, but they record every frame.
+  const isLive = screen.isTTY === true && env.TERM !== 'dumb' && !env.CI;
+  const open = () => (isLive ? new LiveTable(screen, startedAt) : new AppendedLines(screen, startedAt));
+  let renderer: Renderer = open();
+  let isRollback = false;
+  return {
+    update({ Revision, Services, Rollback }) {
+      const hasRollback = Rollback.length > 0;
+      const hasEnded = !isInProgress(Revision.State);
+      if (!isRollback) {
+        const isOver = hasEnded || Revision.Failure !== undefined;
+        const rows = Services.map((entry) => rowOf(entry, { isRollback, isOver }));
+        renderer.show(rows, isOver ? [] : canaryNotice(Services));
+      }
+      if (hasRollback && !isRollback) {
+        isRollback = true;
+        renderer.close();
+        renderer = open();
+        const cause = Revision.Failure?.Service === undefined ? '' : `, because ${Revision.Failure.Service} failed`;
+        screen.write(`\n${paint('yellow', printable(`Rolling back to revision ${Revision.RollbackTo}${cause}.`))}\n`);
+      }
+      if (hasRollback)
+        renderer.show(
+          Rollback.map((entry) => rowOf(entry, { isRollback, isOver: hasEnded })),
+          [],
+        );
+    },
+    announce: (line) => renderer.announce(line),
+    close: () => renderer.close(),
+  };
+}
+
+function rowOf(entry: Entry, { isRollback, isOver }: { readonly isRollback: boolean; readonly isOver: boolean }): Row {
+  const { Name, Action, State, Ready, Desired, Message = '' } = entry;
+  const hasCount = State !== 'waiting' && Desired > 0 && !(isRollback && entry.Job);
+  const row = {
+    name: printable(Name),
+    count: hasCount ? `${Ready}/${Desired}` : '',
+    message: printable(Message),
+    isRoutine: entry.Routine === true,
+  };
+  if (State === 'failed') return { ...row, kind: 'failed', state: 'failed' };
+  if (Action === 'none' && !isRollback && (State !== 'rolling' || isOver))
+    return { ...row, kind: State === 'done' ? 'done' : 'idle', state: 'unchanged', message: '' };
+  if (State === 'done') return { ...row, kind: 'done', state: doneState(entry, isRollback) };
+  if (isOver) return { ...row, kind: 'idle', state: State === 'waiting' ? 'not started' : 'interrupted', message: '' };
+  if (State === 'rolling') return { ...row, kind: 'active', state: activeState(entry, isRollback) };
+  const message = Action === 'remove' ? 'to be removed at the end' : row.message.replace(/^waiting /, '');
+  return { ...row, kind: 'idle', state: 'waiting', message };
+}
+
+function activeState({ Action, Job, AwaitsPromotion }: Entry, isRollback: boolean): string {
+  if (Action === 'remove') return 'removing';
+  if (isRollback) return 'restoring';
+  if (Action === 'none') return 'checking';
+  if (Job) return 'running';
+  if (AwaitsPromotion) return 'canary';
+  return Action === 'update' || Action === 'restart' ? 'updating' : 'starting';
+}
+
+function doneState({ Action, Job, Desired }: Entry, isRollback: boolean): string {
+  if (Action === 'remove') return 'removed';
+  if (isRollback) return 'restored';
+  if (!Job) return 'ready';
+  return Desired === 0 ? 'not run' : 'completed';
+}
+
+function canaryNotice(entries: readonly Entry[]): string[] {
+  const names = entries.filter(({ AwaitsPromotion }) => AwaitsPromotion).map(({ Name }) => printable(Name));
+  return names.flatMap((name) => [
+    `The canary of ${name} is running, and the deployment waits for its promotion.`,
+    `  To continue:   ruche rollout promote ${name}`,
+    `  To roll back:  ruche rollout abort ${name}`,
+  ]);
+}
+
+function formatColumns(rows: readonly Row[]): (row: Row) => string {
+  const nameWidth = Math.max(...rows.map(({ name }) => name.length));
+  const countWidth = Math.max('0/0'.length, ...rows.map(({ count }) => count.length));
+  return ({ name, state, count, message }) =>
+    [name.padEnd(nameWidth), state.padEnd(STATE_WIDTH), count.padEnd(countWidth), message].join('  ').trimEnd();
+}
+
+function formatElapsed(startedAt: number): string {
+  const seconds = Math.floor((performance.now() - startedAt) / 1_000);
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+}
+
+class AppendedLines implements Renderer {
+  readonly #screen: Screen;
+  readonly #startedAt: number;
+  readonly #heartbeat = setInterval(() => this.#repeatActive(), HEARTBEAT_MS).unref();
+  readonly #printed = new Map<string, string>();
+  #rows: readonly Row[] = [];
+  #notice = '';
+
+  constructor(screen: Screen, startedAt: number) {
+    this.#screen = screen;
+    this.#startedAt = startedAt;
+  }
+
+  show(rows: readonly Row[], notice: readonly string[]): void {
+    this.#rows = rows;
+    const format = formatColumns(rows);
+    for (const row of rows) {
+      const message = row.isRoutine ? '' : row.message;
+      // A waiting service has nothing to report until the cluster has looked at it.
+      if (row.kind === 'idle' && message === '' && ['waiting', 'unchanged'].includes(row.state)) continue;
+      const content = [row.state, row.count, message].join(' ');
+      if (this.#printed.get(row.name) !== content) this.announce(format({ ...row, message }));
+      this.#printed.set(row.name, content);
+    }
+    const text = notice.join('\n');
+    if (text !== '' && text !== this.#notice) this.#screen.write(`\n${text}\n\n`);
+    this.#notice = text;
+  }
+
+  announce(line: string): void {
+    this.#screen.write(`[${formatElapsed(this.#startedAt)}] ${line}\n`);
+    this.#heartbeat.refresh();
+  }
+
+  close(): void {
+    clearInterval(this.#heartbeat);
+  }
+
+  #repeatActive(): void {
+    const active = this.#rows.filter(({ kind }) => kind === 'active');
+    for (const line of active.map(formatColumns(this.#rows))) this.announce(line);
+    if (active.length === 0) this.announce('The deployment is still in progress.');
+  }
+}
+
+class LiveTable implements Renderer {
+  readonly #screen: Screen;
+  readonly #startedAt: number;
+  readonly #timer = setInterval(() => this.#draw(), FRAME_MS).unref();
+  #rows: readonly Row[] = [];
+  #notice: readonly string[] = [];
+  /** The number of lines above the cursor that the next frame replaces. */
+  #height = 0;
+
+  constructor(screen: Screen, startedAt: number) {
+    this.#screen = screen;
+    this.#startedAt = startedAt;
+  }
+
+  show(rows: readonly Row[], notice: readonly string[]): void {
+    this.#rows = rows;
+    this.#notice = notice;
+    this.#draw();
+  }
+
+  announce(line: string): void {
+    this.#replace([]);
+    this.#screen.write(`${line}\n`);
+    this.#draw();
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#replace([...this.#formatRows(this.#rows, '-'), ...this.#formatNotice()]);
+    this.#height = 0;
+  }
+
+  #draw(): void {
+    if (this.#rows.length === 0) return;
+    const frame = Math.floor((performance.now() - this.#startedAt) / FRAME_MS);
+    const notice = this.#formatNotice();
+    // The cursor cannot return to a line that has left the screen. It takes one line itself, and the footer another.
+    const height = (this.#screen.rows || 24) - 2;
+    const rows = mostRelevant(this.#rows, Math.max(0, height - notice.length));
+    const omitted = rows.length < this.#rows.length ? `${this.#rows.length - rows.length} more services. ` : '';
+    const footer = paint('dim', this.#clip(`${formatElapsed(this.#startedAt)}  ${omitted}Ctrl-C detaches.`));
+    const lines = [...this.#formatRows(rows, SPINNER.charAt(frame % SPINNER.length)), ...notice];
+    this.#replace([...lines.slice(0, Math.max(0, height)), footer]);
+  }
+
+  #formatRows(rows: readonly Row[], spinner: string): string[] {
+    const marks = { idle: '·', active: spinner, done: '✓', failed: '✗' };
+    const styles: Record<Row['kind'], Style> = { idle: 'dim', active: 'yellow', done: 'green', failed: 'red' };
+    const format = formatColumns(this.#rows);
+    return rows.map((row) => {
+      const text = this.#clip(`  ${format(row)}`).slice(1);
+      const style = row.state === 'unchanged' ? 'dim' : styles[row.kind];
+      const mark = marks[row.kind];
+      return style === 'dim' || style === 'red' ? paint(style, mark + text) : paint(style, mark) + text;
+    });
+  }
+
+  #formatNotice(): string[] {
+    if (this.#notice.length === 0) return [];
+    return ['', ...this.#notice.map((line) => paint('bold', paint('yellow', this.#clip(line)))), ''];
+  }
+
+  #clip(text: string): string {
+    const width = (this.#screen.columns || 80) - 1;
+    return text.length > width ? `${text.slice(0, width - 1)}…` : text;
+  }
+
+  /** Wrapping is off during the write, so that wide characters cannot add lines. The cursor stays visible after a kill. */
+  #replace(lines: readonly string[]): void {
+    const up = this.#height === 0 ? '' : `\x1b[${this.#height}A`;
+    this.#screen.write(`\r${up}\x1b[?7l${lines.map((line) => `\x1b[2K${line}\n`).join('')}\x1b[?7h\x1b[J`);
+    this.#height = lines.length;
+  }
+}
+
+/** Keeps the order of the rows, and leaves out first those that need no attention. */
+function mostRelevant(rows: readonly Row[], limit: number): readonly Row[] {
+  const ranks = { failed: 0, active: 1, idle: 2, done: 3 };
+  const chosen = new Set(rows.toSorted((a, b) => ranks[a.kind] - ranks[b.kind]).slice(0, limit));
+  return rows.filter((row) => chosen.has(row));
+}

@@ -1,0 +1,75 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Plan } from '../../api/index.ts';
+import { formatPlan } from './format-plan.ts';
+import { planAndApply, type SubmitFlags } from './submit.ts';
+
+const web: Plan['Changes'][number] = {
+  Name: 'shop_web',
+  Action: 'update',
+  Mode: 'replicated',
+  StartsTasks: true,
+  WaitsFor: [],
+  Tasks: { Started: 0, Replaced: 3, Stopped: 0 },
+  Rollout: { Order: 'start-first', Parallelism: 1 },
+  Fields: [],
+};
+const routine: Plan = {
+  Stack: 'shop',
+  Revision: 2,
+  Unchanged: false,
+  Fingerprint: 'abc',
+  Changes: [web],
+  Objects: [],
+  ManualChanges: [],
+  DataWarnings: [],
+  Warnings: [],
+};
+
+/** Runs the command against a manager that always returns this plan. Returns the queries of its requests. */
+async function submit(plan: Plan, flags: SubmitFlags = {}): Promise<string[]> {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-submit-'));
+  const queries: string[] = [];
+  const server = createServer(({ url = '' }, response) => {
+    queries.push(url.replace(/.*\?/, ''));
+    response.end(JSON.stringify(plan));
+  }).listen(join(directory, 'api.sock'));
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(async () => {
+    write.mockRestore();
+    server.close();
+    await rm(directory, { recursive: true });
+  });
+  const request = { name: 'shop', action: 'deploy', body: {} } as const;
+  await planAndApply(join(directory, 'api.sock'), request, { detach: true, ...flags });
+  return queries;
+}
+
+test('a script applies a routine plan by its fingerprint, and sends nothing for a dry run or an unchanged stack', async () => {
+  expect(await submit(routine)).toEqual(['dry-run=true&show-values=false', 'plan=abc']);
+  expect(await submit(routine, { dryRun: true, yes: true })).toHaveLength(1);
+  expect(await submit({ ...routine, Unchanged: true })).toHaveLength(1);
+});
+
+test.each<[string, Partial<Plan>]>([
+  ['removes shop_web', { Changes: [{ ...web, Action: 'remove' }] }],
+  ['leaves data behind', { DataWarnings: ['a volume'] }],
+  ['has tasks that do not fit', { Fit: { State: 'does-not-fit', Unplaced: [] } }],
+])('a script needs --yes for a plan that %s', async (risk, fields) => {
+  await expect(submit({ ...routine, ...fields })).rejects.toThrow(`this plan ${risk}; to apply it, add --yes`);
+  expect(await submit({ ...routine, ...fields }, { yes: true })).toHaveLength(2);
+});
+
+test('a plan shows where two long values differ, and no control characters', () => {
+  const long = 'x'.repeat(500);
+  const Fields: typeof web.Fields = [
+    { Field: 'command', Action: 'change', Before: `${long}old`, After: `${long}new` },
+    { Field: 'labels.a', Action: 'add', After: '\x1b[2J\n' },
+  ];
+  const text = formatPlan({ ...routine, Changes: [{ ...web, Fields }] }).join('\n');
+  expect(text).toMatch(/ \.\.\.x{30}old\n +-> \.\.\.x{30}new\n/);
+  expect(text).toContain(String.raw`labels.a  "\u001b[2J\n"`);
+});

@@ -1,0 +1,155 @@
+/** What the changes of a deployment mean for tasks, for data, and for changes that others have made. */
+import { formatList } from '../../base/index.ts';
+import {
+  desiredReplicas,
+  isJob,
+  localVolumeMounts,
+  type Mount,
+  matchesConstraints,
+  parseConstraints,
+  pinOf,
+  type RevisionService,
+  type Service,
+  type ServiceSpec,
+  type StackVolumeSite,
+  type StoredStack,
+  serviceModeKind,
+  stackId,
+  type Task,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { mayRunGlobal } from '../restart/index.ts';
+import { isLive, slotKeyOf } from '../tasks/index.ts';
+import { matches, type ServiceChange } from './compare.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
+import { rememberVolumes } from './volumes.ts';
+
+/** The numbers of replicas that are added, that get a new task, and that are removed. A job only starts tasks. */
+export interface TaskEffects {
+  readonly started: number;
+  readonly replaced: number;
+  readonly stopped: number;
+}
+
+export function taskEffects(view: View, { action, startsTasks, live, desired }: ServiceChange): TaskEffects {
+  if (action === 'none') return { started: 0, replaced: 0, stopped: 0 };
+  const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
+  const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
+  if (desired === undefined) return { started: 0, replaced: 0, stopped: replicas.length };
+  const target = replicaCount(view, desired.Spec);
+  if (isJob(desired.Spec)) {
+    const stopped = live === undefined || isJob(live.Spec) ? 0 : replicas.length;
+    return { started: startsTasks ? target : 0, replaced: 0, stopped };
+  }
+  if (action === 'replace') return { started: target, replaced: 0, stopped: replicas.length };
+  const kept = Math.min(replicas.length, target);
+  // A global task cannot move, so a node that is no longer eligible only loses its task.
+  const misplaced = desired.Spec.Mode?.Global ? 0 : countMisplaced(view, replicas, desired.Spec);
+  const replaced = startsTasks ? kept : Math.min(kept, misplaced);
+  return { started: target - kept, replaced, stopped: replicas.length - kept };
+}
+
+function replicaCount(view: View, Spec: ServiceSpec): number {
+  if (!serviceModeKind(Spec).startsWith('global')) return desiredReplicas(Spec);
+  const service = { Spec } as Service; // Only the spec decides on which nodes a global service runs.
+  return [...view.list('node')].filter((node) => mayRunGlobal(service, node)).length;
+}
+
+function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): number {
+  const constraints = parseConstraints(spec.TaskTemplate?.Placement?.Constraints ?? []);
+  const nodes = tasks.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []);
+  return nodes.filter((node) => !matchesConstraints(constraints, node)).length;
+}
+
+/** Describes the data that the services use now and will no longer see. A deployment deletes none of it. */
+export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+  const sites = rememberVolumes(view, stack, view.get('stack', stackId(stack))?.Volumes ?? []);
+  const stillMounted = new Set(changes.flatMap(({ desired }) => dataMounts(desired?.Spec).map(sourceOf)));
+  return changes.flatMap(({ name, live, desired }) => {
+    if (live === undefined) return [];
+    const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+    const unmounted = dataMounts(live.Spec).flatMap((mount) => {
+      const data = sourceOf(mount) + onNodes(sites.filter(({ Name }) => Name === mount.Source));
+      const successor = next.find(({ Target }) => Target === mount.Target);
+      if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
+        return `${name}: ${mount.Target} changes from ${data} to ${sourceOf(successor)}, and the data is not copied`;
+      const isAbandoned = mount.Type === 'volume' && !stillMounted.has(sourceOf(mount));
+      return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
+    });
+    return desired === undefined ? unmounted : [...unmounted, ...scaledDownData(live, desired.Spec, sites)];
+  });
+}
+
+/** A service with fewer replicas no longer runs on every node that has one of its volumes. */
+function scaledDownData(live: Service, spec: ServiceSpec, sites: readonly StackVolumeSite[]): string[] {
+  const [before, after] = [desiredReplicas(live.Spec), desiredReplicas(spec)];
+  if (serviceModeKind(spec) !== 'replicated' || after >= before || localVolumeMounts(spec.TaskTemplate).length === 0)
+    return [];
+  const own = sites.filter(({ Service, Slot }) => Service === spec.Name && Slot <= before);
+  const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
+  const volumes = localVolumeMounts(spec.TaskTemplate).length;
+  // The scheduler chooses which replicas stop, so only the number of copies is known.
+  if (after === 0 || copies.size <= after * volumes) return [];
+  return [`${spec.Name}: with fewer replicas, some of its volumes${onNodes(own)} are no longer used`];
+}
+
+function dataMounts(spec: ServiceSpec | undefined): Mount[] {
+  const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return mounts.filter(({ Type, Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly);
+}
+
+function sourceOf({ Type, Source }: Mount): string {
+  if (Type === 'bind') return `the host path ${Source}`;
+  if (Type !== 'volume') return `a ${Type} mount`;
+  return Source ? `the volume ${Source}` : 'an anonymous volume';
+}
+
+function onNodes(sites: readonly StackVolumeSite[]): string {
+  const hostnames = [...new Set(sites.map(({ Hostname }) => Hostname))].sort();
+  return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
+}
+
+/** Unlike Compose, a service does not pass an anonymous volume on to the task that replaces its owner. */
+export function anonymousVolumeWarnings(changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap(({ name, live, startsTasks }) => {
+    if (live === undefined || !startsTasks || isJob(live.Spec)) return [];
+    const mounts = live.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+    return mounts
+      .filter(({ Type, Source, ReadOnly }) => Type === 'volume' && !Source && !ReadOnly)
+      .map(({ Target }) => `${name}: new tasks do not get the data in ${Target}; to keep it, give the volume a name`);
+  });
+}
+
+/** A service that something other than a deployment has created, changed or removed. */
+export interface ManualChange {
+  readonly name: string;
+  readonly recorded: RevisionService | undefined;
+  readonly live: Service | undefined;
+}
+
+/** Compares the live services with what the deployments have left. A failed one may have left parts of two revisions. */
+export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
+  const { Number: latest, State } = latestRecord(stack);
+  const hasFailed = State === 'failed' || State === 'rollback-failed';
+  const numbers = [stack.Current, hasFailed ? latest : undefined].filter((number) => number !== undefined);
+  const revisions = numbers.map(
+    (number) => new Map(contentOf(view, stack, number).Services.map((each) => [nameOfSpec(each.Spec), each])),
+  );
+  if (revisions.length === 0) return [];
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const names = new Set([...revisions.flatMap((services) => [...services.keys()]), ...liveServices.keys()]);
+  return [...names].flatMap((name) => {
+    const live = liveServices.get(name);
+    const versions = revisions.map((services) => services.get(name));
+    // A first deployment that failed may not have reached this service.
+    const mayBeAbsent = stack.Current === undefined || versions.includes(undefined);
+    const isExpected = live === undefined ? mayBeAbsent : versions.some((each) => each && matches(live, each));
+    return isExpected ? [] : { name, live, recorded: versions.find((each) => each !== undefined) };
+  });
+}
+
+/** Returns a live service in the form of a revision's. */
+export function asRevisionService({ Spec, Internal }: Service): RevisionService {
+  const Pin = pinOf(Internal.Image);
+  return { Spec, DependsOn: [], ...(Pin && { Pin }) };
+}
