@@ -98,3 +98,12 @@ test('a plan is not applied if its tag has moved since', async () => {
   publish(3);
   await expect(api.root('POST', `${SHOP}/deploy?plan=${Fingerprint}`, stack())).rejects.toThrow('since the plan');
 });
+
+test('no policy keeps an upload that the service may no longer use', async () => {
+  built = { Source: 'cluster', Images: [{ ID: digest(3) }] };
+  await deploy(stack());
+  built = undefined;
+  const { Changes } = await plan(stack({ PullPolicy: 'missing' }));
+  expect(Changes[0].Fields).toMatchObject([{ Field: 'image', After: `alpine:latest@${digest(1)}` }]);
+  await expect(plan(stack({ PullPolicy: 'never' }))).rejects.toThrow('has no image');
+});

@@ -82,8 +82,11 @@ async function pinFor(
   });
   // Only `resolve` makes sure that a second manager has a copy of a build.
   if (inCluster !== undefined) return resolver.resolve(query, signal);
-  if (!isDeployed) throw apiError('stack-image-absent', { image: query.reference, service });
-  return query.lastPin;
+  // An upload that the lookup no longer returns may be an operator's, which the new spec is too privileged to run.
+  const wasUpload = query.lastPin?.Source === 'cluster' && query.lastPin.Origin === undefined;
+  if (isDeployed && !wasUpload) return query.lastPin;
+  if (policy === 'missing') return resolver.resolve(query, signal);
+  throw apiError('stack-image-absent', { image: query.reference, service });
 }
 
 /** Asks a registry once for each tag. That spares its rate limit, and services with one tag get the same image. */
