@@ -18,7 +18,7 @@
  * - `reconcile` is not called again until the outcome of every transaction it returned is known.
  */
 
-export { affinityViolations } from './affinity/index.ts';
+export { affinityViolations, RuleGraph } from './affinity/index.ts';
 export {
   addressUsage,
   addressWarning,

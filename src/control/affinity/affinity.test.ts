@@ -10,6 +10,7 @@ import {
   STACK_LABEL,
   type TaskSpec,
 } from '../../model/index.ts';
+import { MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { explainNode } from '../scheduler/index.ts';
 import { affinityViolations, affinityWarnings } from './index.ts';
 
@@ -347,6 +348,39 @@ describe('names', () => {
 
   test('are rejected on a global service', () => {
     expect(() => acceptServiceSpec(globalWeb({ Labels: apart('db') }))).toThrow(/a global service runs on every node/);
+  });
+});
+
+describe('many services that all name each other', () => {
+  const names = Array.from({ length: 64 }, (_, index) => `s${index}`);
+
+  test.each<[string, Labels, TaskSpec, number]>([
+    ['a group that fits nowhere', together(names.join()), cpus(1), 0],
+    ['a group that fits', together(names.join()), {}, 64],
+    ['preferences', apart(names.map((name) => `${name}:prefer`).join()), {}, 64],
+  ])('cost each pass a bounded number of reads, with %s', (_name, Labels, TaskTemplate, placed) => {
+    const world = new World(1, { isBare: true });
+    world.addNodes(5);
+    for (const Name of names) world.createService(web(1, { Name, Labels, TaskTemplate }));
+    let reads = 0;
+    const byName = world.store.byName.bind(world.store);
+    world.store.byName = (table, name) => {
+      reads++;
+      return byName(table, name);
+    };
+    const tasksOfService = world.store.tasksOfService.bind(world.store);
+    world.store.tasksOfService = (id) => {
+      reads++;
+      return tasksOfService(id);
+    };
+    for (let hasMore = true; hasMore; reads = 0) {
+      hasMore = world.reconcile();
+      // The decision that spends the budget still finishes.
+      expect(reads).toBeLessThan(2 * MAX_OBJECTS_PER_PASS);
+    }
+    const tasks = [...world.view.list('task')];
+    expect(tasks.filter(({ NodeID }) => NodeID !== undefined)).toHaveLength(placed);
+    expect(tasks.filter(({ Status }) => Status.Err?.includes('can take all tasks'))).toHaveLength(64 - placed);
   });
 });
 

@@ -10,6 +10,7 @@ export {
   affinityWarnings,
   hasAffinityRules,
   type Relations,
+  RuleGraph,
   relatedServices,
   relationsOf,
 } from './relations.ts';

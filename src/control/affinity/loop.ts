@@ -20,7 +20,7 @@ import {
   withDesiredState,
 } from '../tasks/index.ts';
 import { isActive, locateInStore } from './locate.ts';
-import { type Relations, relatedServices, relationsOf } from './relations.ts';
+import { type Relations, RuleGraph, relatedServices } from './relations.ts';
 import { findViolations, type Violation } from './violations.ts';
 
 /** How long a violation must last before a task is replaced, in milliseconds. The other service may be about to return. */
@@ -48,6 +48,9 @@ export function affinityLoop(): Loop {
   /** The watched services, by the IDs of the services that they are related to. */
   const watchers = new Dependents<ServiceId>();
 
+  /** The rules as of the current pass. */
+  let rules: RuleGraph | undefined;
+
   const mark = (changed: Changed) => {
     if (changed.table === 'service') markService(changed.before, changed.after);
     if (watches.size === 0) return;
@@ -69,12 +72,18 @@ export function affinityLoop(): Loop {
   };
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {
+    rules ??= new RuleGraph(view);
+    const decision = check(view, rules, id, context);
+    return { ...decision, scanned: (decision.scanned ?? 0) + rules.takeScanned() };
+  };
+
+  const check = (view: View, graph: RuleGraph, id: ServiceId, context: LoopContext): Decision => {
     const { now } = context;
     const previous = watches.get(id);
     if (previous !== undefined && now < previous.checkedAt + CHECK_INTERVAL_MS)
       return { transactions: [], recheckAt: previous.checkedAt + CHECK_INTERVAL_MS };
     const service = view.get('service', id);
-    const relations = service && relationsOf(view, service);
+    const relations = service && graph.relationsOf(service);
     if (service === undefined || (relations === undefined && affinityRules(service.Spec).length === 0)) {
       watches.delete(id);
       watchers.delete(id);
@@ -90,7 +99,7 @@ export function affinityLoop(): Loop {
 
     const movable = findViolations(view, relations, locateInStore(view)).filter(({ obstacle }) => !obstacle);
     watch.violatedSince = new Map(movable.map(({ task }) => [task.ID, previous?.violatedSince.get(task.ID) ?? now]));
-    const scanned = related.reduce((sum, other) => sum + [...view.tasksOfService(other)].length, 0);
+    const scanned = related.reduce((sum, other) => sum + [...view.tasksOfService(other)].length, related.length);
     if (movable.length === 0) return { transactions: [], scanned };
     const due = movable.filter(({ task }) => now >= (watch.violatedSince.get(task.ID) ?? now) + VIOLATION_GRACE_MS);
     const [newest] = due.sort((a, b) => (isNewer(a.task, b.task) ? -1 : 1));
@@ -105,7 +114,7 @@ export function affinityLoop(): Loop {
     return { transactions: [replace(view, newest, context)], scanned };
   };
 
-  return keyedLoop({
+  const loop = keyedLoop({
     name: 'affinity',
     keys: services,
     start(view) {
@@ -116,6 +125,13 @@ export function affinityLoop(): Loop {
     mark,
     decide,
   });
+  return {
+    ...loop,
+    reconcile(view, context) {
+      rules = undefined;
+      return loop.reconcile(view, context);
+    },
+  };
 }
 
 /** Returns whether all tasks of the service run, and no related task is stopping. Otherwise a move is in progress. */

@@ -43,16 +43,12 @@ export function hasAffinityRules(view: View): boolean {
   return false;
 }
 
-/** Returns the relations of a service, or `undefined` if no rule links it to a service that exists. */
+/**
+ * Returns the relations of a service, or `undefined` if no rule links it to a service that exists. It reads the rules of
+ * all services that this one requires, so use a `RuleGraph` to ask for many services.
+ */
 export function relationsOf(view: View, service: Service): Relations | undefined {
-  const graph = new RuleGraph(view);
-  const outgoing = graph.linksFrom(service);
-  const incoming = graph.linksTo(service).filter(({ owner }) => owner.ID !== service.ID);
-  if (outgoing.length === 0 && incoming.length === 0) return undefined;
-  const topologies = new Set(outgoing.filter(requiresCompany).map(({ rule }) => rule.topology));
-  const groups = [...topologies].flatMap((topology) => graph.groupOf(service, topology) ?? []);
-  const isOutsideGroups = (link: Link) => !groups.some((group) => standsFor(group, link));
-  return { service, groups, outgoing: outgoing.filter(isOutsideGroups), incoming: incoming.filter(isOutsideGroups) };
+  return new RuleGraph(view).relationsOf(service);
 }
 
 /** Returns the services whose tasks affect the placement of a service, including the service itself. */
@@ -91,53 +87,99 @@ function requiresCompany({ rule }: Link): boolean {
   return rule.kind === 'with' && rule.isRequired;
 }
 
-function standsFor({ topology, members }: AffinityGroup, link: Link): boolean {
-  const isMember = (service: Service) => members.some(({ ID }) => ID === service.ID);
-  return requiresCompany(link) && link.rule.topology === topology && isMember(link.owner) && isMember(link.target);
-}
-
-/** Resolves the rules of one stack on demand, and remembers the results. It is valid until a service changes. */
-class RuleGraph {
+/** Resolves the rules of services on demand, and remembers the results. It is valid until a service changes. */
+export class RuleGraph {
   readonly #view: View;
+  readonly #relations = new Map<ServiceId, Relations | undefined>();
   readonly #links = new Map<ServiceId, readonly Link[]>();
-  readonly #targets = new Map<string, Service | undefined>();
+  /** The services that rules name, by stack and name. */
+  readonly #targets = new Map<string, Map<string, Service | undefined>>();
+  /** The groups found so far, by topology and member. All members share one object. */
+  readonly #groups = new Map<string | undefined, Map<ServiceId, AffinityGroup>>();
+  #scanned = 0;
 
   constructor(view: View) {
     this.#view = view;
   }
 
-  linksFrom(owner: Service): readonly Link[] {
+  /** Returns the relations of a service, or `undefined` if no rule links it to a service that exists. */
+  relationsOf(service: Service): Relations | undefined {
+    if (!this.#relations.has(service.ID)) this.#relations.set(service.ID, this.#findRelations(service));
+    return this.#relations.get(service.ID);
+  }
+
+  /** Returns the number of services whose rules were read since the last call, for the work budget of a loop. */
+  takeScanned(): number {
+    const scanned = this.#scanned;
+    this.#scanned = 0;
+    return scanned;
+  }
+
+  #findRelations(service: Service): Relations | undefined {
+    const outgoing = this.#linksFrom(service);
+    const incoming = this.#linksTo(service).filter(({ owner }) => owner.ID !== service.ID);
+    if (outgoing.length === 0 && incoming.length === 0) return undefined;
+    const topologies = new Set(outgoing.filter(requiresCompany).map(({ rule }) => rule.topology));
+    const groups = [...topologies].flatMap((topology) => this.#groupOf(service, topology) ?? []);
+    const isOutsideGroups = (link: Link) => !this.#isWithinGroup(link);
+    return { service, groups, outgoing: outgoing.filter(isOutsideGroups), incoming: incoming.filter(isOutsideGroups) };
+  }
+
+  /** Returns whether a group that has been found stands for a link. */
+  #isWithinGroup(link: Link): boolean {
+    const groups = this.#groups.get(link.rule.topology);
+    const group = groups?.get(link.owner.ID);
+    return requiresCompany(link) && group !== undefined && group === groups?.get(link.target.ID);
+  }
+
+  #linksFrom(owner: Service): readonly Link[] {
     const known = this.#links.get(owner.ID);
     if (known !== undefined) return known;
-    const links = affinityRules(owner.Spec).flatMap((rule) => {
-      if (!this.#targets.has(rule.service)) this.#targets.set(rule.service, findTarget(this.#view, owner.Spec, rule));
-      const target = this.#targets.get(rule.service);
-      return target === undefined ? [] : [{ rule, owner, target }];
-    });
+    const scope = affinityScope(owner.Spec);
+    const targets = this.#targets.get(scope) ?? new Map<string, Service | undefined>();
+    this.#targets.set(scope, targets);
+    const links: Link[] = [];
+    for (const rule of affinityRules(owner.Spec)) {
+      if (!targets.has(rule.service)) targets.set(rule.service, findTarget(this.#view, owner.Spec, rule));
+      const target = targets.get(rule.service);
+      if (target !== undefined) links.push({ rule, owner, target });
+    }
     this.#links.set(owner.ID, links);
     return links;
   }
 
-  linksTo(target: Service): readonly Link[] {
-    return [...this.#view.find('service', 'affinityTarget', nameKey(target.Spec.Name ?? ''))]
+  #linksTo(target: Service): readonly Link[] {
+    const owners = [...this.#view.find('service', 'affinityTarget', nameKey(target.Spec.Name ?? ''))];
+    this.#scanned += owners.length;
+    return owners
       .filter((owner) => affinityScope(owner.Spec) === affinityScope(target.Spec))
-      .flatMap((owner) => this.linksFrom(owner))
-      .filter((link) => link.target.ID === target.ID);
+      .flatMap((owner) => this.#linksFrom(owner).filter((link) => link.target.ID === target.ID));
+  }
+
+  #groupOf(service: Service, topology: string | undefined): AffinityGroup | undefined {
+    const groups = this.#groups.get(topology) ?? new Map<ServiceId, AffinityGroup>();
+    this.#groups.set(topology, groups);
+    const known = groups.get(service.ID);
+    if (known !== undefined) return known;
+    const group = this.#findGroup(service, topology);
+    if (group !== undefined) for (const { ID } of group.members) groups.set(ID, group);
+    return group;
   }
 
   /** Returns the strongly connected component of a service, if its requirements lead back to it. */
-  groupOf(service: Service, topology: string | undefined): AffinityGroup | undefined {
+  #findGroup(service: Service, topology: string | undefined): AffinityGroup | undefined {
     const reachable = new Map([[service.ID, service]]);
     const requiredBy = new Map<ServiceId, Service[]>();
     // Iterating over a Map also visits the entries that are added meanwhile.
     for (const owner of reachable.values())
-      for (const link of this.linksFrom(owner)) {
+      for (const link of this.#linksFrom(owner)) {
         if (!requiresCompany(link) || link.rule.topology !== topology) continue;
         reachable.set(link.target.ID, link.target);
         const owners = requiredBy.get(link.target.ID) ?? [];
         owners.push(owner);
         requiredBy.set(link.target.ID, owners);
       }
+    this.#scanned += reachable.size;
     if (!requiredBy.has(service.ID)) return undefined;
     const members = new Map([[service.ID, service]]);
     for (const id of members.keys()) for (const owner of requiredBy.get(id) ?? []) members.set(owner.ID, owner);

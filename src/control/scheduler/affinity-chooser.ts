@@ -1,14 +1,7 @@
 import type { Instant } from '../../base/index.ts';
-import { type ConditionType, isJob, type Service } from '../../model/index.ts';
+import { type ConditionType, isJob, type Service, type ServiceId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import {
-  AffinityCheck,
-  type AffinityGroup,
-  domainOf,
-  type Locate,
-  type Relations,
-  relationsOf,
-} from '../affinity/index.ts';
+import { AffinityCheck, type AffinityGroup, domainOf, type Locate, type Relations } from '../affinity/index.ts';
 import { isLive } from '../tasks/index.ts';
 import { type Candidate, FAILURE_THRESHOLD, type Reservation } from './candidate.ts';
 import type { Chooser } from './chooser.ts';
@@ -22,6 +15,7 @@ interface Surroundings {
   readonly nodeSet: NodeSet;
   readonly tolerated: readonly ConditionType[];
   readonly context: { readonly now: Instant };
+  readonly relationsOf: (serviceId: ServiceId) => Relations | undefined;
 }
 
 /**
@@ -31,6 +25,7 @@ interface Surroundings {
 export class AffinityChooser implements Chooser {
   /** The group for which the last choice found allowed nodes, but no capacity for all of its tasks. */
   oversizedGroup: AffinityGroup | undefined;
+  scanned = 0;
   readonly #pass: Surroundings;
   readonly #request: Request;
   readonly #relations: Relations;
@@ -60,6 +55,7 @@ export class AffinityChooser implements Chooser {
     const request = withTolerated(this.#request, tolerated);
     const check = this.#check(this.#relations);
     const eligible = this.#pass.nodeSet.eligible(request).queue().all();
+    this.scanned += this.#pass.view.count('node');
     let allowed = eligible.filter((candidate) => hasCapacity(candidate, request) && !check.blocking(candidate.node));
     // The widest group comes first, because the narrower ones must lie within its domain.
     const groups = check.unplacedGroups.toSorted((a, b) => b.members.length - a.members.length);
@@ -125,9 +121,10 @@ export class AffinityChooser implements Chooser {
   #demandOf(member: Service, tolerated: readonly ConditionType[]): Demand | undefined {
     const { view, nodeSet } = this.#pass;
     const live = [...view.tasksOfService(member.ID)].filter(isLive);
+    this.scanned += live.length;
     const [first] = live;
     const request = first && nodeSet.services.requestForTask(view, first);
-    const relations = relationsOf(view, member);
+    const relations = this.#pass.relationsOf(member.ID);
     if (request === undefined || relations === undefined) return undefined;
     // A slot has two live tasks while one of them leaves a drained node.
     const tasks = isJob(member.Spec) ? live.length : new Set(live.map(({ Slot }) => Slot)).size;
@@ -137,7 +134,12 @@ export class AffinityChooser implements Chooser {
   }
 
   #check(relations: Relations): AffinityCheck {
-    return new AffinityCheck(this.#pass.view, relations, locateInServiceStates(this.#pass.nodeSet.services));
+    const locate = locateInServiceStates(this.#pass.nodeSet.services);
+    return new AffinityCheck(this.#pass.view, relations, (serviceId) => {
+      const presences = locate(serviceId);
+      this.scanned += 1 + presences.length;
+      return presences;
+    });
   }
 }
 

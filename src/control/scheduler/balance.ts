@@ -10,7 +10,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { Node, NodeId, Service, ServiceId, Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { AffinityCheck, type Relations, relationsOf } from '../affinity/index.ts';
+import { AffinityCheck, type Relations, RuleGraph } from '../affinity/index.ts';
 import { compareInOrder, locateInServiceStates } from './affinity-chooser.ts';
 import { Candidate, type Reservation } from './candidate.ts';
 import { hasCapacity, isEligible } from './filters.ts';
@@ -132,11 +132,12 @@ class TrialCluster {
       }
       yield;
     }
+    const rules = new RuleGraph(view);
     for (const service of options.services) {
       const template = view.template(service.ID, service.Internal.SpecVersion);
       if (template === undefined) continue;
       const request = this.services.requestForTemplate(view, template);
-      const spread = new Spread(this, request, relationsOf(view, service), replicas.get(service.ID) ?? []);
+      const spread = new Spread(this, request, rules.relationsOf(service), replicas.get(service.ID) ?? []);
       this.spreads.set(service.ID, spread);
       yield;
     }
@@ -211,13 +212,16 @@ class Spread {
     if (!this.#replicas.has(source) || this.#destinations.size >= this.#cluster.options.maxMoves) return undefined;
     const sourceRank = this.#rank(source, source);
     const rankToBeat = criteria === 'spread' ? sourceRank.slice(0, -1) : sourceRank;
-    const isAllowed = this.#affinityFilter(source);
+    // The filter reads the tasks of all related services, and most calls find no node to apply it to.
+    let isAllowed: ((node: Candidate) => boolean) | undefined;
     let best: { readonly node: Candidate; readonly rank: readonly number[] } | undefined;
     for (const node of nodes) {
       if (node === source || !this.#accepts(node)) continue;
       const rank = this.#rank(node, source);
       const isBest = compareInOrder(rankToBeat, rank) > 0 && (!best || compareInOrder(best.rank, rank) > 0);
-      if (isBest && isAllowed(node)) best = { node, rank };
+      if (!isBest) continue;
+      isAllowed ??= this.#affinityFilter(source);
+      if (isAllowed(node)) best = { node, rank };
     }
     return best?.node;
   }

@@ -19,6 +19,8 @@ const MAX_CACHED = 16;
 
 /** Chooses nodes one at a time. `best` returns `undefined` if no node has capacity. */
 export interface Chooser {
+  /** The number of objects that the choices so far have examined. It is absent if a choice takes constant time. */
+  readonly scanned?: number;
   best(): Candidate | undefined;
   /** Records that the node returned by `best` received a task. */
   placed(): void;

@@ -1,6 +1,6 @@
 import type { ConditionType, NodeId, ServiceId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import { hasAffinityRules, type Relations, relatedServices, relationsOf } from '../affinity/index.ts';
+import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
@@ -122,7 +122,7 @@ class Scheduler implements Loop {
       assignments,
       context,
       tolerated: this.#tolerated.types,
-      relationsOf: relationsLookup(view),
+      ...ruleLookup(view),
     };
     this.#volumeQueue.decide(context, out, assignments, (group) => this.#scheduleWithVolumes(pass, group));
     if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
@@ -378,18 +378,19 @@ class Scheduler implements Loop {
   }
 }
 
-/** Returns a function that finds the relations of a service in one pass. Without any rules, it costs one lookup. */
-function relationsLookup(view: View): SchedulingPass['relationsOf'] {
-  const known = new Map<ServiceId, Relations | undefined>();
+/** Finds the relations of services in one pass. Without any rules, it costs one lookup. */
+function ruleLookup(view: View): Pick<SchedulingPass, 'relationsOf' | 'takeScannedRules'> {
+  let graph: RuleGraph | undefined;
   let hasRules: boolean | undefined;
-  return (serviceId) => {
-    hasRules ??= hasAffinityRules(view);
-    if (!hasRules) return undefined;
-    if (!known.has(serviceId)) {
+  return {
+    relationsOf(serviceId) {
+      hasRules ??= hasAffinityRules(view);
+      if (!hasRules) return undefined;
+      graph ??= new RuleGraph(view);
       const service = view.get('service', serviceId);
-      known.set(serviceId, service && relationsOf(view, service));
-    }
-    return known.get(serviceId);
+      return service && graph.relationsOf(service);
+    },
+    takeScannedRules: () => graph?.takeScanned() ?? 0,
   };
 }
 

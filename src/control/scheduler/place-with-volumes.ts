@@ -9,6 +9,7 @@ import type { Candidate } from './candidate.ts';
 import type { Group } from './group.ts';
 import {
   assignIndividually,
+  chargedFor,
   explainBlocked,
   noSuitableNode,
   PLACED_MESSAGE,
@@ -79,11 +80,12 @@ function placeAnywhere(
 ): Decision {
   const { context } = pass;
   const { candidate, chooser } = withChooser(pass, group, (chooser) => ({ candidate: chooser.best(), chooser }));
-  if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
+  if (candidate !== undefined)
+    return chargedFor(pass, chooser, assign(pass, group, withNotice(task, moved), candidate, conditions));
   group.blocked = explainBlocked(pass, group, chooser, false);
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
   const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
-  return { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) };
+  return chargedFor(pass, chooser, { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) });
 }
 
 function assign(

@@ -32,6 +32,8 @@ export interface SchedulingPass {
   readonly tolerated: readonly ConditionType[];
   /** Returns the affinity relations of a service, or `undefined` if it has none. */
   readonly relationsOf: (serviceId: ServiceId) => Relations | undefined;
+  /** Returns the number of services that `relationsOf` has read since the last call. */
+  readonly takeScannedRules: () => number;
 }
 
 /** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
@@ -64,19 +66,16 @@ function placeMoves(pass: SchedulingPass, group: Group): Transaction[] | undefin
 }
 
 function placeByRank(pass: SchedulingPass, group: Group): Decision {
-  if (pass.relationsOf(group.request.service.id) === undefined)
-    return withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser, MAX_CHANGES_PER_PASS));
-  // Each choice under affinity rules scans the nodes, so a pass makes fewer of them in a large cluster.
-  const nodes = Math.max(1, pass.view.count('node'));
-  const limit = Math.min(MAX_CHANGES_PER_PASS, Math.ceil(MAX_OBJECTS_PER_PASS / nodes));
-  const waiting = group.size;
-  const decision = withChooser(pass, group, (chooser) => placeTasks(pass, group, chooser, limit));
-  const choices = 1 + waiting - group.size;
-  return { ...decision, scanned: (decision.scanned ?? 0) + choices * nodes };
+  return withChooser(pass, group, (chooser) => chargedFor(pass, chooser, placeTasks(pass, group, chooser)));
 }
 
-/** `limit` is the number of tasks to place in this pass. */
-function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser, limit: number): Decision {
+/** Adds the cost of choices under affinity rules to a decision, so that a pass makes only as many as it has time for. */
+export function chargedFor(pass: SchedulingPass, chooser: Chooser, decision: Decision): Decision {
+  if (chooser.scanned === undefined) return decision;
+  return { ...decision, scanned: (decision.scanned ?? 0) + chooser.scanned + pass.takeScannedRules() };
+}
+
+function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decision {
   const { view, nodeSet, pendingReleases, assignments } = pass;
   const { request } = group;
   const before = assignments.count;
@@ -85,7 +84,7 @@ function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser, limit:
     const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
     if (task === undefined) return others.length === 0 ? settled : { transactions: others };
     const placed = assignments.count - before + others.length;
-    if (placed >= limit) {
+    if (placed >= MAX_CHANGES_PER_PASS || (chooser.scanned ?? 0) >= MAX_OBJECTS_PER_PASS) {
       group.blocked = undefined;
       return { transactions: others, more: true };
     }
