@@ -87,6 +87,11 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => '--cancel cannot be combined with --dry-run or --json',
   },
+  'watch-failed': {
+    kind: 'unavailable',
+    message: ({ operation, cause }: { operation: string; cause: unknown }) =>
+      `the result of the ${operation} is unknown (${messageOf(cause)}); the cluster continues it`,
+  },
   'prompt-needs-terminal': {
     kind: 'invalid',
     message: ({ option }: { option: string }) => `the standard input is not a terminal; use ${option}`,

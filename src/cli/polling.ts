@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RucheError } from '../base/index.ts';
+import { messageOf, RucheError } from '../base/index.ts';
+import { cliError } from './errors.ts';
+import { printable } from './output.ts';
 
 /** How often a command asks for the progress of an operation that the cluster runs, in milliseconds. */
 export const POLL_MS = 1_000;
@@ -7,14 +9,20 @@ export const POLL_MS = 1_000;
 /** How long a command keeps asking without an answer, for example while a leader is elected. */
 const MAX_OUTAGE_MS = 60_000;
 
-/** Repeats a read while the daemon or the leader is unavailable. Rejects with the last error after a minute. */
-export async function retryDuringOutage<T>(read: () => Promise<T>): Promise<T> {
+/**
+ * Repeats a read while the daemon or the leader is unavailable. Rejects with the last error after a minute.
+ *
+ * @param operation Names what the command follows, for the error `watch-failed`.
+ */
+export async function retryDuringOutage<T>(operation: string, read: () => Promise<T>): Promise<T> {
   const giveUpAt = Date.now() + MAX_OUTAGE_MS;
-  for (;;) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return await read();
     } catch (error) {
-      if (!isOutage(error) || Date.now() > giveUpAt) throw error;
+      if (!isOutage(error)) throw error;
+      if (Date.now() > giveUpAt) throw cliError('watch-failed', { operation, cause: error });
+      if (attempt === 1) process.stderr.write(`Waiting for the manager: ${printable(messageOf(error))}\n`);
       await sleep(POLL_MS);
     }
   }

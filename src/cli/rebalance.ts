@@ -64,7 +64,7 @@ function formatPlan({ Services, Skipped }: RebalancePlan): string {
   const rows = Services.flatMap(({ Name, Moves }) =>
     Moves.map(({ Slot, FromName, ToName }) => [`${Name}.${Slot}`, FromName, ToName]),
   );
-  const nothing = Skipped.length === 0 ? 'The tasks are balanced.' : 'No task of the other services needs to move.';
+  const nothing = Skipped.length === 0 ? 'The tasks are balanced.' : 'No other task needs to move.';
   const moves = rows.length === 0 ? [nothing] : alignColumns([['TASK', 'FROM', 'TO'], ...rows]);
   const skipped = Array.from(
     Map.groupBy(Skipped, ({ Reason }) => Reason),
@@ -83,7 +83,7 @@ async function follow(daemon: DaemonAddress, services: RebalancePlan['Services']
   let hasSucceeded = true;
   while (unfinished.size > 0) {
     await sleep(POLL_MS);
-    const list = await retryDuringOutage(() => listRebalancings(daemon));
+    const list = await retryDuringOutage('rebalancing', () => listRebalancings(daemon));
     const statuses = new Map(list.map((status) => [status.ServiceID, status]));
     for (const [id, progress] of unfinished) {
       const status = statuses.get(id);

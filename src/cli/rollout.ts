@@ -66,7 +66,9 @@ async function follow(daemon: DaemonAddress, decided: RolloutStatus, decision: D
     if (line !== lastLine) print(printable(line));
     lastLine = line;
     await sleep(POLL_MS);
-    status = await retryDuringOutage(() => fetchApi<RolloutStatus>(daemon, `${pathOf(decided.ServiceID)}/rollout`));
+    status = await retryDuringOutage('update', () =>
+      fetchApi<RolloutStatus>(daemon, `${pathOf(decided.ServiceID)}/rollout`),
+    );
   }
 }
 

@@ -1,5 +1,5 @@
 import { type Instant, Semaphore } from '../../base/index.ts';
-import { findObstacle, planMoves, rebalanceCancellation, rebalanceStart } from '../../control/index.ts';
+import { findObstacle, planMoves, RuleGraph, rebalanceCancellation, rebalanceStart } from '../../control/index.ts';
 import { isReplicated } from '../../control/tasks/index.ts';
 import { MAX_MOVES, nameOf, type Permissions, type Service, type TaskMove } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
@@ -85,7 +85,7 @@ export function rebalanceOperations({ swarm }: ApiPorts): readonly Operation[] {
       summary: 'Cancel the remaining moves of a service',
       response: rebalanceStatusSchema,
       route: route('POST /ruche/v1/services/{id}/rebalance/cancel', 'service', 'update', (exchange) =>
-        write(exchange, (_view, service, now) => rebalanceCancellation(service, now)),
+        write(exchange, rebalanceCancellation),
       ),
     },
   ];
@@ -103,8 +103,9 @@ function selectServices(view: View, permissions: Permissions | undefined, names:
 function* makePlan(view: View, selected: readonly Service[], now: Instant): Generator<undefined, RebalancePlan> {
   const services: Service[] = [];
   const Skipped: RebalancePlan['Skipped'] = [];
+  const rules = new RuleGraph(view);
   for (const service of selected.toSorted((a, b) => (nameOf('service', a) < nameOf('service', b) ? -1 : 1))) {
-    const obstacle = findObstacle(view, service);
+    const obstacle = findObstacle(view, service, rules);
     if (obstacle === undefined) services.push(service);
     else Skipped.push({ ...identify(service), Reason: obstacle.reason, IsTemporary: obstacle.isTemporary });
     yield;

@@ -9,6 +9,7 @@ import {
   type ServiceId,
 } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
+import { RuleGraph } from '../affinity/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { budgetShare, type Decision, earliest } from '../runtime/worklist.ts';
 import { type PlannedMove, planMoves } from '../scheduler/index.ts';
@@ -49,12 +50,15 @@ export class AutomaticRebalancing {
   readonly #settlingUntil = new Map<NodeId, Instant>();
   /** When to plan for each service. A service stays here until a plan has no move for it. */
   readonly #dueAt = new Map<ServiceId, Instant>();
+  /** How long the due services wait at most for the nodes that are still settling. */
+  #postponedUntil: Instant | undefined;
   #planning: Generator<undefined, Plan[]> | undefined;
   #unstored: Plan[] = [];
 
   clear(): void {
     for (const state of [this.#services, this.#newServices, this.#newNodes, this.#settlingUntil, this.#dueAt])
       state.clear();
+    this.#postponedUntil = undefined;
     this.#planning = undefined;
     this.#unstored = [];
   }
@@ -78,13 +82,20 @@ export class AutomaticRebalancing {
     return true;
   }
 
-  /** @param isIdle Whether no service is being rebalanced. A plan does not account for the moves of another. */
+  /** @param isIdle Whether no rebalancing is making progress. A plan does not account for the moves of another. */
   decide(view: View, context: LoopContext, isIdle: boolean): Decision {
     const { now } = context;
     this.#advanceTimers(now);
     if (this.#unstored.length > 0) return { transactions: this.#storePlans(view, now), more: true };
     if (this.#planning !== undefined) return this.#continuePlanning(this.#planning, view, context);
     const due = [...this.#dueAt].flatMap(([id, at]) => (at <= now ? (view.get('service', id) ?? []) : []));
+    // A plan without a node that is about to settle would move tasks twice. A node that flaps must not prevent all plans.
+    if (due.length > 0 && this.#settlingUntil.size > 0) {
+      this.#postponedUntil ??= now + SETTLE_MS;
+      if (now < this.#postponedUntil)
+        return { transactions: [], recheckAt: earliest(this.#postponedUntil, ...this.#settlingUntil.values()) };
+    }
+    this.#postponedUntil = undefined;
     for (const { ID } of due) this.#dueAt.set(ID, now + RETRY_MS);
     if (isIdle && due.length > 0) {
       // The steps outlive this pass, so they must not read its staged changes.
@@ -107,8 +118,9 @@ export class AutomaticRebalancing {
 
   *#plan(view: View, due: readonly Service[], now: Instant): Generator<undefined, Plan[]> {
     const services: Service[] = [];
+    const rules = new RuleGraph(view);
     for (const service of due) {
-      const obstacle = findObstacle(view, service);
+      const obstacle = findObstacle(view, service, rules);
       if (obstacle?.isTemporary === false) this.#dueAt.delete(service.ID);
       if (obstacle === undefined && !isBackingOff(service, now)) services.push(service);
       yield;
@@ -142,9 +154,11 @@ export class AutomaticRebalancing {
   }
 
   #storePlans(view: View, now: Instant): readonly Transaction[] {
+    const rules = new RuleGraph(view);
     return this.#unstored.splice(0, STARTS_PER_PASS).flatMap(({ service: planned, moves }) => {
       const service = view.get('service', planned.ID);
-      if (service?.Version.Index !== planned.Version.Index || findObstacle(view, service) !== undefined) return [];
+      if (service?.Version.Index !== planned.Version.Index || findObstacle(view, service, rules) !== undefined)
+        return [];
       const taskMoves = moves.map(({ task, to }) => ({ Task: task.ID, To: to.ID }));
       return [withPlan(service, taskMoves, now)];
     });

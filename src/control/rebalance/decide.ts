@@ -43,7 +43,7 @@ export function followBatch(view: View, service: Service, rebalance: Rebalance, 
   for (const move of started) {
     const progress = progressOf(view, service, rebalance, move, now);
     if (progress === 'finished') continue;
-    if ('State' in progress) return { transactions: [ended(service, rebalance, progress, now)] };
+    if ('State' in progress) return { transactions: [ended(view, service, rebalance, progress, now)] };
     deadlines.push(progress.until);
   }
   if (deadlines.length > 0) return { transactions: [], recheckAt: earliest(...deadlines) };
@@ -95,7 +95,13 @@ export function startBatch(
   for (const [index, move] of rebalance.Moves.slice(0, size).entries()) {
     const task = view.get('task', move.Task);
     if (task === undefined || !isSteady(view, task))
-      return ended(service, rebalance, { State: 'interrupted', Reason: 'a task was replaced before its move' }, now);
+      return ended(
+        view,
+        service,
+        rebalance,
+        { State: 'interrupted', Reason: 'a task was replaced before its move' },
+        now,
+      );
     const node = view.get('node', move.To);
     const arriving = Moves.slice(0, index + 1).filter(({ To }) => To === move.To).length;
     if (node === undefined || !hasCapacityFor(view, node, task, arriving)) break;

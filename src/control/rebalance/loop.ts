@@ -22,13 +22,21 @@ const POLL_MS = 1_000;
 /** A move waits for capacity while other services move, and for this long after that. They may free what it needs. */
 const CAPACITY_WAIT_MS = 10_000;
 
+/**
+ * A rebalancing that has not advanced for this long, in milliseconds, no longer makes others wait. Its owner chooses its
+ * monitor period and its deadline, and must not be able to hold up the services of other stacks with them.
+ */
+export const SLOW_AFTER_MS = 10 * 60_000;
+
 /** Creates the loop that carries out the rebalancing plans of services, and makes plans for those with `ruche.rebalance=auto`. */
 export function rebalanceLoop(): Loop {
   const keys = new Worklist<ServiceId | typeof AUTOMATIC>('rebalance');
   const automatic = new AutomaticRebalancing();
-  /** The services that are being rebalanced, and those of them that have moves in progress. */
-  const unfinished = new Set<ServiceId>();
-  const moving = new Set<ServiceId>();
+  /** The services that are being rebalanced, and those of them that have moves in progress, with their last progress. */
+  const unfinished = new Map<ServiceId, Instant>();
+  const moving = new Map<ServiceId, Instant>();
+  /** The services that wait for their turn. They go before a service that has just had one. */
+  const queued = new Set<ServiceId>();
   /** Since when the next move of a service has had no capacity, although no other service was moving. */
   const stuckSince = new Map<ServiceId, Instant>();
 
@@ -37,10 +45,11 @@ export function rebalanceLoop(): Loop {
 
   const noteService = (id: ServiceId, service: Service | undefined) => {
     if (automatic.noteService(id, service)) keys.mark(AUTOMATIC);
-    for (const state of [unfinished, moving, stuckSince]) state.delete(id);
+    for (const state of [unfinished, moving, queued, stuckSince]) state.delete(id);
     if (service?.Internal.Rebalance?.State !== 'moving') return;
-    unfinished.add(id);
-    if (isMoving(service)) moving.add(id);
+    const { ChangedAt } = service.Internal.Rebalance;
+    unfinished.set(id, ChangedAt);
+    if (isMoving(service)) moving.set(id, ChangedAt);
     keys.mark(id);
   };
 
@@ -55,18 +64,25 @@ export function rebalanceLoop(): Loop {
   const startNextBatch = (view: View, service: Service, rebalance: Rebalance, context: LoopContext): Decision => {
     const { now } = context;
     const waiting = { transactions: [], recheckAt: now + POLL_MS };
-    if (moving.size >= Math.max(MIN_MOVING_SERVICES, view.count('node') / NODES_PER_MOVING_SERVICE)) return waiting;
+    const movingServices = countAdvancing(moving, now);
+    const limit = Math.max(MIN_MOVING_SERVICES, view.count('node') / NODES_PER_MOVING_SERVICE);
+    const freeTurns = limit - movingServices;
+    if (freeTurns <= 0 || placeInQueue(queued, service.ID, freeTurns) >= freeTurns) {
+      queued.add(service.ID);
+      return waiting;
+    }
     if (hasStartedBatch) return { transactions: [], more: true };
+    queued.delete(service.ID);
     const transaction = startBatch(view, service, rebalance, context);
     if (transaction !== undefined) {
       hasStartedBatch = true;
       return { transactions: [transaction] };
     }
-    const since = moving.size > 0 ? now : (stuckSince.get(service.ID) ?? now);
+    const since = movingServices > 0 ? now : (stuckSince.get(service.ID) ?? now);
     stuckSince.set(service.ID, since);
     const [next] = rebalance.Moves;
     if (next === undefined || now < since + CAPACITY_WAIT_MS) return waiting;
-    return { transactions: [ended(service, rebalance, noLongerFits(view, next), now)] };
+    return { transactions: [ended(view, service, rebalance, noLongerFits(view, next), now)] };
   };
 
   const decideService = (view: View, id: ServiceId, context: LoopContext): Decision => {
@@ -76,7 +92,7 @@ export function rebalanceLoop(): Loop {
     if (service === undefined || rebalance?.State !== 'moving') return settled;
     if (rebalance.Version !== service.Version.Index)
       return {
-        transactions: [ended(service, rebalance, { State: 'interrupted', Reason: 'the service changed' }, now)],
+        transactions: [ended(view, service, rebalance, { State: 'interrupted', Reason: 'the service changed' }, now)],
       };
     if (!isMoving(service)) return startNextBatch(view, service, rebalance, context);
     const decision = followBatch(view, service, rebalance, now);
@@ -87,12 +103,14 @@ export function rebalanceLoop(): Loop {
     name: 'rebalance',
     keys,
     start(view) {
-      for (const state of [automatic, unfinished, moving, stuckSince]) state.clear();
+      for (const state of [automatic, unfinished, moving, queued, stuckSince]) state.clear();
       return eachInSteps(view.find('service', 'has', 'rebalance'), (service) => noteService(service.ID, service));
     },
     mark,
     decide: (view, key, context) =>
-      key === AUTOMATIC ? automatic.decide(view, context, unfinished.size === 0) : decideService(view, key, context),
+      key === AUTOMATIC
+        ? automatic.decide(view, context, countAdvancing(unfinished, context.now) === 0)
+        : decideService(view, key, context),
   });
   return {
     ...loop,
@@ -101,4 +119,18 @@ export function rebalanceLoop(): Loop {
       return loop.reconcile(view, context);
     },
   };
+}
+
+function countAdvancing(lastProgress: ReadonlyMap<ServiceId, Instant>, now: Instant): number {
+  return [...lastProgress.values()].filter((at) => now < at + SLOW_AFTER_MS).length;
+}
+
+/** Counts the services that are ahead of one, up to `limit`. A service that is not in the queue is behind all others. */
+function placeInQueue(queue: ReadonlySet<ServiceId>, id: ServiceId, limit: number): number {
+  let ahead = 0;
+  for (const other of queue) {
+    if (other === id || ahead >= limit) break;
+    ahead++;
+  }
+  return ahead;
 }

@@ -8,7 +8,7 @@ import {
   type Service,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { relationsOf } from '../affinity/index.ts';
+import { RuleGraph } from '../affinity/index.ts';
 import { isKnownToRun, isLive, isOutdated, isReplicated } from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
@@ -20,15 +20,19 @@ export interface Obstacle {
   readonly isTemporary: boolean;
 }
 
-/** Returns why a service cannot start a rebalancing now, if there is a reason. It reads the service's tasks. */
-export function findObstacle(view: View, service: Service): Obstacle | undefined {
-  const lasting = obstacleInSpec(view, service);
+/**
+ * Returns why a service cannot start a rebalancing now, if there is a reason. It reads the service's tasks.
+ *
+ * @param rules A graph to share between the calls for many services.
+ */
+export function findObstacle(view: View, service: Service, rules = new RuleGraph(view)): Obstacle | undefined {
+  const lasting = obstacleInSpec(rules, service);
   if (lasting !== undefined) return { reason: lasting, isTemporary: false };
   const temporary = obstacleInState(view, service);
   return temporary === undefined ? undefined : { reason: temporary, isTemporary: true };
 }
 
-function obstacleInSpec(view: View, service: Service): string | undefined {
+function obstacleInSpec(rules: RuleGraph, service: Service): string | undefined {
   const { Spec } = service;
   if (!isReplicated(service)) return 'it is not a replicated service';
   if (labelValue(Spec, 'ruche.rebalance') === 'never') return 'it has the label ruche.rebalance=never';
@@ -42,7 +46,7 @@ function obstacleInSpec(view: View, service: Service): string | undefined {
   const hasSharedVolume = writable.some(({ Type, Source }) => Type !== 'tmpfs' && Boolean(Source));
   if (hasSharedVolume && drainPolicy(Spec).order === 'stop-first')
     return 'its old and new task would both write to a shared volume, and its update order is stop-first';
-  const relations = relationsOf(view, service);
+  const relations = rules.relationsOf(service);
   const isFollowed = relations?.incoming.some(({ rule }) => rule.kind === 'with') === true;
   if (isFollowed || (relations?.groups.length ?? 0) > 0) return 'ruche.placement.with keeps other tasks beside it';
   return undefined;

@@ -7,6 +7,7 @@ import { runToCompletion } from '../runtime/steps.ts';
 import { planMoves } from '../scheduler/index.ts';
 import { BACKOFF_MS, SETTLE_MS } from './automatic.ts';
 import { findObstacle, rebalanceCancellation, rebalanceStart } from './index.ts';
+import { SLOW_AFTER_MS } from './loop.ts';
 
 const SETTLE_S = SETTLE_MS / 1000;
 const auto = { Labels: { 'ruche.rebalance': 'auto' } };
@@ -204,7 +205,10 @@ describe('a move', () => {
   });
 
   test.each([
-    ['canceled', ({ world, service }) => world.apply([rebalanceCancellation(world.service(service.ID), 0)])],
+    [
+      'canceled',
+      ({ world, service }) => world.apply([rebalanceCancellation(world.view, world.service(service.ID), 0)]),
+    ],
     ['interrupted', ({ world, service }) => world.updateService(service.ID, toReplicas(4))],
     ['interrupted', ({ world, destination }) => world.loseNode(destination.ID)],
     ['interrupted', ({ world, destination }) => world.setAvailability(destination.ID, 'drain')],
@@ -217,6 +221,15 @@ describe('a move', () => {
     world.run(30);
     expect(record(service)?.State).toBe(state);
     expect(world.live(service.ID).map(({ ID }) => ID)).toEqual(before);
+  });
+
+  test('counts as made if it is canceled during the monitor period', () => {
+    const { world, service, record, loads } = moving();
+    world.run(4);
+    world.apply([rebalanceCancellation(world.view, world.service(service.ID), 0)]);
+    world.run(30);
+    expect(loads()).toEqual([3, 1]);
+    expect(record(service)).toMatchObject({ State: 'canceled', Moved: 1 });
   });
 
   test('is not made if its node has been paused in the meantime', () => {
@@ -256,7 +269,37 @@ test('only a few services move at a time', () => {
   expect(loads()).toEqual([10, 10]);
 });
 
+test.each([
+  ['many moves', 20, 5, 30],
+  ['a long monitor period', 2, 1_000_000, SLOW_AFTER_MS / 1000 + 30],
+])('services with %s do not hold up another', (_name, replicas, monitorS, waitS) => {
+  const UpdateConfig = { Parallelism: 1, Monitor: seconds(monitorS) };
+  const slow = Array.from({ length: 5 }, (_, index) => web(replicas, { Name: `slow${index}`, UpdateConfig }));
+  const { world, rebalance, record } = cluster([{}], slow);
+  const late = world.createService(web(2, { Name: 'late', Labels: { 'ruche.rebalance': 'never' } }));
+  world.run(10);
+  world.addNode();
+  rebalance();
+  world.updateService(late.ID, (spec) => ({ ...spec, Labels: {} }));
+  world.run(2);
+  expect(rebalance()).toBe(1);
+  world.run(waitS);
+  expect(record(late)?.State).toBe('completed');
+});
+
 describe('ruche.rebalance=auto', () => {
+  test('does not wait forever for the rebalancing of another service', () => {
+    const slow = web(2, { Name: 'slow', UpdateConfig: { Monitor: seconds(1_000_000) } });
+    const { world, service, record } = cluster([{}], [web(2, auto), slow]);
+    const To = world.addNode().ID;
+    const [other] = world.view.byName('service', 'slow') as [Service];
+    world.apply([
+      rebalanceStart(world.view, other, [{ Task: world.assignedTask(other.ID).ID, To }], world.clock.now()),
+    ]);
+    world.run(SLOW_AFTER_MS / 1000 + 120);
+    expect([record(other)?.State, record(service)?.State]).toEqual(['moving', 'completed']);
+  });
+
   test('waits until a node has stayed, moves only the labeled services, and then writes nothing', () => {
     const { world, loads } = cluster([{}], [web(4, auto), web(1, { Name: 'manual' })]);
     world.run(2 * SETTLE_S);
@@ -271,6 +314,29 @@ describe('ruche.rebalance=auto', () => {
     const { entries } = world;
     world.run(3_600);
     expect(world.entries).toBe(entries);
+  });
+
+  test('moves no task twice if nodes return one after the other', () => {
+    const { world, service, loads } = cluster([{}], [web(6, auto)]);
+    world.run(2 * SETTLE_S);
+    world.addNode();
+    world.run(120);
+    world.addNode();
+    world.run(3 * SETTLE_S);
+    expect(loads()).toEqual([2, 2, 2]);
+    expect(world.tasks(service.ID).filter(({ Internal }) => Internal.MoveTo !== undefined)).toHaveLength(4);
+  });
+
+  test('does not wait forever for a node that flaps', () => {
+    const { world, loads } = cluster([{}], [web(4, auto)]);
+    world.addNode();
+    const { ID } = world.addNode();
+    for (let minute = 0; minute < 12; minute++) {
+      world.setState(ID, 'down');
+      world.setState(ID, 'ready');
+      world.run(60);
+    }
+    expect(loads()).toEqual([2, 2, 0]);
   });
 
   test('waits for the end of an update', () => {

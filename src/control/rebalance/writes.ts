@@ -3,7 +3,7 @@ import { nameOf, type Rebalance, type RebalanceState, type Service, type TaskMov
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
-import { isLive } from '../tasks/index.ts';
+import { isKnownToRun, isLive } from '../tasks/index.ts';
 import { findObstacle } from './obstacles.ts';
 
 /**
@@ -44,11 +44,11 @@ function findInvalidMove(view: View, service: Service, moves: readonly TaskMove[
  *
  * @throws {RucheError} `rebalance-not-running` if the service is not being rebalanced.
  */
-export function rebalanceCancellation(service: Service, now: Instant): Transaction {
+export function rebalanceCancellation(view: View, service: Service, now: Instant): Transaction {
   const { Rebalance: rebalance } = service.Internal;
   if (rebalance?.State !== 'moving')
     throw controlError('rebalance-not-running', { service: nameOf('service', service) });
-  return ended(service, rebalance, { State: 'canceled', Reason: 'a user canceled it' }, now);
+  return ended(view, service, rebalance, { State: 'canceled', Reason: 'a user canceled it' }, now);
 }
 
 export interface Ending {
@@ -57,8 +57,14 @@ export interface Ending {
 }
 
 /** Ends a rebalancing. The restart loop then stops the replacements that do not run yet, and keeps their old tasks. */
-export function ended(service: Service, rebalance: Rebalance, ending: Ending, now: Instant): Transaction {
-  return withRebalance(service, { ...rebalance, ...ending, Moves: [], ChangedAt: now });
+export function ended(view: View, service: Service, rebalance: Rebalance, ending: Ending, now: Instant): Transaction {
+  // A replacement that runs has taken over, even if its monitor period is not over.
+  const made = rebalance.Moves.filter(({ Replacement = '', To }) => {
+    const replacement = view.get('task', Replacement);
+    return replacement?.NodeID === To && isLive(replacement) && isKnownToRun(view, replacement);
+  });
+  const Moved = rebalance.Moved + made.length;
+  return withRebalance(service, { ...rebalance, ...ending, Moves: [], Moved, ChangedAt: now });
 }
 
 export function withRebalance(service: Service, rebalance: Rebalance): Transaction {
