@@ -53,6 +53,10 @@ export const apiError = defineErrors({
     message: ({ label }: { label: string }) =>
       `no node has the label ${JSON.stringify(label)}; to see the labels of a node, run: docker node inspect --pretty NODE`,
   },
+  'what-if-scaled-twice': {
+    kind: 'invalid',
+    message: ({ service }: { service: string }) => `the scenario has more than one replica count for ${service}`,
+  },
   'what-if-too-large': {
     kind: 'invalid',
     message: ({ limit }: { limit: number }) => `a scenario can add at most ${limit} replicas`,

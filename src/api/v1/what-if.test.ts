@@ -53,12 +53,21 @@ test('combines a drain with scaling', async () => {
   expect((await get('nodes/node1/drain-preview')).body).toMatchObject([{ Tasks: 1, Outcome: 'moves' }]);
 });
 
+test('answers a scenario while others wait for the loss of each node to be tried', async () => {
+  const get = await serve(150, 300);
+  const finished: string[] = [];
+  const paths = ['resilience', 'resilience', 'nodes/node1/drain-preview'];
+  await Promise.all(paths.map((path) => get(path).then(() => finished.push(path))));
+  expect(finished[0]).toBe('nodes/node1/drain-preview');
+});
+
 test.each([
   ['', 400, 'the scenario is empty'],
   ['lose=missing', 404, 'not found'],
   ['lose-label=zone', 400, 'is not a node label'],
   ['lose-label=zone=x', 400, 'no node has the label'],
   ['scale=web=-1', 400, 'is not a replica count'],
+  ['scale=web=3&scale=web=5', 400, 'more than one replica count for web'],
   ['scale=web=20000', 400, 'at most 10000 replicas'],
 ])('rejects the scenario %j', async (query, status, message) => {
   const get = await serve(1, 1);

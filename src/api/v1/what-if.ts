@@ -25,7 +25,10 @@ import { runInSlices } from './slices.ts';
 import { describePrediction, findRisks } from './what-if-report.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
-const MAX_CONCURRENT_ANALYSES = 2;
+const MAX_CONCURRENT_SCENARIOS = 2;
+
+/** Trying each node of a large cluster takes minutes. It has its own limit, so that no single scenario waits for it. */
+const MAX_CONCURRENT_SURVEYS = 1;
 
 /** The number of replicas that a scenario may add. Each one is a task in the manager's memory during the analysis. */
 const MAX_ADDED_REPLICAS = 10_000;
@@ -33,11 +36,12 @@ const MAX_ADDED_REPLICAS = 10_000;
 type Analysis<Result> = (forecast: Forecast) => Generator<undefined, Result>;
 
 export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
-  const analyses = new Semaphore(MAX_CONCURRENT_ANALYSES);
+  const scenarios = new Semaphore(MAX_CONCURRENT_SCENARIOS);
+  const surveys = new Semaphore(MAX_CONCURRENT_SURVEYS);
 
   /** `prepare` validates the request against the current state, before the state is copied. */
-  const analyze = <Result>({ signal }: Exchange, prepare: (view: View) => Analysis<Result>) =>
-    analyses.run(async () => {
+  const analyze = <Result>(limit: Semaphore, { signal }: Exchange, prepare: (view: View) => Analysis<Result>) =>
+    limit.run(async () => {
       const view = await consistentView(ports.swarm, signal);
       const analysis = prepare(view);
       const forecast = await runInSlices(
@@ -59,7 +63,7 @@ export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
       },
       response: whatIfSchema,
       route: unboundedRoute('GET /ruche/v1/what-if', 'cluster', 'read', (exchange) =>
-        analyze(exchange, (view) => {
+        analyze(scenarios, exchange, (view) => {
           const permissions = exchange.identity?.permissions;
           const scenario = parseScenario(visibleView(view, permissions), exchange.query);
           const Unconverged = unconvergedNames(view, permissions);
@@ -75,7 +79,7 @@ export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
       summary: 'Try the loss of each node, and list what does not survive it',
       response: resilienceSchema,
       route: unboundedRoute('GET /ruche/v1/resilience', 'cluster', 'read', (exchange) =>
-        analyze(exchange, (view) => {
+        analyze(surveys, exchange, (view) => {
           const permissions = exchange.identity?.permissions;
           const Unconverged = unconvergedNames(view, permissions);
           return function* (forecast) {
@@ -89,7 +93,7 @@ export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
       summary: 'Predict what draining a node would do to its tasks',
       response: drainPreviewSchema,
       route: unboundedRoute('GET /ruche/v1/nodes/{id}/drain-preview', 'node', 'read', (exchange) =>
-        analyze(exchange, (view) => {
+        analyze(scenarios, exchange, (view) => {
           const { ID } = findObject(view, 'node', exchange.param('id'));
           return function* (forecast) {
             return drainEffects(onlyVisible(yield* forecast.predict({ drain: [ID] }), exchange.identity?.permissions));
@@ -159,6 +163,8 @@ function parseScenario(view: View, query: URLSearchParams): Scenario {
   const lose = [...new Set([...nodesNamed('lose'), ...labeled])];
   const drain = [...new Set(nodesNamed('drain'))];
   const scalings = query.getAll('scale').map((text) => parseScaling(view, text));
+  for (const [service, { length }] of Map.groupBy(scalings, ({ service }) => service))
+    if (length > 1) throw apiError('what-if-scaled-twice', { service: nameOf('service', service) });
   if (lose.length + drain.length + scalings.length === 0) throw apiError('what-if-empty');
   const added = scalings.map(
     ({ service, replicas }) => replicas - Number(service.Spec.Mode?.Replicated?.Replicas ?? 0),

@@ -1,13 +1,14 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { cluster } from '../../../test/support/store/fixtures.ts';
 import { kindNames, type NodeId, type Service, type ServiceSpec, type TaskSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { runToCompletion } from '../runtime/steps.ts';
-import { isKnownToRun } from '../tasks/index.ts';
+import { isKnownToRun, isReplicated } from '../tasks/index.ts';
 import { updateSpec } from '../update/index.ts';
-import { Forecast, type Scenario } from './index.ts';
+import { Forecast, type ReplicaOutcome, type Scenario } from './index.ts';
 
 const cpus = (count: number): TaskSpec => ({ Resources: { Reservations: { NanoCPUs: count * 1e9 } } });
 const withVolume: TaskSpec = {
@@ -115,6 +116,23 @@ test('changes neither the real state nor the state of the next prediction', () =
   expect(contents(world.view)).toEqual(real);
 });
 
+test('reads the tasks of a large service in many steps', () => {
+  const tasks = Array.from({ length: 2_000 }, (_, index) => ({
+    node: `node${1 + (index % 100)}`,
+    state: 'running' as const,
+  }));
+  const state = cluster({ nodes: 100, service: { replicas: tasks.length }, tasks });
+  const forecast = runToCompletion(Forecast.of(state, 0, new SeededRandom(7)));
+  const lookups = vi.spyOn(forecast.view, 'get');
+  let steps = 0;
+  for (const _step of forecast.predict({ lose: ['node1' as NodeId] })) {
+    steps++;
+    expect(lookups.mock.calls.length).toBeLessThan(tasks.length);
+    lookups.mockClear();
+  }
+  expect(steps).toBeGreaterThan(1);
+});
+
 function randomCluster(seed: number) {
   const random = new SeededRandom(seed);
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T;
@@ -162,16 +180,24 @@ test('matches the real failure in 200 random clusters', { timeout: 120_000 }, ()
     const { world, services, victims, isDrain } = randomCluster(seed);
     const running = ({ ID }: Service) => world.live(ID).filter((task) => isKnownToRun(world.view, task)).length;
     const prediction = predict(world, isDrain ? { drain: victims } : { lose: victims });
-    const predicted = services.map(
-      (service) => prediction.services.find((outcome) => outcome.service.ID === service.ID)?.after ?? running(service),
-    );
+    const unplaced = ({ ID }: Service) => world.live(ID).filter(({ NodeID }) => NodeID === undefined).length;
+    const predicted = services.map((service) => {
+      const outcome = prediction.services.find((candidate) => candidate.service.ID === service.ID);
+      const replicas = outcome?.replicas ?? [];
+      const added = replicas.filter(({ kind }) => kind === 'pending').length;
+      // A task of a global service has its node from the start.
+      const wasUnplaced = ({ kind, from }: ReplicaOutcome) =>
+        kind !== 'pending' && from === undefined && isReplicated(service);
+      const resolved = replicas.filter(wasUnplaced).length;
+      return `${outcome?.after ?? running(service)} running, ${unplaced(service) + added - resolved} unplaced`;
+    });
     if (prediction.services.some(({ replicas }) => replicas.some(({ kind }) => kind === 'pending')))
       clustersWithLosses++;
     for (const id of victims)
       if (isDrain) world.setAvailability(id, 'drain');
       else world.loseNode(id);
     world.run(1_200);
-    const actual = services.map(running);
+    const actual = services.map((service) => `${running(service)} running, ${unplaced(service)} unplaced`);
     if (actual.join() !== predicted.join()) mismatches.push(`seed ${seed}: predicted ${predicted}, got ${actual}`);
   }
   expect(mismatches).toEqual([]);

@@ -3,6 +3,7 @@ import type { Node, NodeId, ServiceId } from '../../model/index.ts';
 import { Store, type Transaction, type View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import type { LoopContext } from '../runtime/loop.ts';
+import { eachInSteps } from '../runtime/steps.ts';
 import { captureService, compareService, type ServiceOutcome, type ServiceState } from './outcomes.ts';
 import { Rehearsal } from './rehearsal.ts';
 
@@ -72,32 +73,37 @@ export class Forecast {
     const lost = new Set(lose);
     const quorum = quorumWithout(store, lost);
     const affected = new Set<ServiceId>();
-    for (const id of lost) for (const { ServiceID } of store.tasksOfNode(id)) affected.add(ServiceID);
+    for (const id of lost) yield* eachInSteps(store.tasksOfNode(id), ({ ServiceID }) => affected.add(ServiceID));
 
     const rehearsal = new Rehearsal(store, this.#now, this.#random);
     const { now } = rehearsal.context;
-    rehearsal.apply(changeNodes(store, drain, drained));
-    rehearsal.apply(changeNodes(store, lose, (node) => failed(node, now)));
+    yield* applyEach(rehearsal, changeNodes(store, drain, drained));
+    yield* applyEach(
+      rehearsal,
+      changeNodes(store, lose, (node) => failed(node, now)),
+    );
     if (quorum.holds) {
-      for (const write of writes)
+      for (const write of writes) {
         if (!rehearsal.apply([write(store, rehearsal.context)])) throw controlError('forecast-write-failed');
+        yield;
+      }
       yield* rehearsal.settle();
     }
     inspect?.(store);
 
-    for (const changed of rehearsal.changes) {
+    yield* eachInSteps(rehearsal.changes, (changed) => {
       const task = changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
       if (task !== undefined) affected.add(task.ServiceID);
-    }
+    });
     const statesAfter = new Map<ServiceId, ServiceState>();
     for (const id of affected) {
-      statesAfter.set(id, captureService(store, id));
+      statesAfter.set(id, yield* captureService(store, id));
       yield;
     }
     yield* store.undo(rehearsal.changes);
     const services: ServiceOutcome[] = [];
     for (const [id, after] of statesAfter) {
-      const outcome = compareService(captureService(store, id), after, quorum.holds);
+      const outcome = yield* compareService(yield* captureService(store, id), after, quorum.holds);
       if (outcome !== undefined) services.push(outcome);
       yield;
     }
@@ -117,6 +123,14 @@ function quorumWithout(view: View, lost: ReadonlySet<NodeId>): Prediction['quoru
   const losesManager = managers.some(({ ID }) => lost.has(ID));
   const holds = !losesManager || remaining.length > managers.length / 2;
   return { managers: managers.length, remaining: remaining.length, holds };
+}
+
+/** The loops run only after the last transaction, so they still see all of them as simultaneous. */
+function* applyEach(rehearsal: Rehearsal, transactions: readonly Transaction[]): Generator<undefined> {
+  for (const transaction of transactions) {
+    rehearsal.apply([transaction]);
+    yield;
+  }
 }
 
 function changeNodes(view: View, ids: readonly NodeId[], change: (node: Node) => Node): readonly Transaction[] {

@@ -7,7 +7,8 @@ import {
   type VolumeSite,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isKnownToRun, isLive, newestOf, type SlotKey, slotKeyOf, slotRefOf } from '../tasks/index.ts';
+import { eachInSteps } from '../runtime/steps.ts';
+import { isKnownToRun, isLive, isNewer, type SlotKey, slotKeyOf, slotRefOf } from '../tasks/index.ts';
 import { findVolumeSite, hasUsedLocalVolumes } from '../volumes/index.ts';
 
 /** What happens to one replica. A replica that stays where it is has no outcome. */
@@ -44,47 +45,62 @@ export interface ServiceState {
   readonly replicas: ReadonlyMap<SlotKey, Replica>;
 }
 
-export function captureService(view: View, id: ServiceId): ServiceState {
+/** Reads the state of a service in steps. The view must not change between them. */
+export function* captureService(view: View, id: ServiceId): Generator<undefined, ServiceState> {
   const replicas = new Map<SlotKey, Replica>();
-  for (const [key, tasks] of Map.groupBy([...view.tasksOfService(id)].filter(isLive), slotKeyOf)) {
-    const running = newestOf(tasks.filter((task) => isKnownToRun(view, task)));
-    const task = running ?? newestOf(tasks);
-    if (task === undefined) continue;
-    const data = running && hasUsedLocalVolumes(view, running) ? findVolumeSite(view, id, running.Slot) : undefined;
-    replicas.set(key, { task, runsOn: running?.NodeID, data });
-  }
+  yield* eachInSteps(view.tasksOfService(id), (task) => {
+    if (!isLive(task)) return;
+    const key = slotKeyOf(task);
+    const runsOn = isKnownToRun(view, task) ? task.NodeID : undefined;
+    const other = replicas.get(key);
+    if (other !== undefined && !takesPrecedence({ task, runsOn }, other)) return;
+    const hasData = runsOn !== undefined && hasUsedLocalVolumes(view, task);
+    replicas.set(key, { task, runsOn, data: hasData ? findVolumeSite(view, id, task.Slot) : undefined });
+  });
   return { service: view.get('service', id), replicas };
 }
 
+/** A slot is represented by the newest of its tasks that run, or else by the newest of all. */
+function takesPrecedence(replica: Omit<Replica, 'data'>, other: Replica): boolean {
+  const runs = replica.runsOn !== undefined;
+  const otherRuns = other.runsOn !== undefined;
+  return runs === otherRuns ? isNewer(replica.task, other.task) : runs;
+}
+
 /** Returns how a service differs between two states, or `undefined` if none of its replicas is affected. */
-export function compareService(
+export function* compareService(
   before: ServiceState,
   after: ServiceState,
   hasQuorum: boolean,
-): ServiceOutcome | undefined {
+): Generator<undefined, ServiceOutcome | undefined> {
   const service = after.service ?? before.service;
   if (service === undefined) return undefined;
-  const slots = new Set([...before.replicas.keys(), ...after.replicas.keys()]);
   const isShrunk = after.service === undefined || replicasOf(after.service) < replicasOf(before.service);
-  const replicas = [...slots].flatMap((slot): ReplicaOutcome[] => {
-    const old = before.replicas.get(slot);
-    const current = after.replicas.get(slot);
+  const outcomeOf = (old: Replica | undefined, current: Replica | undefined): ReplicaOutcome | undefined => {
     const from = old?.runsOn;
     const to = current?.runsOn;
     const isUnchanged = from === to && (old === undefined) === (current === undefined);
-    if (isUnchanged) return [];
+    if (isUnchanged) return undefined;
     const change = { from, to, reason: undefined, lostData: old?.data };
-    if (to !== undefined) return [{ ...change, kind: from === undefined ? 'starts' : 'moves' }];
-    if (!hasQuorum) return [{ ...change, kind: 'stops', reason: 'the managers cannot replace it without a quorum' }];
-    if (current !== undefined) return [{ ...change, kind: 'pending', reason: pendingReason(current.task) }];
-    if (isShrunk)
-      return [{ ...change, kind: 'stops', reason: 'the service needs fewer replicas', lostData: undefined }];
-    return from === undefined || old === undefined
-      ? []
-      : [{ ...change, kind: 'stops', reason: stopReason(service, old) }];
+    if (to !== undefined) return { ...change, kind: from === undefined ? 'starts' : 'moves' };
+    if (!hasQuorum) return { ...change, kind: 'stops', reason: 'the managers cannot replace it without a quorum' };
+    if (current !== undefined) return { ...change, kind: 'pending', reason: pendingReason(current.task) };
+    if (isShrunk) return { ...change, kind: 'stops', reason: 'the service needs fewer replicas', lostData: undefined };
+    if (from === undefined || old === undefined) return undefined;
+    return { ...change, kind: 'stops', reason: stopReason(service, old) };
+  };
+  const replicas: ReplicaOutcome[] = [];
+  yield* eachInSteps(slotsOf(before, after), (slot) => {
+    const outcome = outcomeOf(before.replicas.get(slot), after.replicas.get(slot));
+    if (outcome !== undefined) replicas.push(outcome);
   });
   if (replicas.length === 0) return undefined;
   return { service, before: countRunning(before), after: countRunning(after), replicas };
+}
+
+function* slotsOf(before: ServiceState, after: ServiceState): Iterable<SlotKey> {
+  yield* before.replicas.keys();
+  for (const slot of after.replicas.keys()) if (!before.replicas.has(slot)) yield slot;
 }
 
 function replicasOf(service: Service | undefined): number {
