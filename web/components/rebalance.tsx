@@ -19,12 +19,13 @@ function PlanForm() {
   const { data, error } = useApi<RebalancePlan>(`${V1}/rebalance/plan`, { version: 'dialog' });
   if (data === undefined) return <Loading error={error} />;
   const rows = data.Services.flatMap(({ Name, Moves }) => Moves.map((move) => ({ ...move, ID: move.Task, Name })));
-  const start = async () => {
-    for (const { ID, Moves } of data.Services)
-      await post(`${V1}/services/${ID}/rebalance`, { Moves: Moves.map(({ Task, To }) => ({ Task, To })) });
-  };
   return (
-    <Confirm verb="Move tasks" command="ruche rebalance" run={start} isDisabled={rows.length === 0}>
+    <Confirm
+      verb="Move tasks"
+      command="ruche rebalance"
+      run={() => startMoves(data.Services)}
+      isDisabled={rows.length === 0}
+    >
       Each new task starts before the old one stops. The page of a service shows its progress.
       <Table
         rows={rows}
@@ -35,6 +36,11 @@ function PlanForm() {
           To: ({ ToName }) => ToName,
         }}
       />
+      {data.Services.filter(({ IsPartial }) => IsPartial).map(({ ID, Name, Moves }) => (
+        <Notice key={ID} tone="warn">
+          One run moves at most {count(Moves.length, 'task')} of {Name}. Rebalance again afterward.
+        </Notice>
+      ))}
       {data.Skipped.length > 0 && (
         <details>
           <summary>Skipping {count(data.Skipped.length, 'service')}</summary>
@@ -49,12 +55,40 @@ function PlanForm() {
   );
 }
 
+/** A service that refuses its moves does not keep the others from starting. It throws only if all of them refuse. */
+async function startMoves(services: RebalancePlan['Services']): Promise<{ Warnings: string[] }> {
+  const Warnings: string[] = [];
+  for (const { ID, Name, Moves } of services) {
+    const body = { Moves: Moves.map(({ Task, To }) => ({ Task, To })) };
+    await post(`${V1}/services/${ID}/rebalance`, body).catch((error: Error) =>
+      Warnings.push(`the tasks of ${Name} do not move: ${error.message}`),
+    );
+  }
+  if (Warnings.length === services.length) throw new Error(Warnings.join('; '));
+  return { Warnings };
+}
+
 /** Shows the progress of a service's rebalancing, or why it has recently stopped. */
-export function RebalanceNotice({ service: { Rebalance } }: { service: ServiceSummary }) {
+export function RebalanceNotice({ service }: { service: ServiceSummary }) {
+  const { ID, Name, Stack, Rebalance } = service;
   if (Rebalance === undefined || Rebalance.State === 'completed') return undefined;
   const { State, Moved, Planned, Reason, ChangedAt } = Rebalance;
   const progress = `${Moved} of ${count(Planned, 'move')}`;
-  if (State === 'moving') return <Notice tone="busy">The rebalancing has finished {progress}.</Notice>;
+  if (State === 'moving')
+    return (
+      <Notice tone="busy">
+        <span>A rebalancing is in progress, and has made {progress}.</span>
+        <Action label="Stop rebalancing" subject={Name} denied={denial.operate(Stack)}>
+          <Confirm
+            verb="Stop"
+            command={`ruche rebalance --cancel ${Name}`}
+            run={() => post(`${V1}/services/${ID}/rebalance/cancel`)}
+          >
+            The tasks that have moved stay on their new nodes.
+          </Confirm>
+        </Action>
+      </Notice>
+    );
   if (Date.now() - Date.parse(ChangedAt) > REPORTED_MS) return undefined;
   return (
     <Notice tone="warn">

@@ -167,6 +167,37 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     }
   });
 
+  test('rebalances after the node has returned, and stops the rebalancing on the page of the service', async () => {
+    await succeed('docker', [
+      '-H',
+      `unix://${swarm.socketOf('node1')}`,
+      'node',
+      'update',
+      '--availability=active',
+      'node4',
+    ]);
+    await visit('/nodes');
+    await button('Rebalance').click();
+    await page
+      .getByRole('dialog')
+      .getByRole('row', { name: /^web\.\d node\d node4$/ })
+      .waitFor();
+    await expectAccessible(page);
+    await submit();
+    await visit('/services/web');
+    // The monitor period of the service keeps the rebalancing in progress for a minute.
+    await see('A rebalancing is in progress, and has made 0 of 1 move');
+    await page.getByRole('row', { name: /^web\.\d Running node4/ }).waitFor();
+    await expectAccessible(page);
+    await button('Stop rebalancing web').click();
+    await submit();
+    await see('The rebalancing stopped after 1 of 1 move, because a user canceled it');
+    await visit('/nodes');
+    await button('Rebalance').click();
+    await see('No task needs to move');
+    await button('Cancel').click();
+  });
+
   // The later tests remove objects and kill hosts, and Chromium logs each request that fails as a result.
   test('has written no errors to the console', () => {
     expect(consoleErrors).toEqual([]);
