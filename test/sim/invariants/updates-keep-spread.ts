@@ -1,3 +1,4 @@
+import { relationsOf } from '../../../src/control/affinity/index.ts';
 import type { Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { DISK_LABEL } from '../workload/placement.ts';
@@ -27,6 +28,9 @@ function isInFullerZone(view: View, task: Task, firstUnseen: number): boolean {
   const template = templateOf(view, task);
   // Volume affinity takes precedence over spreading.
   if (!template?.Spec.Placement?.Preferences?.length || template.Spec.ContainerSpec?.Mounts?.length) return false;
+  // So do the preferences of affinity rules.
+  const service = view.get('service', task.ServiceID);
+  if (service !== undefined && relationsOf(view, service) !== undefined) return false;
   const isActive = (other: Task) => isDesired(other) && consumesResources(other);
   const old = tasksInSameSlot(view, task).find((other) => other.ID !== task.ID && isActive(other));
   const oldNode = view.get('node', old?.NodeID ?? '');

@@ -78,6 +78,14 @@ export const stackPlan: Plan = {
   workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
 };
 
+/** The default workload and faults, with affinity rules. */
+const affinityPlan: Plan = {
+  ...defaultPlan,
+  name: 'affinity',
+  cluster: { ...defaultPlan.cluster, featureLevel: LEVEL_0_3 },
+  workload: { ...defaultPlan.workload, hasAffinity: true },
+};
+
 /**
  * Plans that reproduce incidents reported by Swarm users, for `npm run sim -- --plan NAME`. The seed varies the
  * requests and the event order.
@@ -87,6 +95,7 @@ export const namedPlans: readonly Plan[] = [
   { ...withoutMixes(clusterPlan(3)), name: 'all-faults-multi-manager' },
   lifecyclePlan,
   stackPlan,
+  affinityPlan,
   {
     ...basePlan,
     name: 'join-storm',

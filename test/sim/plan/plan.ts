@@ -91,6 +91,8 @@ export const planSchema = Type.Object(
         membershipEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Average interval between deployments, rollbacks and removals of stacks. */
         stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Whether replicated services prefer to run with, or apart from, each other. */
+        hasAffinity: Type.Optional(Type.Boolean()),
       },
       { additionalProperties: false },
     ),

@@ -46,6 +46,9 @@ export const paramsSchema = Type.Object(
     drainTimeoutMs: Type.Optional(Type.Integer({ minimum: 0 })),
     /** How long tasks stay assigned to a node that is down. */
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** The values of `ruche.placement.with` and `ruche.placement.apart`. */
+    together: Type.Optional(Type.String()),
+    apart: Type.Optional(Type.String()),
     /** Mounts a local volume, with this volume affinity. */
     volume: Type.Optional(Type.Enum(['prefer', 'require', 'none'] as const)),
     /** The number of replicas in a canary. 0 means that updates have none. */

@@ -4,7 +4,7 @@ import type { Request, ServiceParams } from '../plan/request.ts';
 import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 import { type ImageKind, imageReference, neverStarts } from '../world/images.ts';
 import { initialNetworkRequests, networkRequest, recreateNetwork, withNetworks } from './networks.ts';
-import { initialLabelRequests, labelRequest, withPlacement, withVolume } from './placement.ts';
+import { initialLabelRequests, labelRequest, withAffinity, withPlacement, withVolume } from './placement.ts';
 import { withSecret } from './secrets.ts';
 
 interface Hosts {
@@ -60,7 +60,8 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
   const decorate = (request: Request) => {
     const attached = withNetworks(withSecret(withVolume(request, volumeRandom), secretRandom), networkRandom);
     const mode = modeOf(request, services);
-    return withCanary(withPlacement(attached, mode, placementRandom), mode, canaryRandom);
+    const placed = withCanary(withPlacement(attached, mode, placementRandom), mode, canaryRandom);
+    return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
   const setupRequests = [
     ...initialNetworkRequests(networkRandom),

@@ -43,6 +43,25 @@ export function withVolume(request: Request, random: Random): Request {
   return { ...request, defaultSpec: { ...request.defaultSpec, volume } } as Request;
 }
 
+/**
+ * Randomly gives a replicated service an affinity rule that names one of the services `s1` to `sN`. The rules are
+ * preferences, because the invariants expect a task to run whenever a node has capacity for it.
+ */
+export function withAffinity(
+  request: Request,
+  mode: ServiceParams['mode'] | undefined,
+  services: number,
+  random: Random,
+): Request {
+  if (mode !== 'replicated' || (request.kind !== 'create' && request.kind !== 'update')) return request;
+  if (!withProbability(random, request.kind === 'create' ? 0.8 : 0.2)) return request;
+  const topology = withProbability(random, 0.5) ? `@${DISK_LABEL}` : '';
+  const target = `s${1 + random.below(services)}${topology}:prefer`;
+  const rule = withProbability(random, 0.5) ? { together: target } : { apart: target };
+  // Both kinds of request have a `defaultSpec` that accepts these fields.
+  return { ...request, defaultSpec: { ...request.defaultSpec, ...rule } } as Request;
+}
+
 function placementForCreate(mode: ServiceParams['mode'] | undefined, random: Random): Partial<ServiceParams> {
   return {
     ...(withProbability(random, 0.15) && { constraint: pick(random, constraints) ?? '' }),

@@ -120,6 +120,8 @@ const PARAMS_LABEL = 'sim.args';
 function labelsOf(params: ServiceParams): Record<string, string> {
   const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs, volume, canary = 0, promoteMs } = params;
   return {
+    ...(params.together !== undefined && { 'ruche.placement.with': params.together }),
+    ...(params.apart !== undefined && { 'ruche.placement.apart': params.apart }),
     ...(canary > 0 && { 'ruche.update.canary': String(canary) }),
     ...(canary > 0 && promoteMs !== undefined && { 'ruche.update.promote': `${promoteMs}ms` }),
     ...(volume === undefined ? {} : { 'ruche.volume.affinity': volume }),
