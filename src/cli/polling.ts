@@ -10,7 +10,7 @@ export const POLL_MS = 1_000;
 const MAX_OUTAGE_MS = 60_000;
 
 /**
- * Repeats a read while the daemon or the leader is unavailable. Rejects with the last error after a minute.
+ * Repeats a read while the daemon or the leader is unavailable. It gives up after a minute.
  *
  * @param operation Names what the command follows, for the error `watch-failed`.
  */
