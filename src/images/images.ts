@@ -72,10 +72,24 @@ export class Images {
     return found && this.#toResolvedImage(found.id);
   }
 
-  /** Pulls an image. `platform` works as in `docker pull --platform` and defaults to the host's. */
-  async pull(reference: string, options: PullOptions & { readonly platform?: string }): Promise<ResolvedImage> {
+  /** Returns when a tag was last built, loaded, tagged or pulled by a user, in RFC 3339 format, if that is known. */
+  namedAt(reference: string): string | undefined {
+    const { state } = this.#content;
+    const found = findImage(state, reference);
+    return found?.name && state.images.get(found.id)?.namedAt?.[nameKey(found.name)];
+  }
+
+  /**
+   * Pulls an image. `platform` works as in `docker pull --platform` and defaults to the host's. `isByUser` records the
+   * time for `namedAt`. A pull for a task or a build does not, because nobody has chosen to move the name.
+   */
+  async pull(
+    reference: string,
+    options: PullOptions & { readonly platform?: string; readonly isByUser?: boolean },
+  ): Promise<ResolvedImage> {
     const id = await this.#puller.pull({
       reference,
+      namedAt: options.isByUser ? new Date(wallTime(this.#options.clock)).toISOString() : undefined,
       platform: this.#resolvePlatform(options.platform),
       credentials: parseCredentials(options.credentials?.RegistryAuth),
       onProgress: options.onProgress ?? (() => undefined),

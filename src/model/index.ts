@@ -347,6 +347,7 @@ export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feas
 export {
   type ClusterImage,
   currentPinOf,
+  type ImageOrigin,
   type ImagePin,
   imageReferenceOf,
   imageRequestOf,

@@ -66,8 +66,10 @@ export const nodeError = defineErrors({
   },
   'image-origin-unavailable': {
     kind: 'unavailable',
-    message: ({ nodeId }: { nodeId: string }) =>
-      `node ${nodeId}, on which the image was built or loaded, is not an available manager: build or tag the image on another manager`,
+    message: ({ nodeId, isUntagged }: { nodeId: string; isUntagged: boolean }) =>
+      isUntagged
+        ? `node ${nodeId}, on which the image was built or loaded, no longer has that name: build the image again, or pull it on that node to use the registry`
+        : `node ${nodeId}, on which the image was built or loaded, is not an available manager: build or tag the image on another manager`,
   },
   'image-digest-unsupported': {
     kind: 'invalid',

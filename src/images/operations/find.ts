@@ -8,7 +8,7 @@ import {
   repositoryName,
   withDefaultTag,
 } from '../reference.ts';
-import type { StoreState } from '../store/metadata.ts';
+import type { ImageRecord, StoreState } from '../store/metadata.ts';
 
 export interface ImageMatch {
   readonly id: Digest;
@@ -79,18 +79,31 @@ export function imageNames(
   };
 }
 
-/** Returns a new state that contains the image and its names. Names that belonged to other images move to this one. */
+/**
+ * Returns a new state that contains the image and its names. Names that belonged to other images move to this one.
+ *
+ * @param taggedAt The image's new tag time, as `docker image inspect` shows it.
+ * @param namedAt The time to record for these names only. Without it, they keep the time that they have.
+ */
 export function withNamedImage(
   state: StoreState,
   id: Digest,
   names: readonly Reference[],
   taggedAt?: string,
+  namedAt = taggedAt,
 ): StoreState {
   const existing = state.images.get(id);
   const timestamp = taggedAt ?? existing?.taggedAt;
+  const keptTimes = Object.entries(existing?.namedAt ?? {}).filter(([key]) => state.names.get(key) === id);
+  const newTimes = namedAt === undefined ? [] : names.map((name) => [nameKey(name), namedAt] as const);
+  const times = [...keptTimes, ...newTimes];
+  const record: ImageRecord = {
+    ...(timestamp !== undefined && { taggedAt: timestamp }),
+    ...(times.length > 0 && { namedAt: Object.fromEntries(times) }),
+  };
   return {
     ...state,
-    images: new Map([...state.images, [id, timestamp === undefined ? {} : { taggedAt: timestamp }]]),
+    images: new Map([...state.images, [id, record]]),
     names: new Map([...state.names, ...names.map((name) => [nameKey(name), id] as const)]),
   };
 }

@@ -28,6 +28,8 @@ export interface PullRequest {
   readonly credentials: Credentials;
   readonly onProgress: ProgressCallback;
   readonly signal: AbortSignal;
+  /** The time to record for the pulled name, in RFC 3339 format. */
+  readonly namedAt?: string | undefined;
 }
 
 export interface RegistryDeps {
@@ -80,7 +82,7 @@ export class Puller {
     let previousId: Digest | undefined;
     await this.#content.addImage(manifest.config.digest, (state) => {
       previousId = state.names.get(nameKey(reference));
-      return withNamedImage(state, manifest.config.digest, names);
+      return withNamedImage(state, manifest.config.digest, names, undefined, request.namedAt);
     });
     onProgress({ status: `Digest: ${fetched.digest}` });
     // The status depends on whether the name changed, not on what was downloaded, because other images may already have

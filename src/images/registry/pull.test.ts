@@ -78,6 +78,23 @@ describe('pulling an image', () => {
     expect((await images.resolve(`${registry.host}/app@${digest}`))?.id).toBe(id);
   });
 
+  test("records a time for each name, which only a user's pull or tag of that name changes", async () => {
+    registry.addImage('v1', [buildLayer([member('file')])]);
+    const name = `${registry.host}/app:v1`;
+    await pull('app:v1');
+    expect(images.namedAt(name)).toBeUndefined();
+    await images.tag(name, 'other:1');
+    expect([images.namedAt(name), images.namedAt('other:1')]).toEqual([undefined, expect.any(String)]);
+    await images.pull(name, { signal: neverAborted, isByUser: true });
+    const pulledAt = images.namedAt(name);
+    expect(pulledAt).toEqual(expect.any(String));
+    await pull('app:v1');
+    await images.tag(name, 'other:2');
+    await images.close();
+    images = await store.open();
+    expect(images.namedAt(name)).toBe(pulledAt);
+  });
+
   test('does not download an image that is already present', async () => {
     const layer = buildLayer([member('a')]);
     registry.addImage('v1', [layer]);

@@ -28,6 +28,8 @@ export interface LayerRecord {
 export interface ImageRecord {
   /** When the image was last tagged on this host, in RFC 3339 format. */
   readonly taggedAt?: string;
+  /** When each of its current names was built, loaded, tagged or pulled on request. The keys are those of `names`. */
+  readonly namedAt?: Readonly<Record<string, string>>;
   /**
    * Set if the image was removed while a container may still use it. The image is hidden and has no names, and its
    * layers remain until the container is removed.
@@ -171,9 +173,10 @@ function decodeCompression(name: string): Compression {
 }
 
 function decodeImage(value: unknown): ImageRecord {
-  const { taggedAt, isRemoved } = decodeObject(value, 'an image');
+  const { taggedAt, namedAt, isRemoved } = decodeObject(value, 'an image');
   return {
     ...(typeof taggedAt === 'string' ? { taggedAt } : {}),
+    ...(namedAt === undefined ? {} : { namedAt: Object.fromEntries(decodeMap(namedAt, text, text)) }),
     ...(isRemoved === true ? { isRemoved } : {}),
   };
 }

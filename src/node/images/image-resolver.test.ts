@@ -120,6 +120,22 @@ test('replaces the build of a lost manager only with a newer image', async () =>
   expect([pinDigest(await resolve(pin)), registryRequests]).toEqual([digest('3'), []]);
 });
 
+test("replaces a build whose name was removed neither with an older image nor with a registry's", async () => {
+  const [self, builder]: [Host, Host] = [{ image: built('1', 5) }, { image: built('2', 6) }];
+  const { resolve, registryRequests } = setUp(self, builder);
+  const pin = await resolve();
+  delete builder.image;
+  await expect(resolve(pin)).rejects.toThrow('no longer has that name');
+  delete self.image;
+  await expect(resolve(pin)).rejects.toThrow('no longer has that name');
+  self.image = built('2', 4);
+  expect([pinDigest(await resolve(pin)), registryRequests]).toEqual([digest('2'), []]);
+  // Docker Engine records no time for a pull.
+  delete self.image;
+  builder.image = built('3', 0, PUSHED);
+  expect(await resolve(pin)).toEqual({ Source: 'registry', Digest: digest('e') });
+});
+
 test('resolves a new tag although another manager does not respond', async () => {
   expect(pinDigest(await setUp({}, { isUnreachable: true }).resolve())).toBe(digest('e'));
 });
@@ -152,10 +168,15 @@ test('an upload for all stacks counts until a manager tags a newer image', async
   expect([pinDigest(await resolveIn('shop')), registryRequests]).toEqual([digest('1'), []]);
 });
 
-test("a new service gets the build of a lost manager that another service runs, and not a registry's image", async () => {
-  const { resolve, world, registryRequests } = setUp({});
+test.each<[string, boolean, Host]>([
+  ['its manager is lost', true, {}],
+  ['its manager is lost and another has an older image', true, { image: built('2', 4) }],
+  ['its name was removed', false, {}],
+])('a new service gets the build that another service runs if %s', async (_title, isLost, host) => {
+  const { resolve, world, registryRequests } = setUp(host);
   const { store } = world;
-  const Origin = { NodeID: 'lost' as NodeId, TaggedAt: 5 };
+  const [self = expect.unreachable()] = world.view.list('node');
+  const Origin = { NodeID: isLost ? ('lost' as NodeId) : self.ID, TaggedAt: 5 };
   const Pin: ImagePin = { Source: 'cluster', Images: [{ ID: digest('1') }], Origin };
   const service = serviceObject({ image: 'app:1' });
   const image = { ID: digest('1'), Platform: 'linux/amd64', SizeBytes: 1 };

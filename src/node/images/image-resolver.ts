@@ -3,6 +3,7 @@ import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index
 import type { ImageLookup } from '../../engine/index.ts';
 import { clusterCredentials, findUpload, type ImageQuery, type ImageResolver } from '../../manager/index.ts';
 import {
+  type ImageOrigin,
   type ImagePin,
   type ImageUpload,
   imageReferenceOf,
@@ -11,6 +12,7 @@ import {
   type NodeId,
   normalImageTag,
   type PullCredentials,
+  pinDigest,
   pinOf,
 } from '../../model/index.ts';
 import { imageDescribe, imageResolve, type Peers } from '../../rpc/index.ts';
@@ -101,13 +103,16 @@ export class ManagerImageResolver implements ImageResolver {
     const origin = query.lastPin?.Source === 'cluster' ? query.lastPin.Origin : undefined;
     const lastTaggedAt = Math.max(newest?.taggedAt ?? -1, origin?.TaggedAt ?? -1);
     if (upload !== undefined && Date.parse(upload.UpdatedAt) >= lastTaggedAt) return { pin: uploadPin(upload) };
-    // Without this check, the loss of a manager would replace its build with an older one, or with a registry's image.
-    if (origin !== undefined && !responded.has(origin.NodeID) && (newest?.taggedAt ?? -1) < origin.TaggedAt)
-      throw nodeError('image-origin-unavailable', { nodeId: origin.NodeID });
-    if (newest === undefined) {
-      const pin = upload === undefined ? this.#pinOfLostManager(query.reference, responded) : uploadPin(upload);
-      return pin === undefined ? {} : { pin };
-    }
+    // Without these checks, the loss of a manager or a `docker image prune` on it would replace its build with an older
+    // one, or with a registry's image.
+    const isLostBuild = ({ NodeID, TaggedAt }: ImageOrigin) =>
+      !copies.some(({ nodeId }) => nodeId === NodeID) && (newest?.taggedAt ?? -1) < TaggedAt;
+    const isPinnedImageNewest = query.lastPin !== undefined && pinDigest(query.lastPin) === newest?.id;
+    if (origin !== undefined && isLostBuild(origin) && !isPinnedImageNewest)
+      throw nodeError('image-origin-unavailable', { nodeId: origin.NodeID, isUntagged: responded.has(origin.NodeID) });
+    const lostBuild = isPinnedImageNewest ? undefined : this.#pinOfService(query.reference, isLostBuild);
+    if (lostBuild !== undefined) return { pin: lostBuild };
+    if (newest === undefined) return upload === undefined ? {} : { pin: uploadPin(upload) };
     const isPublished = copies.some(({ id, followsRegistry }) => id === newest.id && followsRegistry);
     return isPublished ? { registryCopy: newest } : { pin: clusterPin(newest) };
   }
@@ -120,15 +125,18 @@ export class ManagerImageResolver implements ImageResolver {
     return isRejected ? findUpload(view, undefined, reference) : upload;
   }
 
-  /** The name of a build outlives its manager for as long as a service uses it, because the others have copies. */
-  #pinOfLostManager(reference: string, responded: ReadonlySet<NodeId>): ImagePin | undefined {
+  /**
+   * Returns the newest build of this name that a service runs and whose origin matches. The name of a build thereby
+   * outlives its tag and its manager for as long as a service uses it, because the managers have copies.
+   */
+  #pinOfService(reference: string, matches: (origin: ImageOrigin) => boolean): ImagePin | undefined {
     const view = this.#options.view();
     if (view.count('replicatedImage') === 0) return undefined;
     const name = normalImageTag(reference);
     let newest: { readonly pin: ImagePin; readonly taggedAt: number } | undefined;
     for (const { Spec, Internal } of view.list('service')) {
       const pin = pinOf(Internal.Image);
-      if (pin?.Source !== 'cluster' || pin.Origin === undefined || responded.has(pin.Origin.NodeID)) continue;
+      if (pin?.Source !== 'cluster' || pin.Origin === undefined || !matches(pin.Origin)) continue;
       const taggedAt = pin.Origin.TaggedAt;
       if (normalImageTag(imageReferenceOf(Spec)) === name && taggedAt > (newest?.taggedAt ?? -1))
         newest = { pin, taggedAt };

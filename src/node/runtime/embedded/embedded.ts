@@ -140,8 +140,13 @@ function imageLookup(images: Images): ImageLookup {
   return {
     describeTag: async (reference) => {
       // Without a tag, the store would also match the name against image ID prefixes.
-      const image = await images.resolve(familiarName(withDefaultTag(parseReference(reference))));
-      return image && toTaggedImage(images.inspect(image.id));
+      const name = familiarName(withDefaultTag(parseReference(reference)));
+      const image = await images.resolve(name);
+      if (image === undefined) return undefined;
+      // The image's own tag time also advances when it gets another name, and it does not count pulls.
+      const inspected = images.inspect(image.id);
+      const LastTagTime = images.namedAt(name) ?? inspected.Metadata.LastTagTime;
+      return toTaggedImage({ ...inspected, Metadata: { LastTagTime } });
     },
     registryDigest: async (reference, credentials, signal) => {
       const options = { ...(credentials && { auth: credentials.RegistryAuth }), signal };

@@ -15,7 +15,7 @@ export function localImages(images: Images, builder: Builder, engine: EmbeddedEn
       streamProgress(async (emit) => {
         const credentials = registryAuth === undefined ? {} : { credentials: { RegistryAuth: registryAuth } };
         const platformOption = platform === undefined ? {} : { platform };
-        await images.pull(reference, { ...credentials, ...platformOption, onProgress: emit, signal });
+        await images.pull(reference, { ...credentials, ...platformOption, onProgress: emit, signal, isByUser: true });
       }),
     push: (reference, registryAuth, signal) =>
       streamProgress((onProgress) => images.push(reference, registryAuth, { onProgress, signal })),
