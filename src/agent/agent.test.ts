@@ -378,6 +378,14 @@ describe('images', () => {
     expect([world.count('pull'), world.running().length]).toEqual([0, 1]);
   });
 
+  test('does not let the engine take a short name for the start of an image ID', async () => {
+    const world = new AgentWorld();
+    world.manager.assign(complete(1, [task('t1')], [template({ Image: 'db' })]));
+    await world.start();
+    await world.advance(3000);
+    expect(world.manager.statusOf('t1')?.Err).toContain('No such image: db:latest');
+  });
+
   test('skips the pull for a local image that is pinned by digest, or when local images are preferred', async () => {
     for (const [image, prefersLocalImages] of [
       [`${IMAGE}@sha256:${'0'.repeat(64)}`, false],

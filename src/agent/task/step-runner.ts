@@ -182,7 +182,8 @@ export class StepRunner {
   async #exactImage({ Spec, Image }: TaskTemplate, signal: AbortSignal): Promise<string> {
     const reference = Spec.ContainerSpec?.Image ?? '';
     const pin = pinOf(Image);
-    if (pin === undefined) return reference;
+    // Without a tag, an engine would match a name such as `db` against the start of the IDs of unrelated images.
+    if (pin === undefined) return /^[0-9a-f]{1,11}$/.test(reference) ? `${reference}:latest` : reference;
     return pinnedReference(reference, pin, (await this.#options.describe(signal)).Platform?.Architecture);
   }
 

@@ -1,13 +1,21 @@
 /** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
 import { formatList } from '../../base/index.ts';
-import { findUpload } from '../../control/index.ts';
-import { type ImageUpload, imageReferenceOf, Permissions, type ServiceSpec } from '../../model/index.ts';
+import { findUpload, lastPinOfTag } from '../../control/index.ts';
+import {
+  type ImagePin,
+  type ImageUpload,
+  imageReferenceOf,
+  Permissions,
+  pinDigest,
+  type Service,
+  type ServiceSpec,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { registryLoginRequestSchema } from '../v1/image-schemas.ts';
 import { readUploadRequest, requestedStack } from '../v1/images.ts';
-import { denied } from './errors.ts';
-import { serviceRequirements } from './privileges.ts';
+import { denied, invalid } from './errors.ts';
+import { type Requirement, serviceRequirements } from './privileges.ts';
 import { readRequest } from './requests.ts';
 import type { Rule, RuleContext } from './rules.ts';
 import { requireOperator } from './write-rules.ts';
@@ -63,13 +71,53 @@ export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSp
   const permissions = new Permissions(Uploader.Grants);
   const stack = stackOf({ Spec: spec });
   const missing = new Set<string>();
-  for (const requirement of serviceRequirements({ view: () => view, visible: () => view }, spec, true, spec))
+  for (const requirement of requirementsOf(view, spec))
     if (typeof requirement !== 'string') missing.add(requirement.field);
     else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
   if (missing.size === 0) return undefined;
   const { Name } = upload.Spec;
   const advice = `upload it as a user who has them, or run "ruche image rm --stack ${stack} ${Name}"`;
   return `${Uploader.Name} uploaded the image ${Name}, but lacked privileges that the service requires (${formatList([...missing])}): ${advice}`;
+}
+
+function requirementsOf(view: View, spec: ServiceSpec): Iterable<Requirement> {
+  return serviceRequirements({ view: () => view, visible: () => view }, spec, true, spec);
+}
+
+/**
+ * Rejects an update that adds privileges to a service that runs an upload, unless the upload's user had them too.
+ *
+ * `uploadRejection` applies only when a tag is resolved. Most updates keep the pin, and a resolution that fails falls
+ * back to it.
+ *
+ * @param next.pin The pin that the update sets, if the caller has resolved the tag for the new spec.
+ * @param next.resolvesTag Whether the tag is going to be resolved again.
+ */
+export function checkKeptUpload(
+  view: View,
+  service: Service,
+  spec: ServiceSpec,
+  next: { readonly pin?: ImagePin | undefined; readonly resolvesTag?: boolean },
+): void {
+  const reference = imageReferenceOf(spec);
+  const pin = lastPinOfTag(service, reference);
+  // A build on a manager has an origin, and an upload has none.
+  if (pin?.Source !== 'cluster' || pin.Origin !== undefined || reference.includes('@')) return;
+  if (next.pin !== undefined && pinDigest(next.pin) !== pinDigest(pin)) return;
+  const namesOf = (each: ServiceSpec) =>
+    new Set(Array.from(requirementsOf(view, each), (need) => (typeof need === 'string' ? need : need.field)));
+  const added = namesOf(spec).difference(namesOf(service.Spec));
+  if (added.size === 0) return;
+
+  const isPinned = ({ Spec }: ImageUpload) =>
+    pin.Images.every(({ ID }) => Spec.Images.some((image) => image.ID === ID));
+  const upload = findUpload(view, stackOf({ Spec: spec }), reference);
+  const rejection = upload && uploadRejection(view, upload, spec);
+  if (upload !== undefined && rejection === undefined && (next.resolvesTag || isPinned(upload))) return;
+  const reason = rejection ?? `it runs an earlier upload of ${reference}, whose user may have lacked them`;
+  throw invalid(
+    `cannot add privileges (${formatList([...added])}) to service ${spec.Name}, because ${reason}; run "docker service update --force ${spec.Name}" before you repeat this update`,
+  );
 }
 
 /** Describes the services that do not get their stack's upload because of `uploadRejection`, for `ruche status`. */

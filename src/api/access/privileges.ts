@@ -85,6 +85,8 @@ export function* serviceRequirements(
     for (const [label, value] of Object.entries(labels)) yield* labelPrivileges(label, value);
   if ((container.Labels?.[STACK_LABEL] ?? stack) !== stack) yield `label:${STACK_LABEL}`;
   for (const name of container.CapabilityAdd ?? []) yield `capability:${name.toUpperCase().replace(/^CAP_/, '')}`;
+  // An engine takes this for the start of an image ID. A few guesses would find the images that other stacks uploaded.
+  if (/(^|\/)sha256:[0-9a-f]{1,11}$/.test(container.Image ?? '')) yield 'images';
   if (weakensSecurity(container)) yield 'security-options';
   if (task.Resources?.Reservations?.GenericResources?.length) yield 'devices';
   yield* logRequirements(task);

@@ -8,6 +8,7 @@ import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
 import { denied } from './errors.ts';
 import { hidden, redact } from './filters.ts';
+import { checkKeptUpload } from './image-rules.ts';
 import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule } from './rules.ts';
 import { visibleView } from './visibility.ts';
@@ -60,10 +61,16 @@ export function authorizeCandidate(
   candidate: Candidate,
   fallback: RevisionContent | undefined,
 ): void {
-  if (permissions === undefined || permissions.isAdmin) return;
   const { stack, content } = candidate;
-  const authority = authorityOf(candidate.view, permissions);
   const live = servicesOfStack(view, stack);
+  // A rollback restores specs together with the images that they ran.
+  if (candidate.origin === 'deploy')
+    for (const { Spec, Pin } of content.Services) {
+      const service = live.get(Spec.Name ?? '');
+      if (service !== undefined) checkKeptUpload(candidate.view, service, Spec, { pin: Pin });
+    }
+  if (permissions === undefined || permissions.isAdmin) return;
+  const authority = authorityOf(candidate.view, permissions);
   for (const { Spec } of content.Services) {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
     const requirements = serviceRequirements(authority, Spec, false, Spec);

@@ -6,7 +6,7 @@ import { type CopyReport, findUpload, recordCopy } from '../../control/index.ts'
 import type { NodeId } from '../../model/index.ts';
 import { Store } from '../../store/index.ts';
 import { invalid } from '../access/errors.ts';
-import { uploadRejection } from '../access/image-rules.ts';
+import { checkKeptUpload, uploadRejection } from '../access/image-rules.ts';
 import { imageWarnings } from './images.ts';
 
 const ID = `sha256:${'1'.repeat(64)}`;
@@ -63,6 +63,39 @@ test("a service cannot run an upload if it has privileges that the upload's user
   expect(rejection({ Mounts })).toMatch(/^ada uploaded the image postgres:17, but lacked .*\(bind:\/\)/);
   await api.root('POST', '/ruche/v1/images', { Name: 'postgres:17', Stack: 'shop', Configs: [''] });
   expect(rejection({ Mounts })).toBeUndefined();
+});
+
+test("an update cannot add privileges to a service that keeps an operator's upload", async () => {
+  const specWith = (container: object) => stackService('shop_db', { Image: 'postgres:17', ...container });
+  const stored = serviceObject({ spec: specWith({}) });
+  const pinTo = (id: string) => ({ Source: 'cluster', Images: [{ ID: id }] }) as const;
+  const otherId = `sha256:${'2'.repeat(64)}`;
+  const privileged = { CapabilityAdd: ['SYS_ADMIN'] };
+  function update(runningId: string, container: object, next: Parameters<typeof checkKeptUpload>[3] = {}): void {
+    const view = api.swarm.manager()?.view() ?? expect.unreachable();
+    const Internal = { ...stored.Internal, Image: { State: 'pinned', Pin: pinTo(runningId) } } as const;
+    checkKeptUpload(view, { ...stored, Spec: specWith({}), Internal }, specWith(container), next);
+  }
+  await upload(shop, { Stack: 'shop' });
+  expect(() => update(ID, { Env: ['A=1'] })).not.toThrow();
+  for (const next of [{}, { resolvesTag: true }, { pin: pinTo(ID) }])
+    expect(() => update(ID, privileged, next)).toThrow(/capability:SYS_ADMIN.*ada uploaded/);
+  expect(() => update(ID, privileged, { pin: pinTo(otherId) })).not.toThrow();
+
+  // The operator must not be able to hide the origin of the image by removing its name.
+  await status(shop, 'DELETE', '/ruche/v1/images?name=postgres:17&stack=shop');
+  expect(() => update(ID, privileged, { resolvesTag: true })).toThrow('an earlier upload');
+
+  await api.root('POST', '/ruche/v1/images', { Name: 'postgres:17', Stack: 'shop', Configs: [''] });
+  expect(() => update(ID, privileged)).not.toThrow();
+  expect(() => update(otherId, privileged)).toThrow('an earlier upload');
+  expect(() => update(otherId, privileged, { resolvesTag: true })).not.toThrow();
+});
+
+test('an operator cannot search for images by the start of their IDs', async () => {
+  const create = (Image: string) => status(shop, 'POST', '/services/create', stackService('shop_guess', { Image }));
+  for (const image of ['sha256:a', 'docker.io/library/sha256:a1']) expect(await create(image)).toBe(403);
+  expect(await create(ID)).toBe(201);
 });
 
 test('an operator manages only the registry logins of their stack, and no response has a secret', async () => {

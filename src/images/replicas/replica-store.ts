@@ -150,9 +150,14 @@ export class ReplicaStore {
     });
   }
 
-  /** Stores a layer, which may be compressed. `diffId` is the digest of its uncompressed content. */
+  /**
+   * Stores a layer, which may be compressed. `diffId` is the digest of its uncompressed content.
+   *
+   * @throws {RucheError} `image-archive-invalid` if the content could pass as an image configuration.
+   */
   async addLayer(diffId: Digest, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
-    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, decompress(chunks), signal);
+    const content = rejectingText(decompress(chunks));
+    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, content, signal);
   }
 
   /** Stores an image configuration, and returns the image ID. */
@@ -259,4 +264,19 @@ export class ReplicaStore {
       lease.release();
     }
   }
+}
+
+/**
+ * Layers and configurations share one namespace of digests. A configuration that was stored as a layer would be a complete
+ * image, with any layers that it cares to list. Every tar archive has a null byte, and JSON has none.
+ */
+async function* rejectingText(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let isEmpty = true;
+  let hasNullByte = false;
+  for await (const chunk of chunks) {
+    isEmpty &&= chunk.length === 0;
+    hasNullByte ||= chunk.includes(0);
+    yield chunk;
+  }
+  if (!isEmpty && !hasNullByte) throw invalidArchive('the layer is not a tar archive');
 }

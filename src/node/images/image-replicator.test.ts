@@ -302,6 +302,30 @@ test('rejects an uploaded layer with another digest, and two images for one plat
   await expect(uploads.addImages(store, 'shop', [configOf([], '\u001b[2J')])).rejects.toThrow('platform is not valid');
 });
 
+test("a configuration that is sent as a layer does not become an image with another stack's layers", async () => {
+  const { uploads, replicas } = managers.a;
+  await uploads.addLayer('blog', computeDigest(base), inChunks(base), signal);
+  const config = configOf([base]);
+  for (const body of [config, gzipSync(config)])
+    await expect(uploads.addLayer('shop', computeDigest(config), inChunks(body), signal)).rejects.toThrow('not a tar');
+  expect(await replicas.has(computeDigest(config))).toBe(false);
+});
+
+test("the stalled uploads of one stack do not hold up another stack's", async () => {
+  const { uploads, replicas } = managers.a;
+  const resumed = Promise.withResolvers<void>();
+  async function* stall(): AsyncGenerator<Buffer> {
+    await resumed.promise;
+    yield top1;
+  }
+  const stalled = Array.from({ length: 8 }, () => uploads.addLayer('shop', computeDigest(top1), stall(), signal));
+  await uploads.addLayer('blog', computeDigest(base), inChunks(base), signal);
+  const copies = await replicas.store();
+  expect([base, top1].map((each) => copies.hasBlob(computeDigest(each)))).toEqual([true, false]);
+  resumed.resolve();
+  await Promise.all(stalled);
+});
+
 test('keeps the layers of an unfinished upload for an hour', async () => {
   const { uploads, blobs } = managers.a;
   await uploads.addLayer('shop', computeDigest(base), inChunks(base), signal);

@@ -13,6 +13,8 @@ export const UNFINISHED_UPLOAD_MS = 3_600_000;
 const MAX_UNFINISHED_LAYERS = 2_000;
 /** A decompressor can use 256 MiB. */
 const MAX_CONCURRENT_LAYERS = 4;
+/** A client can send a layer as slowly as it likes, so one stack must not be able to occupy all slots. */
+const MAX_CONCURRENT_LAYERS_PER_STACK = 2;
 
 /**
  * Receives images from clients.
@@ -26,6 +28,8 @@ export class ImageUploads {
   /** For each stack, the layers of its unfinished uploads and the times at which they expire. */
   readonly #unfinished = new Map<string | undefined, Map<string, Instant>>();
   readonly #receiving = new Semaphore(MAX_CONCURRENT_LAYERS);
+  /** The slots of each stack that has requests in progress, and the number of those requests. */
+  readonly #stackSlots = new Map<string | undefined, { readonly slots: Semaphore; requests: number }>();
 
   constructor(replicas: ImageReplicas, clock: Clock) {
     this.#replicas = replicas;
@@ -51,7 +55,15 @@ export class ImageUploads {
     const digest = parseDigest(diffId, 'the request');
     if ((this.#unfinished.get(stack)?.size ?? 0) >= MAX_UNFINISHED_LAYERS) throw nodeError('image-uploads-unfinished');
     const store = await this.#replicas.store();
-    await this.#receiving.run(() => store.addLayer(digest, chunks, signal), signal);
+    const share = this.#stackSlots.get(stack) ?? { slots: new Semaphore(MAX_CONCURRENT_LAYERS_PER_STACK), requests: 0 };
+    this.#stackSlots.set(stack, share);
+    share.requests++;
+    try {
+      await share.slots.run(() => this.#receiving.run(() => store.addLayer(digest, chunks, signal), signal), signal);
+    } finally {
+      share.requests--;
+      if (share.requests === 0) this.#stackSlots.delete(stack);
+    }
     this.#hold(stack, digest);
   }
 

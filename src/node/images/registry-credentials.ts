@@ -1,6 +1,13 @@
 import { isRetryable, RucheError } from '../../base/index.ts';
 import { clusterCredentials, type Manager } from '../../manager/index.ts';
-import { type NodeId, type PullCredentials, STACK_LABEL, type TaskId } from '../../model/index.ts';
+import {
+  type NodeId,
+  type PullCredentials,
+  pinOf,
+  STACK_LABEL,
+  type TaskId,
+  taskStateOrder,
+} from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { type Peers, registryCredentials, rpcError } from '../../rpc/index.ts';
 
@@ -57,7 +64,13 @@ async function credentialsOfTask(
   const view = manager.view();
   const task = view.get('task', taskId);
   if (task === undefined || nodeId === undefined || task.NodeID !== nodeId) return undefined;
+  // A finished task stays in the history, and it must not keep its node supplied with new tokens.
+  const hasEnded = taskStateOrder[task.Status.State] > taskStateOrder.running;
+  const isUnwanted = taskStateOrder[task.DesiredState] >= taskStateOrder.shutdown;
+  if (hasEnded || isUnwanted) return undefined;
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  // The name of an image from the cluster usually looks like one on Docker Hub, but it is never pulled.
+  if (pinOf(template?.Image)?.Source === 'cluster') return undefined;
   const image = template?.Spec.ContainerSpec?.Image;
   return image === undefined ? undefined : clusterCredentials(view, template?.ServiceLabels?.[STACK_LABEL], image);
 }

@@ -132,6 +132,8 @@ for (const engine of ['embedded', 'docker'] as const)
       const create = `${CREATE} --constraint node.hostname==node4`;
       await ok('node1', `${create} --name shop_own ${IN_SHOP} busybox sleep 9999`);
       await runs('shop_own', 'node4', uploaded);
+      const escalation = await sh('node1', 'docker service update -d --no-resolve-image --cap-add SYS_ADMIN shop_own');
+      expect(escalation.stderr).toContain('cannot add privileges (capability:SYS_ADMIN) to service shop_own');
       await ok('node1', `${create} --name other busybox sleep 9999`);
       await runs('other', 'node4', genuine);
       await ok('node1', `${create} --name shop_root ${IN_SHOP} --cap-add SYS_ADMIN busybox sleep 9999`);

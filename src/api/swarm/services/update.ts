@@ -1,5 +1,6 @@
-import { serviceRollback, serviceUpdate } from '../../../control/index.ts';
+import { needsResolution, serviceRollback, serviceUpdate } from '../../../control/index.ts';
 import { acceptServiceSpec, type PullCredentials, type Service } from '../../../model/index.ts';
+import { checkKeptUpload } from '../../access/image-rules.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
@@ -36,7 +37,12 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
       exchange.subject = { id: service.ID, name: service.Spec.Name, ...(restoredSpec && { restoredSpec }) };
       return write;
     }
-    return serviceUpdate(view, service, { spec, credentials, permissions, findNetwork, latestPin }, context);
+    const write = serviceUpdate(view, service, { spec, credentials, permissions, findNetwork, latestPin }, context);
+    // The stored form of the spec has resolved its references and marked its volumes.
+    for (const change of write.transaction.changes)
+      if (change.kind === 'put' && change.table === 'service')
+        checkKeptUpload(view, service, change.object.Spec, { resolvesTag: needsResolution(service, spec) });
+    return write;
   });
   return json({ Warnings: warnings.length === 0 ? null : warnings });
 }
