@@ -67,9 +67,11 @@ export function notesForPlan(stack: Stack, plan: Plan, { dryRun }: { readonly dr
 }
 
 function formatJson(stack: Stack): string {
-  const withoutContent = (payload: StackPayload) => ({ ...payload, content: undefined });
-  const printed = { ...stack, secrets: stack.secrets.map(withoutContent), configs: stack.configs.map(withoutContent) };
-  return JSON.stringify(printed, null, 2);
+  // The contents of secrets, configs and build secrets are the only byte arrays in a stack.
+  function withoutContent(this: Record<string, unknown>, key: string, value: unknown): unknown {
+    return this[key] instanceof Uint8Array ? undefined : value;
+  }
+  return JSON.stringify(stack, withoutContent, 2);
 }
 
 function formatStack(stack: Stack): string[] {

@@ -1,10 +1,8 @@
 import { type Command, Option } from 'commander';
 import type { Plan } from '../api/index.ts';
-import { formatList } from '../base/index.ts';
 import { type PullPolicy, pullPolicies } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
-import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
@@ -12,6 +10,8 @@ import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from 
 interface DeployFlags extends ProjectFlags, SubmitFlags {
   readonly offline?: true;
   readonly pull?: PullPolicy;
+  readonly build: boolean;
+  readonly builder?: string;
   readonly withRegistryAuth?: true;
 }
 
@@ -34,6 +34,8 @@ export function registerDeploy(program: Command): void {
         pullPolicies,
       ),
     )
+    .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
+    .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
@@ -48,10 +50,10 @@ async function deploy(flags: DeployFlags): Promise<void> {
   if (flags.offline) return printTranslation(stack, flags);
   const daemon = await resolveDaemon(flags);
 
-  const built = stack.services.filter(({ build }) => build !== undefined).map(({ key }) => key);
-  if (built.length > 0) throw cliError('deploy-needs-build', { services: formatList(built) });
+  const { buildStack } = await import('./build/build-stack.ts');
+  const built = flags.build ? await buildStack(daemon, stack, flags) : stack;
 
-  const request = { ...stackRequestOf(stack, flags.pull), ...timeout };
+  const request = { ...stackRequestOf(built, flags.pull), ...timeout };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => notesForPlan(stack, plan, flags);
   await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor }, flags);

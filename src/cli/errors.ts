@@ -169,11 +169,6 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',
   },
-  'deploy-needs-build': {
-    kind: 'invalid',
-    message: ({ services }: { services: string }) =>
-      `this command cannot build images yet, and nothing was changed; build the images of ${services} with "docker build", and replace "build" with "image"`,
-  },
   'registry-helper-failed': {
     kind: 'unavailable',
     message: ({ program, address, reason }: { program: string; address: string; reason: string }) =>

@@ -102,6 +102,8 @@ export function translateService(
     }),
   };
   validateSpec(spec, place);
+  if (build !== undefined && !['build', 'never', undefined].includes(service.pull_policy))
+    place.key('pull_policy').warn('The image is built, not pulled, unless you deploy with --no-build.');
   if (/^(refresh|daily|weekly|every_)/.test(service.pull_policy ?? ''))
     place.key('pull_policy').note('Every deployment checks the tag. To check it in between, set ruche.image.watch.');
   return {
@@ -149,11 +151,21 @@ function translateDependencies(service: ComposeService, list: Place): StackDepen
 
 function translateBuild(build: ComposeBuild, image: string, place: Place): StackBuild {
   const { model, directory } = place.translation;
-  const secrets = (build.secrets ?? []).flatMap(({ source, target: id = source }, index): StackBuild['secrets'] => {
+  const secrets = (build.secrets ?? []).flatMap((secret, index): StackBuild['secrets'] => {
+    const { source, target: id = source, uid, gid, mode } = secret;
+    if ((uid ?? gid ?? mode) !== undefined)
+      place
+        .key('secrets', index)
+        .reject('unsupported', 'set the owner and the mode with RUN --mount in the Dockerfile');
     const { file, environment } = own(model.secrets, source) ?? {};
     place.spend('bytes', (file ?? environment ?? '').length);
     if (file !== undefined) return [{ id, file }];
-    if (environment !== undefined) return [{ id, variable: environment }];
+    if (environment !== undefined) {
+      const { written } = place.translation.root.key('secrets', source, 'environment');
+      const value = written?.kind === 'scalar' ? written.variableValue : undefined;
+      place.spend('bytes', value?.length ?? 0);
+      return [{ id, variable: environment, ...(value !== undefined && { content: new TextEncoder().encode(value) }) }];
+    }
     place.key('secrets', index).reject('unsupported', 'a build secret must come from a file or a variable');
     return [];
   });

@@ -49,9 +49,13 @@ export interface StackBuild extends Omit<ComposeBuild, 'context' | 'secrets'> {
   readonly image: string;
   /** A directory on the client, or a Git URL. */
   readonly context: string;
-  /** Build secrets stay on the client, so only their origins are listed. */
-  readonly secrets: readonly ({ readonly id: string } & ({ readonly file: string } | { readonly variable: string }))[];
+  readonly secrets: readonly BuildSecret[];
 }
+
+/** A secret that stays on the client. `content` is the value of the variable, if it is set. It must not be printed. */
+type BuildSecret =
+  | { readonly id: string; readonly file: string }
+  | { readonly id: string; readonly variable: string; readonly content?: Uint8Array };
 
 /** An object that must exist already, and that the stack never changes. */
 interface External {

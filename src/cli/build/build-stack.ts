@@ -1,0 +1,191 @@
+/**
+ * The build step of `ruche deploy`.
+ *
+ * Each result gets a tag that is derived from its image IDs, and the services refer to that tag. A name that a service
+ * uses therefore never moves, so a dry run, a declined plan or a concurrent deployment cannot change what a service runs.
+ */
+import { hash } from 'node:crypto';
+import { statSync } from 'node:fs';
+import type { CatalogImage, SessionInfo } from '../../api/index.ts';
+import { formatBytes, formatList } from '../../base/index.ts';
+import { callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
+import { imageReferenceOf, normalImageTag, Permissions } from '../../model/index.ts';
+import type { Stack, StackService } from '../../stack/index.ts';
+import { uploadImage } from '../image-upload.ts';
+import { plural, printable } from '../output.ts';
+import { isRemote, translateBuild } from './arguments.ts';
+import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
+import { buildImage, tagImage, withExportedImages } from './docker.ts';
+import { deployBuildError } from './errors.ts';
+import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
+
+export interface BuildFlags extends BuilderFlags {
+  readonly dryRun?: true;
+}
+
+/** What all builds of one deployment share. */
+interface Session {
+  readonly cluster: DaemonAddress;
+  readonly stack: string;
+  readonly builder: Builder;
+  readonly signal: AbortSignal;
+}
+
+const TAG_DIGITS = 12;
+
+/**
+ * Builds the images of a stack and makes them available to the cluster. It changes no service, and it prints only to the
+ * standard error. All builds are checked before the first one starts.
+ *
+ * @returns The stack, in which the services refer to the built images.
+ * @throws {RucheError} One of the `deploy-build` errors, or an error of the cluster.
+ */
+export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<Stack> {
+  if (stack.services.every(({ build }) => build === undefined)) return stack;
+  const targets = targetsOf(stack, await fetchApi<ListedNode[]>(cluster, '/nodes'));
+  const builder = await chooseBuilder(cluster, flags, process.env);
+  if (builder.isCluster) await requireBuildPrivilege(cluster);
+  const problems = targets.flatMap((target) => problemsOf(target, builder)).map(printable);
+  if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
+
+  // An interrupt must not leave an exported image behind.
+  const interrupted = new AbortController();
+  const { signal } = interrupted;
+  const interrupt = () => interrupted.abort(deployBuildError('deploy-build-interrupted'));
+  process.once('SIGINT', interrupt);
+  const tags = new Map<string, string>();
+  try {
+    for (const target of targets) {
+      const tag = await buildTarget({ cluster, stack: stack.name, builder, signal }, target, flags);
+      for (const { key } of target.services) tags.set(key, tag);
+    }
+    signal.throwIfAborted();
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    report('\nThe build was interrupted, and no service was changed.');
+    process.exit(130);
+  } finally {
+    process.off('SIGINT', interrupt);
+  }
+  return { ...stack, services: stack.services.map((service) => withTag(service, tags.get(service.key))) };
+}
+
+/** The manager enforces this too, but only after it has received the context. A socket has no session. */
+async function requireBuildPrivilege(cluster: DaemonAddress): Promise<void> {
+  const response = await callApi(cluster, '/ruche/v1/session');
+  if (response.ok && !new Permissions((response.body as SessionInfo).User.Grants).allows('images'))
+    throw deployBuildError('deploy-build-denied');
+}
+
+function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {
+  const { problems } = translateBuild(build, builder.kind);
+  if (!isRemote(build.context) && statSync(build.context, { throwIfNoEntry: false })?.isDirectory() !== true)
+    problems.push(`context: ${build.context} is not a directory`);
+  const foreign = platforms.filter((platform) => architectureOf(platform) !== builder.architecture);
+  if (builder.kind === 'embedded' && foreign.length > 0) {
+    const advice = 'build with Docker, or set "platform" on the service';
+    problems.push(`platforms: the embedded engine cannot build for ${formatList(foreign)}; ${advice}`);
+  }
+  return problems.map((problem) => `services.${key}.build.${problem}`);
+}
+
+/** Returns the tag under which the cluster knows the result, in the repository of each service's image. */
+async function buildTarget(session: Session, target: Target, { dryRun }: BuildFlags): Promise<string> {
+  const { builder, signal } = session;
+  const ids: string[] = [];
+  for (const platform of target.platforms) {
+    const services = formatList(target.services.map(({ key }) => key));
+    report(`Building the image of ${services} for ${platform} with ${builder.description}.`);
+    ids.push(await buildImage(builder, target, platform, signal));
+  }
+  const tag = await publish(session, target, ids);
+  // As in Compose, the builder's image gets the names from the file. Other services may follow those names.
+  const native = target.platforms.findIndex((platform) => architectureOf(platform) === builder.architecture);
+  const named = ids[native] ?? ids[0];
+  if (!dryRun && named !== undefined) for (const name of target.names) await tagImage(builder, named, name, signal);
+  return tag;
+}
+
+async function publish(session: Session, target: Target, ids: readonly string[]): Promise<string> {
+  const { builder, signal } = session;
+  const namesWith = (tag: string) => [...new Set(target.services.map((service) => taggedImageOf(service, tag)))];
+  const tag = tagOf(ids);
+  const [id] = ids;
+  if (id !== undefined && ids.length === 1 && (await isDistributedByCluster(session))) {
+    for (const name of namesWith(tag)) await tagImage(builder, id, name, signal);
+    return tag;
+  }
+  if (await isInUse(session, namesWith(tag), ids)) {
+    report(`The cluster already has ${formatList(namesWith(tag))}.`);
+    return tag;
+  }
+  return withExportedImages(builder, target, ids, signal, async (images) => {
+    // Docker's containerd image store identifies an image by its manifest, and the cluster by its configuration.
+    const exportedTag = tagOf(images.map((image) => image.id));
+    for (const name of namesWith(exportedTag)) await upload(session, name, images);
+    return exportedTag;
+  });
+}
+
+/** The managers copy an image from one of their engines, unless it is in Docker's containerd image store. */
+async function isDistributedByCluster({ builder, cluster, signal }: Session): Promise<boolean> {
+  if (!builder.isCluster) return false;
+  const info = await fetchApi<{ DriverStatus?: string[][] | null }>(cluster, '/info', { signal });
+  return !(info.DriverStatus ?? []).flat().some((text) => text.startsWith('io.containerd.snapshotter'));
+}
+
+/** Reports whether the stack already uses exactly these images under these names, which saves exporting them. */
+async function isInUse(session: Session, names: readonly string[], ids: readonly string[]): Promise<boolean> {
+  const { cluster, stack, signal } = session;
+  const catalog = await fetchApi<CatalogImage[]>(cluster, '/ruche/v1/images', { signal, since: '0.3' });
+  return names.every((name) => {
+    const entries = catalog.filter(
+      ({ Name, Stack, Origin }) => Origin === 'upload' && Stack === stack && Name === normalImageTag(name),
+    );
+    const usable = entries.filter(
+      ({ ID, Copies, Services }) => ids.includes(ID) && Copies.length > 0 && Services.length > 0,
+    );
+    return entries.length === ids.length && usable.length === ids.length;
+  });
+}
+
+async function upload({ cluster, stack, signal }: Session, name: string, images: readonly SavedImage[]): Promise<void> {
+  const result = await uploadImage(cluster, { name, stack, images, signal, onProgress: showProgress });
+  const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
+  const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const sent = `${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;
+  report(`Uploaded ${name}: sent ${sent}.`);
+  for (const { Node, Reason } of result.images.flatMap(({ Failures }) => Failures))
+    report(`Warning: ${printable(`${Node} has no copy of ${name}: ${Reason}`)}`);
+}
+
+function showProgress({ diffId, sizeBytes }: SavedLayer, readBytes: number): void {
+  const isComplete = readBytes === sizeBytes;
+  const line = `Layer ${shortId(diffId)}: ${formatBytes(readBytes)} of ${formatBytes(sizeBytes)}`;
+  if (process.stderr.isTTY) process.stderr.write(`\r${line}\x1b[K${isComplete ? '\n' : ''}`);
+  else if (isComplete) report(line);
+}
+
+/** For one platform, the tag contains the short ID that `docker images` prints. */
+function tagOf(ids: readonly string[]): string {
+  const [first = ''] = ids;
+  const digits = ids.length === 1 ? first.replace('sha256:', '') : hash('sha256', ids.toSorted().join());
+  return `build-${digits.slice(0, TAG_DIGITS)}`;
+}
+
+function taggedImageOf({ spec }: StackService, tag: string): string {
+  return `${imageReferenceOf(spec).replace(/:[^/:]+$/, '')}:${tag}`;
+}
+
+function withTag(service: StackService, tag: string | undefined): StackService {
+  if (tag === undefined) return service;
+  const { spec } = service;
+  const ContainerSpec = { ...spec.TaskTemplate?.ContainerSpec, Image: taggedImageOf(service, tag) };
+  // No registry has this tag.
+  return { ...service, pullPolicy: 'never', spec: { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } } };
+}
+
+function report(line: string): void {
+  process.stderr.write(`${line}\n`);
+}

@@ -1,0 +1,154 @@
+/** Chooses the daemon that builds the images of a deployment. */
+import { messageOf } from '../../base/index.ts';
+import { type DaemonAddress, dockerAddress, fetchApi, formatAddress } from '../../client/index.ts';
+import { exec, execOutput } from '../../os/index.ts';
+import type { ConnectionOptions } from '../connection.ts';
+import { printable } from '../output.ts';
+import { deployBuildError } from './errors.ts';
+
+/** Docker Desktop takes several seconds to wake up from its resource saver mode. */
+const PROBE_TIMEOUT_MS = 20_000;
+const CLI_TIMEOUT_MS = 30_000;
+
+/** The value of `--builder` that selects the cluster. */
+const CLUSTER = 'cluster';
+
+type Environment = NodeJS.ProcessEnv;
+
+/** A daemon, and how the docker CLI reaches it. */
+interface Endpoint {
+  /** Names the daemon in messages. */
+  readonly description: string;
+  readonly address: DaemonAddress;
+  /** The options of the docker CLI that precede its command. */
+  readonly options: readonly string[];
+  readonly env: Environment;
+}
+
+export interface Builder extends Endpoint {
+  /** Whether this is the manager that receives the deployment. */
+  readonly isCluster: boolean;
+  /** `classic` is Docker's builder from before BuildKit. `embedded` is Ruche's, which has the same API. */
+  readonly kind: 'buildkit' | 'classic' | 'embedded';
+  /** The daemon's CPU architecture in the OCI spelling, such as `amd64`. */
+  readonly architecture: string;
+}
+
+export interface BuilderFlags extends ConnectionOptions {
+  /** The name of a docker context, or `cluster`. */
+  readonly builder?: string;
+}
+
+/** The parts of the response to `GET /version` that describe a builder. */
+interface Version {
+  readonly Os?: string;
+  readonly Arch?: string;
+  readonly Components?: readonly { readonly Name: string }[];
+}
+
+/**
+ * Returns the daemon that `--builder` names, or else the client's own Docker, or else the cluster.
+ *
+ * The client's own Docker is the daemon that the docker CLI selects, or else the first context with a local socket that
+ * responds. A Ruche daemon never counts. Other remote contexts are not tried, because they would receive the source code.
+ *
+ * @throws {RucheError} `deploy-build-needs-cli` or `deploy-builder-unusable`.
+ */
+export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags, env: Environment): Promise<Builder> {
+  const contexts = await listContexts(env);
+  const { builder: name } = flags;
+  if (name === undefined) {
+    const own = await findOwnDocker(cluster, contexts, env);
+    if (own !== undefined) return own;
+  } else if (name !== CLUSTER) {
+    const unusable = (reason: string) => deployBuildError('deploy-builder-unusable', { name, reason });
+    const endpoint = contexts.find((context) => context.name === name);
+    if (endpoint === undefined) throw unusable('it does not exist; to list the contexts, run: docker context ls');
+    const version = await versionOf(endpoint).catch((error: unknown) => Promise.reject(unusable(messageOf(error))));
+    return describeBuilder(endpoint, version, false);
+  }
+  const endpoint = clusterEndpoint(cluster, flags, env);
+  return describeBuilder(endpoint, await versionOf(endpoint), true);
+}
+
+async function findOwnDocker(
+  cluster: DaemonAddress,
+  contexts: readonly Endpoint[],
+  env: Environment,
+): Promise<Builder | undefined> {
+  const selected = dockerAddress({}, env);
+  const candidates = [
+    ...(selected === undefined ? [] : [{ description: formatAddress(selected), address: selected, options: [], env }]),
+    ...contexts.filter(({ address }) => typeof address === 'string'),
+  ];
+  const tried = new Set([formatAddress(cluster)]);
+  for (const candidate of candidates) {
+    const address = formatAddress(candidate.address);
+    if (tried.has(address)) continue;
+    tried.add(address);
+    const version = await versionOf(candidate).catch((error: unknown) => {
+      // A socket that does not exist is the normal state of a machine without Docker.
+      const isAbsent = error instanceof Error && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
+      if (!isAbsent) process.stderr.write(`Warning: cannot build with ${address}: ${printable(messageOf(error))}\n`);
+      return undefined;
+    });
+    if (version?.Os === 'linux' && !hasComponent(version, 'Ruche')) return describeBuilder(candidate, version, false);
+  }
+  process.stderr.write('This machine has no running Docker Engine, so the cluster builds the images.\n');
+  return undefined;
+}
+
+/** Lists the docker contexts by name, with `default` first. */
+async function listContexts(inherited: Environment): Promise<Array<Endpoint & { readonly name: string }>> {
+  const env = withoutSelection(inherited);
+  const listing = ['context', 'ls', '--format', '{{.Name}}\t{{.DockerEndpoint}}'];
+  const output = await execOutput('docker', listing, { env, timeoutMs: CLI_TIMEOUT_MS }).catch((error: unknown) =>
+    Promise.reject(deployBuildError('deploy-build-needs-cli', { reason: messageOf(error) })),
+  );
+  const contexts = output.split('\n').flatMap((line) => {
+    const [name = '', host = ''] = line.split('\t');
+    if (!/^(unix|tcp|ssh):/.test(host)) return [];
+    const address = dockerAddress(name === 'default' ? { host } : { context: name }, env);
+    const description = `the docker context ${name}`;
+    return address === undefined ? [] : [{ name, description, address, options: [`--context=${name}`], env }];
+  });
+  return [...contexts.filter(({ name }) => name === 'default'), ...contexts.filter(({ name }) => name !== 'default')];
+}
+
+/** Makes the docker CLI reach the daemon that `resolveDaemon` has returned. */
+function clusterEndpoint(address: DaemonAddress, { host, context }: ConnectionOptions, env: Environment): Endpoint {
+  const cluster = { description: 'the cluster', address };
+  if (typeof address === 'string')
+    return { ...cluster, options: [`--host=${formatAddress(address)}`], env: withoutSelection(env) };
+  if (host !== undefined) return { ...cluster, options: [`--host=${host}`], env };
+  return { ...cluster, options: context === undefined ? [] : [`--context=${context}`], env };
+}
+
+/** Removes the variables that redirect the context `default`, usually to the cluster. */
+function withoutSelection(env: Environment): Environment {
+  const { DOCKER_HOST, DOCKER_CONTEXT, DOCKER_TLS, DOCKER_TLS_VERIFY, DOCKER_CERT_PATH, ...rest } = env;
+  return rest;
+}
+
+function versionOf({ address }: Endpoint): Promise<Version> {
+  return fetchApi<Version>(address, '/version', { timeoutMs: PROBE_TIMEOUT_MS });
+}
+
+function hasComponent({ Components = [] }: Version, name: string): boolean {
+  return Components.some(({ Name }) => Name === name);
+}
+
+async function describeBuilder(endpoint: Endpoint, version: Version, isCluster: boolean): Promise<Builder> {
+  const kind = await kindOf(endpoint, version);
+  // The command chooses the platform. Attestations contain the time, and would make every build a new image.
+  const { DOCKER_DEFAULT_PLATFORM, ...inherited } = endpoint.env;
+  const env = { ...inherited, DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0', BUILDX_NO_DEFAULT_ATTESTATIONS: '1' };
+  return { ...endpoint, env, isCluster, kind, architecture: version.Arch ?? '' };
+}
+
+async function kindOf({ env }: Endpoint, version: Version): Promise<Builder['kind']> {
+  if (hasComponent(version, 'Ruche') && !hasComponent(version, 'Docker Engine')) return 'embedded';
+  if (/^(0|false)$/i.test(env.DOCKER_BUILDKIT ?? '') || hasComponent(version, 'Podman Engine')) return 'classic';
+  const buildx = await exec('docker', ['buildx', 'version'], { env, timeoutMs: CLI_TIMEOUT_MS });
+  return buildx.code === 0 ? 'buildkit' : 'classic';
+}

@@ -1,0 +1,120 @@
+// The key `build` in `ruche deploy`, with the client's own Docker and on the cluster.
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { labHostAddress } from '../../../src/lab/plan/names.ts';
+import { run, waitFor } from '../../support/command.ts';
+import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const slow = { timeout: 300_000 };
+/** A shell would run the commands in this value. */
+const GREETING = '`id`; "a" --push';
+
+function composeFile(build: object = {}): string {
+  const web = {
+    build: { context: 'app', args: { GREETING }, labels: { b: '1', a: '2' }, network: 'none', ...build },
+    command: ['sh', '-c', 'trap "exit 0" TERM; sleep 1000 & wait'],
+    deploy: { replicas: 2, update_config: { parallelism: 0, monitor: '1s' } },
+  };
+  const migrate = { build: web.build, command: ['cat', '/app/version'], restart: 'no' };
+  const depends_on = { migrate: { condition: 'service_completed_successfully' } };
+  return JSON.stringify({ services: { migrate, web: { ...web, depends_on } } });
+}
+
+const DOCKERFILE = 'FROM busybox\nARG GREETING\nRUN echo "$GREETING" > /greeting\nCOPY . /app/\n';
+
+describe('ruche deploy builds images', requiresDockerd, () => {
+  let swarm: LabSwarm;
+  let dockerd: Dockerd;
+  let directory: string;
+
+  /** Runs ruche or docker as the operator of the stack `shop`, or through the socket of the manager. */
+  function as(user: 'operator' | 'root', program: 'ruche' | 'docker', ...args: string[]) {
+    const DOCKER_HOST = user === 'root' ? `unix://${swarm.socketOf('node1')}` : '';
+    const env = { DOCKER_CONFIG: join(directory, user), DOCKER_HOST, DOCKER_CONTEXT: user === 'root' ? '' : 'ruche' };
+    const options = { env, timeoutMs: 120_000 };
+    if (program === 'docker') return run('docker', args, options);
+    return run(process.execPath, [resolve('dist/ruche.mjs'), ...args], options);
+  }
+
+  async function ok(...args: Parameters<typeof as>): Promise<string> {
+    const { status, stdout, stderr } = await as(...args);
+    expect(status, `${args.join(' ')}: ${stderr}${stdout}`).toBe(0);
+    return `${stderr}${stdout}`;
+  }
+
+  const write = (file: string, text: string) => writeFile(join(directory, file), text);
+  const deployment = (stack: string) => ['deploy', '--name', stack, '-f', join(directory, 'compose.yaml')];
+  const served = (stack: string) => ok('root', 'ruche', 'exec', `${stack}_web`, 'cat', '/greeting', '/app/version');
+  const tasksOf = (stack: string) => ok('root', 'docker', 'service', 'ps', '-q', `${stack}_web`, `${stack}_migrate`);
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-deploy-build-'));
+    await mkdir(join(directory, 'app'));
+    await write('app/Dockerfile', DOCKERFILE);
+    await write('password', 'correct horse battery\n');
+    dockerd = await startDockerd('client');
+    swarm = await LabSwarm.up('deploy-build', { managers: 1, workers: 1 }, '--separate-images');
+    const fingerprint = /sha256:\w+/.exec(await ok('root', 'ruche', 'endpoint', 'enable'))?.[0] ?? '';
+    const password = ['--password-file', join(directory, 'password')];
+    await ok('root', 'ruche', 'user', 'create', 'alice', '--role', 'operator', '--stack', 'shop', ...password);
+    const url = `https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378`;
+    const login = ['login', url, '--fingerprint', fingerprint, '-u', 'alice', ...password];
+    await waitFor('the login', async () => (await as('operator', 'ruche', ...login)).status === 0, 60_000);
+  }, 400_000);
+  afterAll(async () => {
+    await Promise.all([swarm?.down(), dockerd?.stop()]);
+    await rm(directory, { recursive: true, force: true });
+  }, 180_000);
+
+  /** Deploys two versions, and returns the output of the first deployment and of the dry run of the second. */
+  async function release(user: 'operator' | 'root', stack: string, ...flags: string[]): Promise<[string, string]> {
+    const deploy = (...more: string[]) => ok(user, 'ruche', ...deployment(stack), ...flags, ...more);
+    await write('app/version', 'one\n');
+    const first = await deploy();
+    expect(first.match(/Building the image/g)).toHaveLength(1);
+    expect(await served(stack)).toContain(`${GREETING}\none\n`);
+    const tasks = await tasksOf(stack);
+    await write('app/version', 'one\n');
+    expect(await deploy()).toContain('unchanged');
+
+    await write('app/version', 'two\n');
+    const dryRun = await deploy('--dry-run');
+    expect(await tasksOf(stack)).toBe(tasks);
+    // A forced update resolves the tag again, so it would find an image that the dry run had put there.
+    await ok('root', 'docker', 'service', 'update', '--force', '--quiet', '--no-resolve-image', `${stack}_web`);
+    expect(await served(stack)).toContain('one');
+    await deploy();
+    expect(await served(stack)).toContain('two');
+    return [first, dryRun];
+  }
+
+  test("with the client's Docker, for an operator whose context is the cluster", slow, async () => {
+    await write('compose.yaml', composeFile());
+    const denied = await as('operator', 'ruche', ...deployment('shop'), '--builder', 'cluster');
+    expect(denied).toMatchObject({ status: 1, stderr: expect.stringContaining('the privilege images') });
+
+    await ok('operator', 'docker', 'context', 'create', 'laptop', '--docker', `host=unix://${dockerd.socket}`);
+    const [first, dryRun] = await release('operator', 'shop');
+    expect(first).toContain('with the docker context laptop');
+    expect(first).toMatch(/Uploaded shop-migrate:build-\w{12}: sent 3 of 3 layers/);
+    expect(dryRun).toMatch(/sent 1 of 3 layers/);
+
+    const tasks = await tasksOf('shop');
+    await write('compose.yaml', composeFile({ dockerfile_inline: 'FROM busybox\nRUN exit 7' }));
+    const failed = await as('operator', 'ruche', ...deployment('shop'));
+    expect(failed).toMatchObject({ status: 1, stderr: expect.stringMatching(/code: 7.*build of migrate failed/s) });
+    await write('compose.yaml', composeFile({ platforms: ['linux/amd64', 'linux/arm64'] }));
+    expect(await as('operator', 'ruche', ...deployment('shop'))).toMatchObject({ status: 1 });
+    expect(await tasksOf('shop')).toBe(tasks);
+  });
+
+  test('on the cluster, if the client has no Docker', slow, async () => {
+    await write('compose.yaml', composeFile({ dockerfile_inline: DOCKERFILE.replace('$', '$$$$') }));
+    const [first] = await release('root', 'blog');
+    expect(first).toContain('so the cluster builds the images');
+    expect(first).not.toContain('Uploaded');
+  });
+});
