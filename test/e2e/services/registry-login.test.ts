@@ -1,8 +1,8 @@
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { waitFor } from '../../support/command.ts';
+import { run, waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { createDaemonFixture, type DaemonFixture, runUntilStopped } from '../../support/engines.ts';
 import { member } from '../../support/images/archive.ts';
@@ -43,15 +43,19 @@ function sendJson(response: ServerResponse, body: object = {}): true {
   return true;
 }
 
+async function publish(version: string): Promise<void> {
+  const busybox = { ...member('bin/busybox'), mode: 0o755, body: await readFile('/bin/busybox') };
+  const programs = ['sh', 'sleep', 'echo'].map((name) => member(`bin/${name} -> busybox`));
+  registry.addImage('v1', [buildLayer([busybox, ...programs])], undefined, { Labels: { version } });
+}
+
 beforeAll(async () => {
   fixture = await createDaemonFixture('embedded');
   ({ daemon } = fixture);
   await daemon.initSwarm();
   registry = await TestRegistry.start();
   image = `${registry.host}/app:v1`;
-  const busybox = { ...member('bin/busybox'), mode: 0o755, body: await readFile('/bin/busybox') };
-  const programs = ['sh', 'sleep', 'echo'].map((name) => member(`bin/${name} -> busybox`));
-  registry.addImage('v1', [buildLayer([busybox, ...programs])]);
+  await publish('first');
 });
 afterAll(async () => {
   await registry?.stop();
@@ -104,4 +108,34 @@ test('the login error for an unreachable registry includes its address', async (
   const down = await login(password, 'localhost:1');
   expect(down.status).toBe(1);
   expect(down.stderr).toMatch(/Get "http:\/\/localhost:1\/v2\/": dial tcp .*:1: connect: connection refused/);
+});
+
+test('ruche deploy follows a private tag with the login that it has sent once', { timeout: 180_000 }, async () => {
+  registry.intercept = withPassword;
+  await login(password);
+  const file = join(daemon.directory, 'compose.yaml');
+  await writeFile(file, `services: {web: {image: "${image}", command: sleep 999, stop_signal: SIGKILL}}`);
+  const command = [
+    process.execPath,
+    'dist/ruche.mjs',
+    'deploy',
+    '-f',
+    file,
+    '--name',
+    'shop',
+    '--socket',
+    daemon.socket,
+  ];
+  const deploy = (...flags: string[]) =>
+    run('env', [`DOCKER_CONFIG=${join(daemon.directory, 'docker-config')}`, ...command, ...flags], {
+      timeoutMs: 90_000,
+    });
+  expect(await deploy('--with-registry-auth')).toMatchObject({ status: 0 });
+  await publish('second');
+  expect(await deploy()).toMatchObject({ status: 0, stdout: expect.stringContaining(`${image} has moved`) });
+  expect(await daemon.dockerOk(['ps', '--format', '{{.Label "version"}}'])).toBe('second');
+
+  registry.intercept = (_request, response) => sendRegistryError(response, 500, 'UNKNOWN', 'out of order');
+  expect(await deploy()).toMatchObject({ status: 1, stderr: expect.stringContaining('cannot check whether') });
+  expect(await deploy('--pull', 'missing')).toMatchObject({ status: 0, stdout: expect.stringContaining('unchanged') });
 });
