@@ -314,6 +314,14 @@ export {
   type RucheVersion,
 } from './node/node.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
+export {
+  type CronSchedule,
+  cronType,
+  isTimeZone,
+  nextOccurrence,
+  parseCron,
+  previousOccurrence,
+} from './schedule/cron.ts';
 export { checkOnlyLabels, type Payload, type PayloadKind, payloadOf } from './secret/payload.ts';
 export {
   acceptSecretSpec,
