@@ -62,8 +62,9 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
     void endpoint.reconcile();
   };
   let cancelCheck = ports.clock.after(ACCESS_CHECK_MS, checkAccess);
+  const routes = createRoutes(ports, journal, endpoint).map((route) => withRemoteTasks(ports, locator, route));
   const pipeline: Pipeline = {
-    router: new Router(createRoutes(ports, journal, endpoint).map((route) => withRemoteTasks(ports, locator, route))),
+    router: new Router([...routes, locator.execs.peerRoute()]),
     middleware: [
       ...(ports.middleware ?? []),
       ...(ports.audit ? [auditRequests(ports, ports.audit)] : []),

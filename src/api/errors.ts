@@ -30,6 +30,10 @@ export const apiError = defineErrors({
     message: ({ node, reason }: { node: string; reason: string }) =>
       `lost the connection to node ${node}, so the output may be incomplete (${reason})`,
   },
+  'exec-output-unconfirmed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `the output of the command may be incomplete: ${reason}`,
+  },
   'exec-id-invalid': { kind: 'internal', message: () => "the container's engine returned an invalid exec ID" },
   'websocket-required': { kind: 'invalid', message: () => 'this endpoint requires a WebSocket connection' },
   'port-forward-invalid': {

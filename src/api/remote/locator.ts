@@ -6,10 +6,8 @@ import type { Exchange, Subject } from '../http/exchange.ts';
 import type { RouteInfo } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { taskName } from '../swarm/lookup.ts';
+import { type ExecPorts, ExecRegistry } from './execs.ts';
 import { findTask } from './task-names.ts';
-
-/** How many exec instances a manager remembers. It forgets the least recently used one first. */
-export const MAX_EXECS = 10_000;
 
 /** An ID prefix that is shorter than those that `docker ps` prints. */
 const SHORT_ID = /^[0-9a-f]{1,11}$/;
@@ -24,8 +22,6 @@ export interface ContainerLocation {
   readonly remoteNode: NodeId | undefined;
   /** The task according to the store. A standalone container has none. */
   readonly task: { readonly id: TaskId; readonly serviceId: ServiceId } | undefined;
-  /** For an exec instance, the error that cut off its stream. */
-  readonly failure?: Error;
   /** For an exec instance, the user who created it. */
   readonly userId?: string;
 }
@@ -38,17 +34,18 @@ export function subjectOf({ path }: RouteInfo): 'container' | 'exec' | undefined
 
 /** Finds the container, task and node of requests for a container or an exec instance on a manager. */
 export class ContainerLocator {
+  readonly execs: ExecRegistry;
   readonly #ports: Pick<ApiPorts, 'swarm' | 'containers'>;
   readonly #located = new WeakMap<Exchange, Promise<ContainerLocation | undefined>>();
-  readonly #execs = new Map<string, ContainerLocation>();
 
-  constructor(ports: Pick<ApiPorts, 'swarm' | 'containers'>) {
+  constructor(ports: ExecPorts & Pick<ApiPorts, 'containers'>) {
+    this.execs = new ExecRegistry(ports);
     this.#ports = ports;
   }
 
   /**
-   * Locates the container of a request, without contacting other nodes. The result is cached for the request, so
-   * middleware that calls this sees the task that the handler then acts on.
+   * Locates the container of a request. Only an unknown exec instance needs other nodes. The result is cached for the
+   * request, so middleware that calls this sees the task that the handler then acts on.
    *
    * Resolves with `undefined` if the container or exec instance is unknown, if this node is not a manager, or if another
    * node has forwarded the request. The local engine handles such a request as it is.
@@ -66,27 +63,12 @@ export class ContainerLocator {
     return location;
   }
 
-  /** Records where an exec instance is, because later requests name only its ID. */
-  rememberExec(id: string, location: ContainerLocation): void {
-    this.#execs.delete(id);
-    this.#execs.set(id, location);
-    if (this.#execs.size > MAX_EXECS) this.#execs.delete(this.#execs.keys().next().value ?? id);
-  }
-
-  hasExec(id: string): boolean {
-    return this.#execs.has(id);
-  }
-
   async #find(exchange: Exchange): Promise<ContainerLocation | undefined> {
     const { swarm, containers } = this.#ports;
     const kind = subjectOf(exchange.route);
     const reference = exchange.param('id');
     if (kind === undefined || containers === undefined || exchange.caller.kind === 'node') return undefined;
-    if (kind === 'exec') {
-      const location = this.#execs.get(reference);
-      if (location !== undefined) this.rememberExec(reference, location);
-      return location;
-    }
+    if (kind === 'exec') return this.execs.locate(reference, exchange.signal);
     const manager = swarm.manager();
     const membership = swarm.membership();
     if (manager === undefined || membership.kind !== 'active') return undefined;

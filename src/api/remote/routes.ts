@@ -10,8 +10,9 @@ import type { ApiPorts } from '../ports.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
+import type { ExecRegistry } from './execs.ts';
 import { forward } from './forward.ts';
-import { type ContainerLocator, subjectOf } from './locator.ts';
+import { type ContainerLocation, type ContainerLocator, subjectOf } from './locator.ts';
 
 /** Makes a route for containers, exec instances or volumes work for all nodes. Other routes are unchanged. */
 export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, route: Route): Route {
@@ -19,28 +20,25 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
   const subject = subjectOf(route);
   if (subject === undefined) return route;
   const isStream = isStreamingEndpoint(route);
+  const { execs } = locator;
 
   const serve = async (exchange: Exchange, handleLocally: Handler, upgradeBody?: Buffer): Promise<ApiResponse> => {
     // An engine's decoder may read other values from the same text, so it gets those that were authorized and audited.
     if (route.path === '/containers/{id}/exec' && exchange.hasBody)
       exchange.replaceBody(encodeJson(await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES)));
     const location = await locator.locate(exchange);
-    if (location === undefined) return handleLocally(exchange);
+    const id = exchange.param('id');
     // The docker CLI requests the exit code when the stream ends. It must not report success for truncated output.
-    if (location.failure !== undefined) throw location.failure;
-    if (subject === 'container') exchange.replaceParam('id', location.container);
-    const onStreamEnd = (failure: Error | undefined) => {
-      if (subject === 'exec') locator.rememberExec(exchange.param('id'), { ...location, ...(failure && { failure }) });
+    const failure = location && subject === 'exec' ? execs.failureOf(id) : undefined;
+    if (failure !== undefined) throw failure;
+    if (location !== undefined && subject === 'container') exchange.replaceParam('id', location.container);
+    const onStreamEnd = (error: Error | undefined) => {
+      if (subject === 'exec' && error !== undefined) execs.recordFailure(id, error);
     };
-    const response = await (location.remoteNode === undefined
+    const response = await (location?.remoteNode === undefined
       ? handleLocally(exchange)
       : forward(ports, location.remoteNode, exchange, { isStream, upgradeBody, onStreamEnd }));
-    if (route.path === '/containers/{id}/exec' && response.status === 201) {
-      const id = createdId(response);
-      if (!/^[0-9a-f]{64}$/.test(id) || locator.hasExec(id)) throw apiError('exec-id-invalid');
-      locator.rememberExec(id, { ...location, ...(exchange.identity && { userId: exchange.identity.user.ID }) });
-    }
-    return response;
+    return response.status < 300 ? trackExec(execs, exchange, location, response) : response;
   };
 
   const { handle, upgrade } = route;
@@ -49,6 +47,30 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
     handle: (exchange) => serve(exchange, handle),
     ...(upgrade && { upgrade: (exchange, body) => serve(exchange, () => upgrade(exchange, body), body) }),
   };
+}
+
+/** Follows an exec instance through the successful responses that create, start and inspect it. */
+async function trackExec(
+  execs: ExecRegistry,
+  exchange: Exchange,
+  location: ContainerLocation | undefined,
+  response: ApiResponse,
+): Promise<ApiResponse> {
+  const { route, identity, caller } = exchange;
+  const id = exchange.param('id');
+  if (caller.kind === 'node') {
+    if (route.path === '/exec/{id}/start') execs.recordRelayedStart(id);
+    return response;
+  }
+  if (route.path === '/exec/{id}/json' && execs.mayBeRelayedElsewhere(id)) {
+    const { Running, ExitCode } = documentOf(response);
+    const isUnstarted = Running === false && ExitCode === null;
+    if (!isUnstarted) await execs.confirmOutput(id, exchange.signal);
+  }
+  if (location === undefined) return response;
+  if (route.path === '/containers/{id}/exec')
+    execs.add(String(documentOf(response).Id), { ...location, ...(identity && { userId: identity.user.ID }) });
+  return route.path === '/exec/{id}/start' ? execs.recordStart(id, response) : response;
 }
 
 /** Sends a request to the node that its `node` parameter names. */
@@ -64,9 +86,9 @@ function withNodeParameter(ports: ApiPorts, route: Route): Route {
   return { ...route, handle };
 }
 
-function createdId(response: ApiResponse): string {
-  if (response.kind === 'bytes') return String(readObject(response.body).Id);
-  return response.kind === 'json' ? (response.body as { readonly Id: string }).Id : ''; // The Engine API defines this shape.
+function documentOf(response: ApiResponse): Readonly<Record<string, unknown>> {
+  if (response.kind === 'bytes') return readObject(response.body);
+  return response.kind === 'json' ? { ...(response.body as object) } : {}; // The Engine API responds with objects.
 }
 
 /** Upgrades the connection to a raw stream to the TCP port of a container that the `port` parameter names. */
