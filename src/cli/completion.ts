@@ -1,5 +1,5 @@
 import { Argument, type Command, type Option } from 'commander';
-import { fetchApi } from '../client/index.ts';
+import { fetchApi, withoutFailover } from '../client/index.ts';
 import type { Service } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 
@@ -79,7 +79,9 @@ function parseWords(program: Command, words: readonly string[]) {
 }
 
 async function serviceNames(options: ConnectionOptions): Promise<string[]> {
-  const services = await fetchApi<Service[]>(await resolveDaemon(options), '/services', {
+  // A shell cannot wait for a failover, and it would hide the notice about it.
+  const daemon = withoutFailover(await resolveDaemon(options));
+  const services = await fetchApi<Service[]>(daemon, '/services', {
     timeoutMs: LOOKUP_TIMEOUT_MS,
   });
   return services.flatMap(({ Spec }) => Spec.Name ?? []);

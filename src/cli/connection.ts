@@ -1,9 +1,10 @@
 import { connect } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { type Command, Option } from 'commander';
-import { type DaemonAddress, dockerAddress } from '../client/index.ts';
+import { type DaemonAddress, dockerAddress, tokenAddress, withFailover } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { cliError } from './errors.ts';
+import { printable } from './output.ts';
 
 export interface ConnectionOptions {
   readonly host?: string;
@@ -15,7 +16,10 @@ export interface ConnectionOptions {
 /** Adds the options that select a daemon to a command. Its action passes them to `resolveDaemon`. */
 export function withConnection(command: Command): Command {
   const options = [
-    new Option('-H, --host <address>', 'Daemon to connect to (default: DOCKER_HOST or the current docker context)'),
+    new Option(
+      '-H, --host <address>',
+      'Daemon to connect to (default: RUCHE_URL, DOCKER_HOST or the current docker context)',
+    ),
     new Option('--context <name>', 'Docker context to use'),
     new Option('--socket <path>', "Path to the daemon's API socket"),
     new Option('--config <file>', 'Configuration file that names the socket'),
@@ -28,11 +32,28 @@ export function withConnection(command: Command): Command {
   return command;
 }
 
-/** Returns the daemon that the options select, or else the one that the docker CLI uses, or else this host's daemon. */
+let showNotice = (notice: string): void => void process.stderr.write(`${notice}\n`);
+
+/** Lets a command that controls the screen show the notices about a change of manager. Returns a function that undoes this. */
+export function redirectNotices(show: (notice: string) => void): () => void {
+  const previous = showNotice;
+  showNotice = show;
+  return () => {
+    showNotice = previous;
+  };
+}
+
+/**
+ * Returns the daemon that the options select, or else `RUCHE_URL`, or else the one that the docker CLI uses, or else this
+ * host's daemon. With a login or a token, requests move to another manager when one fails.
+ */
 export async function resolveDaemon(options: ConnectionOptions, env = process.env): Promise<DaemonAddress> {
-  const { config, socket } = options;
-  const selected = socket ?? (config === undefined ? dockerAddress(options, env) : undefined);
-  return selected ?? (await readConfiguration(config)).socket;
+  const { config, socket, host, context } = options;
+  if (socket !== undefined) return socket;
+  if (config !== undefined) return (await readConfiguration(config)).socket;
+  const fromToken = host === undefined && context === undefined ? await tokenAddress(env) : undefined;
+  const selected = fromToken ?? dockerAddress(options, env) ?? (await readConfiguration(undefined)).socket;
+  return withFailover(selected, (notice) => showNotice(printable(notice)));
 }
 
 /** Registers the command that serves an `ssh://` connection on a host without the docker CLI. */

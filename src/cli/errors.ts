@@ -76,6 +76,11 @@ export const cliError = defineErrors({
     message: ({ context }: { context: string }) =>
       `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint show", and for a second cluster, use --name`,
   },
+  'logout-with-token': {
+    kind: 'invalid',
+    message: () =>
+      'RUCHE_TOKEN needs no logout; to revoke the token, run "ruche token rm", and to end a login, name it with --context',
+  },
   'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
   'login-ca-file-outdated': {
     kind: 'invalid',
@@ -154,6 +159,10 @@ export const cliError = defineErrors({
   'exec-option-misplaced': {
     kind: 'invalid',
     message: ({ option }: { option: string }) => `put options such as ${option} before the service name`,
+  },
+  'exec-result-lost': {
+    kind: 'unavailable',
+    message: () => 'the output of the command may be incomplete, because its manager or its container has stopped',
   },
   'exec-session-ended': { kind: 'unavailable', message: () => 'the session ended while the command was still running' },
   'explain-name-invalid': {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { callApi, type DaemonAddress, demultiplex, fetchApi, upgradeApi } from '../client/index.ts';
+import { callApi, type DaemonAddress, demultiplex, fetchApi, responseError, upgradeApi } from '../client/index.ts';
 import { errorCode } from '../os/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -58,7 +58,10 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
   };
   const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
   await runAttached(daemon, Id, terminal, interactive);
-  const { ExitCode, Running } = await fetchApi<{ ExitCode: number; Running: boolean }>(daemon, `/exec/${Id}/json`);
+  const inspected = await callApi(daemon, `/exec/${Id}/json`);
+  // The instance is unknown if the manager that relayed its output has stopped.
+  if (!inspected.ok) throw inspected.status === 404 ? cliError('exec-result-lost') : responseError(inspected);
+  const { ExitCode, Running } = inspected.body as { ExitCode: number; Running: boolean };
   if (Running) throw cliError('exec-session-ended');
   process.exitCode = ExitCode;
 }

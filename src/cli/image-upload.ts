@@ -1,11 +1,12 @@
 import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip } from 'node:zlib';
 import type { CatalogImage, UploadRequest, UploadResponse } from '../api/index.ts';
+import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
 import type { SavedImage, SavedLayer } from '../images/index.ts';
 import { cliError } from './errors.ts';
 
-/** The first request finds the missing layers. Others are needed only if the manager loses a layer in between. */
+/** The first request finds the missing layers. Others are needed only if the manager fails, or loses a layer. */
 const MAX_ROUNDS = 3;
 /** The manager waits up to 30 seconds for a second copy. */
 const REQUEST_TIMEOUT_MS = 90_000;
@@ -51,9 +52,16 @@ export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOpt
     const { Missing, Images } = await fetchApi<UploadResponse>(daemon, '/ruche/v1/images', request);
     if (Missing.length === 0) return { images: Images, sentLayers };
     if (round === MAX_ROUNDS) throw cliError('upload-not-accepted', { name });
-    for (const layer of Missing.flatMap((diffId) => layers.get(diffId) ?? [])) {
-      await sendLayer(daemon, layer, options);
-      sentLayers.push(layer);
+    try {
+      for (const layer of Missing.flatMap((diffId) => layers.get(diffId) ?? [])) {
+        await sendLayer(daemon, layer, options);
+        if (!sentLayers.includes(layer)) sentLayers.push(layer);
+      }
+    } catch (error) {
+      // A layer changes nothing until a name refers to it, so the next round can send it to another manager.
+      const isCutOff = error instanceof RucheError && error.code === 'daemon-unreachable' && !signal.aborted;
+      const hasFailover = typeof daemon !== 'string' && daemon.failover !== undefined;
+      if (!isCutOff || !hasFailover || round === MAX_ROUNDS - 1) throw error;
     }
   }
 }

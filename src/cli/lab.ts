@@ -260,7 +260,7 @@ async function runCommand(
 
 /** Returns an environment that points the docker CLI at a host's daemon. */
 function dockerEnvironment(lab: Lab, host: Host): NodeJS.ProcessEnv {
-  const { DOCKER_CONTEXT: _, ...environment } = process.env;
+  const { DOCKER_CONTEXT, RUCHE_URL, RUCHE_TOKEN, ...environment } = process.env;
   return { ...environment, DOCKER_HOST: `unix://${hostPaths(lab, host).socket}` };
 }
 

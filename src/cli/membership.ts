@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
@@ -47,9 +47,14 @@ export function registerMembership(program: Command): void {
   command('leave', "Stop this node's tasks and leave the swarm")
     .option('-f, --force', 'Leave even if this node is a manager')
     .action(async (flags: CommonFlags & { force?: true }) => {
-      await change(await resolveDaemon(flags), 'Leaving the swarm', `/swarm/leave?force=${flags.force === true}`, {});
+      await change(await resolveNode(flags), 'Leaving the swarm', `/swarm/leave?force=${flags.force === true}`, {});
       print(flags, { LocalNodeState: 'inactive' }, 'This node left the swarm.');
     });
+}
+
+/** These commands change the node that they reach, so they must not move to another manager. */
+async function resolveNode(flags: ConnectionOptions): Promise<DaemonAddress> {
+  return withoutFailover(await resolveDaemon(flags));
 }
 
 function withNodeOptions(command: Command): Command {
@@ -71,7 +76,7 @@ function nodeFields(flags: NodeFlags) {
 }
 
 async function init(flags: InitFlags): Promise<void> {
-  const daemon = await resolveDaemon(flags);
+  const daemon = await resolveNode(flags);
   await change(daemon, 'Creating the swarm', '/swarm/init', {
     ...nodeFields(flags),
     DataPathPort: flags.dataPathPort,
@@ -88,7 +93,7 @@ async function join(managers: string[], flags: NodeFlags & { token?: string; tok
   const { tokenFile: file } = flags;
   const token = file === undefined ? flags.token : await (file === '-' ? text(process.stdin) : readFile(file, 'utf8'));
   if (!token) throw cliError('token-flag-required');
-  const daemon = await resolveDaemon(flags);
+  const daemon = await resolveNode(flags);
   const request = { ...nodeFields(flags), RemoteAddrs: managers, JoinToken: token.trim() };
   await change(daemon, 'Joining the swarm', '/swarm/join', request);
   const { NodeID, ControlAvailable } = await swarmInfo(daemon);

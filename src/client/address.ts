@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { ifExists } from '../os/index.ts';
+import { type ContextMetadata, LoginContext, rememberedHosts } from './context.ts';
 import { clientError } from './errors.ts';
 
 /** Where a daemon listens: the path of a Unix socket, or a remote address. */
@@ -14,14 +15,53 @@ export interface RemoteAddress {
   readonly url: URL;
   /** Replaces the arguments of `ssh`, including the remote command. */
   readonly sshArguments?: readonly string[];
-  readonly tls?: Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'rejectUnauthorized'> | undefined;
+  readonly tls?:
+    | Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'rejectUnauthorized' | 'checkServerIdentity'>
+    | undefined;
+  /** The IP address to connect to, instead of looking up the host of the URL. */
+  readonly ip?: string;
+  /** An API token. It is sent only over TLS, and only to a verified server. */
+  readonly token?: string | undefined;
+  /** For the HTTPS endpoint, the known addresses of the cluster. The first one is the one that the user has given. */
+  readonly alternatives?: readonly URL[];
+  /** The docker context that remembers those addresses. */
+  readonly context?: LoginContext;
+  /** Set by `withFailover`. Requests then go to the manager that it chooses. */
+  readonly failover?: Failover | undefined;
+}
+
+/** Chooses among the managers of a cluster. */
+export interface Failover {
+  /** The result of the last choice. */
+  readonly current: RemoteAddress | undefined;
+  /** How often to choose again while a read is open, in milliseconds. */
+  readonly checkIntervalMs: number;
+  /**
+   * Returns a manager that has just responded. It is the same object as `current` if that manager still works.
+   *
+   * @throws {RucheError} `managers-unreachable`, or the error for an unknown CA.
+   */
+  choose(): Promise<RemoteAddress>;
+}
+
+/** The port of an endpoint that is given as a bare host. */
+const DEFAULT_ENDPOINT_PORT = '2378';
+
+/** Converts the URL or the host of an HTTPS endpoint to a `tcp://` address. Returns `undefined` if it is invalid. */
+export function parseEndpoint(address: string): URL | undefined {
+  const authority = /^(?:https:\/\/)?([^/@?#]+)\/?$/.exec(address)?.[1];
+  const url = authority && URL.parse(`tcp://${authority}`);
+  if (!url) return undefined;
+  url.port ||= address.startsWith('https://') ? '443' : DEFAULT_ENDPOINT_PORT;
+  return url;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Returns an address in the format of `DOCKER_HOST`. */
 export function formatAddress(address: DaemonAddress): string {
-  return typeof address === 'string' ? `unix://${address}` : address.url.href;
+  if (typeof address === 'string') return `unix://${address}`;
+  return (address.failover?.current ?? address).url.href;
 }
 
 /**
@@ -38,7 +78,7 @@ export function dockerAddress(
   const host = options.host ?? (env.DOCKER_HOST || undefined);
   const current = () => readDockerConfig(env).currentContext;
   const context = options.context ?? (host === undefined ? env.DOCKER_CONTEXT || current() : undefined);
-  if (context && context !== 'default') return contextAddress(directory, context);
+  if (context && context !== 'default') return contextAddress(context, env);
   if (host === undefined) return undefined;
   const isVerified = Boolean(env.DOCKER_TLS_VERIFY);
   return parseHost(
@@ -47,17 +87,20 @@ export function dockerAddress(
   );
 }
 
-interface ContextMetadata {
-  readonly Endpoints?: { readonly docker?: { readonly Host?: string; readonly SkipTLSVerify?: boolean } };
-}
-
 /** The docker CLI stores a context in directories that are named after the SHA-256 hash of its name. */
-function contextAddress(directory: string, name: string): DaemonAddress {
+function contextAddress(name: string, env: Environment): DaemonAddress {
+  const directory = configDirectory(env);
   const id = createHash('sha256').update(name).digest('hex');
-  const endpoint = readJson<ContextMetadata>(join(directory, 'contexts/meta', id, 'meta.json'))?.Endpoints?.docker;
+  const metadata = readJson<ContextMetadata>(join(directory, 'contexts/meta', id, 'meta.json')) ?? {};
+  const endpoint = metadata.Endpoints?.docker;
   if (endpoint?.Host === undefined) throw clientError('context-unknown', { name });
   const tls = readTls(join(directory, 'contexts/tls', id, 'docker'), endpoint.SkipTLSVerify !== true);
-  return parseHost(endpoint.Host, tls.ca || tls.cert || endpoint.SkipTLSVerify ? tls : undefined);
+  const address = parseHost(endpoint.Host, tls.ca || tls.cert || endpoint.SkipTLSVerify ? tls : undefined);
+  const hosts = rememberedHosts(metadata);
+  const isLogin = hosts !== undefined && typeof address !== 'string' && address.tls?.rejectUnauthorized === true;
+  if (!isLogin) return address;
+  const alternatives = hosts.flatMap((host) => URL.parse(host) ?? []);
+  return { ...address, alternatives, context: new LoginContext(name, hosts[0] ?? endpoint.Host, env) };
 }
 
 function parseHost(host: string, tls: RemoteAddress['tls']): DaemonAddress {

@@ -4,14 +4,19 @@ import { type ClientRequest, type IncomingMessage, type RequestOptions, request 
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import type { RucheError } from '../base/index.ts';
-import { type DaemonAddress, formatAddress } from './address.ts';
+import { RucheError } from '../base/index.ts';
+import { type DaemonAddress, type Failover, formatAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
 import { clientError } from './errors.ts';
 import type { StreamTransport } from './live/transport.ts';
 
 /** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
 const TIMEOUT_MS = 30_000;
+
+/** How often a read is sent at most, if its manager keeps failing while another one responds. */
+const MAX_READ_ATTEMPTS = 3;
+/** The status of a manager that has no leader or is stopping. */
+const UNAVAILABLE = 503;
 
 /** An API response: the parsed body, or the error status and message. */
 export type ApiResponse =
@@ -31,15 +36,37 @@ export interface ApiRequestOptions {
    * so the endpoint must not use that status itself.
    */
   readonly since?: string;
+  /** Marks a `POST` that changes nothing, such as a dry run, so that it is repeated on another manager like a read. */
+  readonly isRepeatable?: boolean;
 }
 
 const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
-/** Calls the API and parses the JSON response. Rejects if the daemon is unreachable or the response is not JSON. */
+/**
+ * Calls the API and parses the JSON response. Rejects if the daemon is unreachable or the response is not JSON.
+ *
+ * With failover, a read is repeated on another manager. Any other request is sent once.
+ */
 export async function callApi(
   daemon: DaemonAddress,
   path: string,
-  { body, signal, method, timeoutMs = TIMEOUT_MS }: ApiRequestOptions = {},
+  options: ApiRequestOptions = {},
+): Promise<ApiResponse> {
+  const { body, method, signal, isRepeatable = body === undefined && method === undefined } = options;
+  const failover = failoverOf(daemon);
+  if (failover === undefined) return callOnce(daemon, path, options);
+  if (!isRepeatable) return write(daemon, (manager) => callOnce(manager, path, options));
+  const call = async (manager: DaemonAddress) => {
+    const watch = watchManager(failover, manager, signal);
+    return callOnce(manager, path, { ...options, signal: watch.signal }).finally(watch.stop);
+  };
+  return read(failover, signal, call, (response) => !response.ok && response.status === UNAVAILABLE);
+}
+
+async function callOnce(
+  daemon: DaemonAddress,
+  path: string,
+  { body, signal, method, timeoutMs = TIMEOUT_MS }: ApiRequestOptions,
 ): Promise<ApiResponse> {
   const options = { path, ...(signal && { signal }), ...(body !== undefined && postJson), ...(method && { method }) };
   const response = await send(daemon, options, (req) => {
@@ -71,7 +98,7 @@ export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?:
 export function streamTransport(daemon: DaemonAddress): StreamTransport {
   return {
     async open(path, signal) {
-      const response = await send(daemon, { path, signal }, (req) => void req.end());
+      const response = await openStream(daemon, path, signal);
       if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
       return { contentType: response.headers['content-type'], chunks: response };
     },
@@ -85,6 +112,17 @@ export function streamTransport(daemon: DaemonAddress): StreamTransport {
   };
 }
 
+/** With failover, the response fails when the client moves to another manager, so that its reader can resume there. */
+function openStream(daemon: DaemonAddress, path: string, signal: AbortSignal): Promise<IncomingMessage> {
+  const failover = failoverOf(daemon);
+  if (failover === undefined) return send(daemon, { path, signal }, (req) => void req.end());
+  const open = (manager: DaemonAddress) => {
+    const watch = watchManager(failover, manager, signal);
+    return send(manager, { path, signal: watch.signal }, (req) => void req.once('close', watch.stop).end());
+  };
+  return read(failover, signal, open, () => false);
+}
+
 /** Posts `body` as JSON and returns the raw stream that the connection switches to. Rejects like `fetchApi`. */
 export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {}): Promise<Duplex> {
   const headers = { ...postJson.headers, connection: 'Upgrade', upgrade: 'tcp' };
@@ -94,7 +132,7 @@ export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {
       if (head.length > 0) socket.unshift(head);
       resolve(socket);
     };
-    send(
+    sendWrite(
       daemon,
       { path, method: 'POST', headers },
       (req) => void req.on('upgrade', onUpgrade).end(JSON.stringify(body)),
@@ -106,7 +144,7 @@ export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {
 
 /** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only when complete. */
 export async function downloadTo(file: string, daemon: DaemonAddress, path: string, body: unknown): Promise<void> {
-  const response = await send(daemon, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
+  const response = await sendWrite(daemon, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
   if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
   const partial = `${file}.part`;
   try {
@@ -129,7 +167,7 @@ interface ProgressLine {
 /** Posts a tar archive and returns the daemon's progress output. Rejects if that output reports an error. */
 export async function uploadTo(daemon: DaemonAddress, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
-  const response = await send(daemon, options, (req) => pipeline(archive, req));
+  const response = await sendWrite(daemon, options, (req) => pipeline(archive, req));
   const received = await text(response);
   if (response.statusCode !== 200) throw rejectionOf(response, received);
   const lines = received
@@ -150,10 +188,71 @@ export async function putBytes(
 ): Promise<void> {
   const options = { path, method: 'PUT', signal, headers: { 'content-type': 'application/octet-stream' } };
   const finished = new AbortController();
-  const response = await send(daemon, options, (req) => pipeline(chunks, req, { signal: finished.signal }));
+  const response = await sendWrite(daemon, options, (req) => pipeline(chunks, req, { signal: finished.signal }));
   const received = await text(response).finally(() => finished.abort());
   if (response.statusCode !== 200) throw rejectionOf(response, received);
 }
+
+const failoverOf = (daemon: DaemonAddress) => (typeof daemon === 'string' ? undefined : daemon.failover);
+
+const isConnectionFailure = (error: unknown): error is RucheError =>
+  error instanceof RucheError && error.code === 'daemon-unreachable';
+
+/**
+ * Runs a request that is safe to repeat, and moves to another manager if it fails.
+ *
+ * @param isUnavailable Recognizes a response that another manager might improve on.
+ */
+async function read<T>(
+  failover: Failover,
+  signal: AbortSignal | undefined,
+  attempt: (manager: DaemonAddress) => Promise<T>,
+  isUnavailable: (result: T) => boolean,
+): Promise<T> {
+  let manager = failover.current ?? (await failover.choose());
+  for (let count = 1; count < MAX_READ_ATTEMPTS; count++) {
+    const tried = manager;
+    try {
+      const result = await attempt(tried);
+      if (!isUnavailable(result)) return result;
+      manager = await failover.choose();
+      if (manager === tried) return result;
+    } catch (error) {
+      if (signal?.aborted || !isConnectionFailure(error)) throw error;
+      manager = await failover.choose();
+      // A broken connection deserves another attempt on the same manager, but a slow request does not.
+      const hasTimedOut = error.cause instanceof RucheError && error.cause.code === 'daemon-request-timeout';
+      if (manager === tried && hasTimedOut) throw error;
+    }
+  }
+  return attempt(manager);
+}
+
+/** Runs a request once. With failover, it first finds a manager that responds, so that an unknown outcome is rare. */
+async function write<T>(daemon: DaemonAddress, attempt: (manager: DaemonAddress) => Promise<T>): Promise<T> {
+  const manager = await failoverOf(daemon)?.choose();
+  if (manager === undefined) return attempt(daemon);
+  return attempt(manager).catch((error: unknown) => {
+    if (!isConnectionFailure(error)) throw error;
+    throw clientError('daemon-unreachable', { address: formatAddress(manager), cause: error.cause, mayHaveRun: true });
+  });
+}
+
+/** Returns a signal that also aborts when another manager is chosen. A frozen manager would not end a request itself. */
+function watchManager(failover: Failover, manager: DaemonAddress, outer: AbortSignal | undefined) {
+  const replaced = new AbortController();
+  const check = async () => {
+    // If no manager responds, the request is left to its own deadline.
+    const chosen = await failover.choose().catch(() => manager);
+    if (chosen !== manager) replaced.abort(clientError('manager-replaced'));
+  };
+  const timer = setInterval(check, failover.checkIntervalMs).unref();
+  const signal = outer === undefined ? replaced.signal : AbortSignal.any([outer, replaced.signal]);
+  return { signal, stop: () => clearInterval(timer) };
+}
+
+const sendWrite: typeof send = (daemon, options, writeBody) =>
+  write(daemon, (manager) => send(manager, options, writeBody));
 
 /** Resolves when the response headers arrive. A later `writeBody` failure is ignored, as the response explains it. */
 function send(
@@ -162,7 +261,9 @@ function send(
   writeBody: (req: ClientRequest) => Promise<void> | undefined,
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const req = request({ ...connectionOptions(daemon), ...options }, resolve);
+    const connection = connectionOptions(daemon);
+    const headers = { ...connection.headers, ...options.headers };
+    const req = request({ ...connection, ...options, headers }, resolve);
     req.on('error', (cause) => reject(unreachable(daemon, cause)));
     writeBody(req)?.catch(reject);
   });
@@ -170,10 +271,10 @@ function send(
 
 function unreachable(daemon: DaemonAddress, cause: unknown): RucheError {
   const isUnknownCa = cause instanceof Error && 'code' in cause && /^UNABLE_TO_|^SELF_SIGNED_/.test(String(cause.code));
-  return clientError(isUnknownCa ? 'daemon-ca-unknown' : 'daemon-unreachable', {
-    address: formatAddress(daemon),
-    cause,
-  });
+  const details = { address: formatAddress(daemon), cause };
+  if (!isUnknownCa) return clientError('daemon-unreachable', details);
+  const hasToken = typeof daemon !== 'string' && daemon.token !== undefined;
+  return clientError(hasToken ? 'token-server-unverified' : 'daemon-ca-unknown', details);
 }
 
 /** Returns the `daemon-rejected` error for an error response. It has the daemon's message, and `params.status`. */

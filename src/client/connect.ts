@@ -2,32 +2,45 @@ import { Agent, type RequestOptions } from 'node:http';
 import { connect, isIP, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
-import { formatShellArgument } from '../base/index.ts';
+import { assert, formatShellArgument } from '../base/index.ts';
 import { type ChildProcess, describeExit, spawn, waitForExit } from '../os/index.ts';
 import type { DaemonAddress, RemoteAddress } from './address.ts';
 import { clientError } from './errors.ts';
+
+/** After this long without data, TCP starts to check the connection. A stream to a machine that has vanished then fails. */
+const KEEPALIVE_MS = 15_000;
 
 const agents = new WeakMap<RemoteAddress, Agent>();
 
 /** Returns the options with which `http.request` reaches a daemon. Connections to one address object are reused. */
 export function connectionOptions(address: DaemonAddress): RequestOptions {
   if (typeof address === 'string') return { socketPath: address };
-  const agent =
-    agents.get(address) ?? Object.assign(new Agent({ keepAlive: true }), { createConnection: () => dial(address) });
+  const agent = agents.get(address) ?? newAgent(address);
   agents.set(address, agent);
-  return { agent, host: hostOf(address.url), port: address.url.port };
+  const { url, token, tls } = address;
+  const target = { agent, host: hostOf(url), port: url.port };
+  if (token === undefined) return target;
+  assert(tls?.rejectUnauthorized === true, 'a token is sent only to a verified server');
+  return { ...target, headers: { authorization: `Bearer ${token}` } };
 }
 
-const hostOf = ({ hostname }: URL) => hostname.replace(/^\[(.*)\]$/, '$1');
+function newAgent(address: RemoteAddress): Agent {
+  const agent = new Agent({ keepAlive: true, keepAliveMsecs: KEEPALIVE_MS });
+  return Object.assign(agent, { createConnection: () => dial(address) });
+}
 
-function dial({ url, tls, sshArguments: custom }: RemoteAddress): Duplex {
+/** Returns the host of a URL without its port, and an IPv6 address without brackets. */
+export const hostOf = ({ hostname }: URL) => hostname.replace(/^\[(.*)\]$/, '$1');
+
+function dial({ url, ip, tls, sshArguments: custom }: RemoteAddress): Duplex {
   if (url.protocol === 'ssh:') return new SshConnection(custom ?? sshArguments(url));
   const host = hostOf(url);
-  const target = { host, port: Number(url.port) };
+  const target = { host: ip ?? host, port: Number(url.port) };
+  // The explicit default keeps NODE_TLS_REJECT_UNAUTHORIZED from turning the verification off.
   const socket = tls
-    ? connectTls({ ...target, ...tls, ...(isIP(host) === 0 && { servername: host }) })
+    ? connectTls({ ...target, rejectUnauthorized: true, ...tls, ...(isIP(host) === 0 && { servername: host }) })
     : connect(target);
-  return socket.setNoDelay();
+  return socket.setNoDelay().setKeepAlive(true, KEEPALIVE_MS);
 }
 
 /**

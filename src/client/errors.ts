@@ -3,8 +3,41 @@ import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
 export const clientError = defineErrors({
   'daemon-unreachable': {
     kind: 'unavailable',
+    message: ({ address, cause, mayHaveRun }: { address: string; cause: unknown; mayHaveRun?: boolean }) =>
+      mayHaveRun
+        ? `lost the connection to the manager at ${address} (${messageOf(cause)}); the request may have taken effect, so check before you repeat it`
+        : `cannot reach the daemon at ${address} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
+  },
+  /** No request was sent. */
+  'managers-unreachable': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) =>
+      `cannot reach any manager (${reasons.join('; ')}); check your network, and that the managers are running`,
+  },
+  'manager-replaced': { kind: 'unavailable', message: () => 'the manager stopped responding, or has no leader' },
+  'token-variable-missing': {
+    kind: 'invalid',
+    message: ({ missing, present }: { missing: string; present: string }) =>
+      `${present} is set, but ${missing} is empty; set both, or neither`,
+  },
+  'token-variable-invalid': {
+    kind: 'invalid',
+    message: ({ name, expected }: { name: string; expected: string }) => `${name} is invalid; it must be ${expected}`,
+  },
+  'fingerprint-unusable': {
+    kind: 'invalid',
+    message: ({ host }: { host: string }) =>
+      `the endpoint at ${host} does not use the cluster's CA, so the token was not sent; unset RUCHE_FINGERPRINT, and name a private CA with NODE_EXTRA_CA_CERTS`,
+  },
+  'fingerprint-differs': {
+    kind: 'invalid',
+    message: ({ host }: { host: string }) =>
+      `the endpoint at ${host} does not match RUCHE_FINGERPRINT, so the token was not sent; an administrator can print the correct value with: ruche endpoint show`,
+  },
+  'token-server-unverified': {
+    kind: 'invalid',
     message: ({ address, cause }: { address: string; cause: unknown }) =>
-      `cannot reach the daemon at ${address} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
+      `cannot verify the certificate of ${address} (${messageOf(cause)}), so the token was not sent; set RUCHE_FINGERPRINT to the value that "ruche endpoint show" prints`,
   },
   'daemon-ca-unknown': {
     kind: 'unavailable',

@@ -1,5 +1,5 @@
 /** A minimal client for the daemon's API over a Unix socket, TCP, TLS or SSH, used by the CLI and the lab. */
-export { type DaemonAddress, dockerAddress, formatAddress, readDockerConfig } from './address.ts';
+export { type DaemonAddress, dockerAddress, formatAddress, parseEndpoint, readDockerConfig } from './address.ts';
 export {
   type ApiResponse,
   callApi,
@@ -13,5 +13,7 @@ export {
 } from './api-client.ts';
 export { LoginContext } from './context.ts';
 export { demultiplex } from './demultiplex.ts';
+export { withFailover, withoutFailover } from './failover.ts';
 export { followFeed } from './live/feed.ts';
 export { type LogLine, mergeLogLines, readLog } from './live/logs.ts';
+export { fingerprintOf, tokenAddress } from './token-address.ts';

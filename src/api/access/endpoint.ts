@@ -61,17 +61,23 @@ export function endpointOperations(ports: ApiPorts, listener: EndpointListener):
   ];
 }
 
-function describeEndpoint(view: View, now: Instant): object {
-  const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
-  const rotation = Internal?.Rotation;
+/** Returns the URLs of the endpoint: its names, and then the address of each manager. */
+export function endpointUrls(view: View): string[] {
+  const { Spec = defaultSpec } = endpointOf(view) ?? {};
   const names = Spec.Names.filter((name) => !name.startsWith('*')).map((name) => (isIPv6(name) ? `[${name}]` : name));
   const managers = Array.from(view.find('node', 'has', 'managerStatus'), (node) =>
     node.ManagerStatus?.Addr.replace(/:\d+$/, ''),
   );
+  return Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [];
+}
+
+function describeEndpoint(view: View, now: Instant): object {
+  const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
+  const rotation = Internal?.Rotation;
   return {
     Version: Version?.Index ?? 0,
     ...Spec,
-    URLs: Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [],
+    URLs: endpointUrls(view),
     CACertificate: Internal?.Tls ? undefined : Internal?.CACert,
     Rotation: rotation && {
       At: timestamp(rotation.At),

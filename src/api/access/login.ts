@@ -5,10 +5,11 @@ import type { View } from '../../store/index.ts';
 import type { Exchange, Identity } from '../http/exchange.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import { route } from '../http/route.ts';
-import type { ApiPorts } from '../ports.ts';
+import type { ApiPorts, ManagerPort } from '../ports.ts';
 import { commit, consistentView, requireManager } from '../swarm/manager-access.ts';
 import type { Operation } from '../v1/openapi.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
+import { endpointUrls } from './endpoint.ts';
 import { accessError, invalid } from './errors.ts';
 import {
   CERTIFICATE_MS,
@@ -80,7 +81,7 @@ export function loginOperations(ports: ApiPorts): readonly Operation[] {
       summary: "Get the caller's user and credential",
       response: sessionSchema,
       route: route('GET /ruche/v1/session', 'session', 'read', (exchange) =>
-        json(describeSession(view(), callerOf(exchange))),
+        json(describeSession(requireManager(ports.swarm), callerOf(exchange))),
       ),
     },
     {
@@ -139,7 +140,7 @@ async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange)
     };
     const credential = await issueCredential(ports, user, { ...fields, Digest: digestOf(proof) }, signal);
     exchange.identity = { user, credential, permissions: new Permissions(grantsOf(manager.view(), user)) };
-    return describeSession(manager.view(), exchange.identity);
+    return describeSession(manager, exchange.identity);
   };
   if (SigningRequest === undefined) {
     const [cookie, SessionKey] = [newSecret(), newSecret()];
@@ -191,8 +192,14 @@ function callerOf({ identity }: Exchange): Identity {
 
 const addressOf = ({ caller }: Exchange) => ('address' in caller ? caller.address : caller.kind);
 
-function describeSession(view: View, { user, credential }: Identity): SessionInfo {
-  return { User: describeUser(view, user), Credential: describeCredential(view, credential) };
+function describeSession(manager: ManagerPort, { user, credential }: Identity): SessionInfo {
+  const view = manager.view();
+  return {
+    User: describeUser(view, user),
+    Credential: describeCredential(view, credential),
+    URLs: endpointUrls(view),
+    HasLeader: manager.leader() !== undefined,
+  };
 }
 
 function withCookie(body: object, secret: string, lifetimeMs: number): ApiResponse {

@@ -86,6 +86,8 @@ export type LoginRequest = Type.Static<typeof loginSchema>;
 export const sessionSchema = response('Session', {
   User: userSchema,
   Credential: credentialSchema,
+  URLs: optional(Type.Array(text(), { description: 'The names of the endpoint, and the addresses of all managers.' })),
+  HasLeader: optional(Type.Boolean({ description: 'Whether the responding manager has a leader.' })),
   Certificate: optional(Type.String()),
   SessionKey: optional(
     Type.String({ description: 'Present only in the response that sets the cookie, which is not valid without it.' }),

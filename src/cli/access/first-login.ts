@@ -1,10 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../api/index.ts';
-import { fetchApi, LoginContext } from '../../client/index.ts';
+import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
-import { fingerprintOf } from './flags.ts';
 import { saveLogin } from './login.ts';
 import { readSecret } from './prompt.ts';
 

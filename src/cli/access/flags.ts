@@ -1,4 +1,3 @@
-import { hash, X509Certificate } from 'node:crypto';
 import { type Command, Option } from 'commander';
 import { type Grant, parseDuration, type Role, roles } from '../../model/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
@@ -23,8 +22,6 @@ export function apiCommand(parent: Command, usage: string, description: string):
 export function print({ json }: CommonFlags, result: unknown, ...lines: readonly string[]): void {
   process.stdout.write(`${json ? JSON.stringify(result, undefined, 2) : lines.join('\n')}\n`);
 }
-
-export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
 
 /** Converts the duration in an option to whole seconds. Unlike Go, it also accepts days. */
 export function parseSeconds(option: string, value: string): number {

@@ -5,12 +5,11 @@ import { createServer } from 'node:http';
 import { type Command, Option } from 'commander';
 import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
-import { type DaemonAddress, fetchApi, LoginContext } from '../../client/index.ts';
-import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
+import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext, parseEndpoint } from '../../client/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
-import { apiCommand, type CommonFlags, fingerprintOf, formatGrants, print } from './flags.ts';
+import { apiCommand, type CommonFlags, formatGrants, print } from './flags.ts';
 import { prompt, readSecret } from './prompt.ts';
 
 const LOGIN = '/ruche/v1/login';
@@ -49,12 +48,15 @@ export function registerLogin(program: Command): void {
     print(flags, session, describeSession(session));
   });
   apiCommand(program, 'logout', 'Revoke the certificate of a docker context').action(async (flags: CommonFlags) => {
-    print(flags, await fetchApi(await resolveDaemon(flags), SESSION, { method: 'DELETE' }), 'You are logged out.');
+    const daemon = await resolveDaemon(flags);
+    if (typeof daemon !== 'string' && daemon.token !== undefined) throw cliError('logout-with-token');
+    print(flags, await fetchApi(daemon, SESSION, { method: 'DELETE' }), 'You are logged out.');
   });
 }
 
 async function login(address: string, flags: LoginFlags): Promise<void> {
   const url = parseEndpoint(address);
+  if (url === undefined) throw cliError('login-address-invalid', { address });
   const context = new LoginContext(flags.name, url.href);
   const ca = await chooseCa(url, flags, context);
   await saveLogin(context, url, ca, await collectProof({ url, tls: { ca } }, flags));
@@ -69,18 +71,12 @@ export async function saveLogin(
 ): Promise<void> {
   const daemon = { url, tls: { ca } };
   const { request: SigningRequest, privateKey: key } = await newSigningRequest();
-  const session = await fetchApi<Required<SessionInfo>>(daemon, LOGIN, { body: { ...proof, SigningRequest } });
-  context.save({ ca, cert: session.Certificate, key });
+  const session = await fetchApi<SessionInfo & { Certificate: string }>(daemon, LOGIN, {
+    body: { ...proof, SigningRequest },
+  });
+  const managers = session.URLs?.flatMap((text) => parseEndpoint(text) ?? []);
+  context.save({ ca, cert: session.Certificate, key }, managers);
   process.stdout.write(`${describeSession(session)}\nTo use the cluster, run: docker context use ${context.name}\n`);
-}
-
-/** Converts a URL or a host to a `tcp://` address. */
-function parseEndpoint(address: string): URL {
-  const authority = /^(?:https:\/\/)?([^/@?#]+)\/?$/.exec(address)?.[1];
-  const url = authority && URL.parse(`tcp://${authority}`);
-  if (!url) throw cliError('login-address-invalid', { address });
-  url.port ||= String(address.startsWith('https://') ? 443 : DEFAULT_HTTPS_PORT);
-  return url;
 }
 
 /** Returns the CA that verifies the endpoint before it receives a credential, or `undefined` for the public CAs. */

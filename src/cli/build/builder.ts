@@ -120,6 +120,8 @@ function clusterEndpoint(address: DaemonAddress, { host, context }: ConnectionOp
   const cluster = { description: 'the cluster', address };
   if (typeof address === 'string')
     return { ...cluster, options: [`--host=${formatAddress(address)}`], env: withoutSelection(env) };
+  // The docker CLI cannot use the token, and would build on whichever daemon it selects itself.
+  if (address.token !== undefined) throw deployBuildError('deploy-build-needs-login');
   if (host !== undefined) return { ...cluster, options: [`--host=${host}`], env };
   return { ...cluster, options: context === undefined ? [] : [`--context=${context}`], env };
 }

@@ -16,6 +16,11 @@ export const deployBuildError = defineErrors({
     message: () =>
       'building on the cluster requires the admin role or the privilege images; start Docker on this machine, name a docker context with --builder, or deploy existing images with --no-build',
   },
+  'deploy-build-needs-login': {
+    kind: 'invalid',
+    message: () =>
+      'the docker CLI cannot build on the cluster with RUCHE_TOKEN; start Docker on this machine, use a context from "ruche login --token-file" instead of the variables, or deploy existing images with --no-build',
+  },
   'deploy-build-invalid': {
     kind: 'invalid',
     message: ({ problems }: { problems: readonly string[] }) =>

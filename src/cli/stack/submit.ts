@@ -122,7 +122,7 @@ async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: P
     await send(daemon, request, { plan: Fingerprint });
   } catch (cause) {
     const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
-    throw isUnanswered ? cliError('stack-submission-unknown', { name, cause }) : cause;
+    throw isUnanswered ? cliError('stack-submission-unknown', { name, cause: cause.cause }) : cause;
   } finally {
     stopListening();
   }
@@ -136,8 +136,9 @@ async function send(
   const isDeploy = action === 'deploy';
   const waiting = isDeploy ? 'Waiting for the manager, which is resolving the image tags.' : 'Waiting for the manager.';
   const notice = setTimeout(() => process.stderr.write(`${waiting}\n`), SLOW_REQUEST_MS);
+  const isRepeatable = query['dry-run'] === 'true';
   // The status 404 of a rollback means that the stack or the revision is unknown.
-  const options = { body, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
+  const options = { body, isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS, ...(isDeploy && { since: '0.3' }) };
   try {
     return await fetchApi<Plan>(daemon, `${stackPath(name)}/${action}?${new URLSearchParams(query)}`, options);
   } finally {

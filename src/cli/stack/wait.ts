@@ -3,6 +3,7 @@ import type { DeploymentStatus, RevisionInfo } from '../../api/index.ts';
 import { formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import { isInProgress } from '../../model/index.ts';
+import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { paint, printable } from '../output.ts';
 import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
@@ -64,6 +65,7 @@ export async function followDeployment(
   flags: OutputFlags = {},
 ): Promise<DeploymentStatus | undefined> {
   const display = progressDisplay(screenOf(flags));
+  const restoreNotices = redirectNotices((notice) => display.announce(notice));
   const stopListening = detachOnInterrupt(() => {
     display.close();
     return [
@@ -84,6 +86,7 @@ export async function followDeployment(
     }
   } finally {
     stopListening();
+    restoreNotices();
     display.close();
   }
 }

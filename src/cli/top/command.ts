@@ -1,8 +1,10 @@
 import type { Command } from 'commander';
-import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { type ConnectionOptions, redirectNotices, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { selfCommand } from '../executable.ts';
 import { TopSession } from './session.ts';
+
+const MAX_NOTICES = 10;
 
 /** Registers `ruche top`, the full-screen terminal UI. */
 export function registerTop(program: Command): void {
@@ -12,6 +14,12 @@ export function registerTop(program: Command): void {
       if (!process.stdin.isTTY || !process.stdout.isTTY || process.env.TERM === 'dumb')
         throw cliError('top-needs-terminal');
       const flags = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
+      // A notice would damage the screen, so the latest ones are printed afterward.
+      let notices: readonly string[] = [];
+      redirectNotices((notice) => {
+        notices = [...notices, notice].slice(-MAX_NOTICES);
+      });
+      process.once('exit', () => process.stderr.write(notices.map((notice) => `${notice}\n`).join('')));
       await new TopSession(await resolveDaemon(options), [...selfCommand, 'exec', ...flags]).run();
     });
 }

@@ -1,0 +1,75 @@
+/** The address of a pipeline, which has environment variables instead of a login. */
+import { hash, X509Certificate } from 'node:crypto';
+import { RucheError } from '../base/index.ts';
+import { parseEndpoint, type RemoteAddress } from './address.ts';
+import { callApi } from './api-client.ts';
+import { clientError } from './errors.ts';
+import { noManagerError } from './failover.ts';
+
+const CA_TIMEOUT_MS = 15_000;
+
+/** Returns the fingerprint of the first certificate in a PEM text, as `ruche endpoint show` prints it. */
+export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
+
+/**
+ * Returns the cluster that `RUCHE_URL`, `RUCHE_TOKEN` and `RUCHE_FINGERPRINT` select, or `undefined` if neither of the first
+ * two is set. With a fingerprint, it downloads the CA. Without one, the system's CAs verify the server.
+ *
+ * @throws {RucheError} If the variables are incomplete or invalid, or if no address has a CA with that fingerprint.
+ */
+export async function tokenAddress(
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<RemoteAddress | undefined> {
+  const [list, token, fingerprint] = [env.RUCHE_URL, env.RUCHE_TOKEN, env.RUCHE_FINGERPRINT].map((text) =>
+    text?.trim(),
+  );
+  if (!list && !token) return undefined;
+  // A pipeline with a missing secret must not fall back to another cluster or to wider permissions.
+  if (!list) throw clientError('token-variable-missing', { missing: 'RUCHE_URL', present: 'RUCHE_TOKEN' });
+  if (!token) throw clientError('token-variable-missing', { missing: 'RUCHE_TOKEN', present: 'RUCHE_URL' });
+  // These errors do not quote the value, which may be a misplaced token.
+  const invalid = (name: string, expected: string) => clientError('token-variable-invalid', { name, expected });
+  if (!/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', 'the output of "ruche token create"');
+  if (fingerprint && !/^sha256:[0-9a-f]{64}$/.test(fingerprint))
+    throw invalid('RUCHE_FINGERPRINT', 'the value that "ruche endpoint show" prints, including "sha256:"');
+  const parseUrl = (text: string) => {
+    const url = text.startsWith('ruche_') ? undefined : parseEndpoint(text);
+    if (url === undefined) throw invalid('RUCHE_URL', 'https://HOST:PORT, or several such addresses with commas');
+    return url;
+  };
+  const [first = '', ...rest] = list.split(/\s*,\s*/);
+  const url = parseUrl(first);
+  const alternatives = [url, ...rest.map(parseUrl)];
+  const ca = fingerprint ? await downloadCa(alternatives, fingerprint) : undefined;
+  return { url, alternatives, token, tls: { ca, rejectUnauthorized: true } };
+}
+
+/** Asks all addresses at once. These requests are unverified, so they carry no token, and only the CA is used. */
+async function downloadCa(urls: readonly URL[], fingerprint: string): Promise<string> {
+  const finished = new AbortController();
+  const failures = new Map<string, unknown>();
+  const download = async (url: URL) => {
+    const options = { signal: finished.signal, timeoutMs: CA_TIMEOUT_MS };
+    const response = await callApi({ url, tls: { rejectUnauthorized: false } }, '/ruche/v1/login', options);
+    if (!response.ok) throw new Error(`it responded with status ${response.status}`);
+    const { CACertificate } = (response.body ?? {}) as { readonly CACertificate?: string };
+    if (CACertificate === undefined) throw clientError('fingerprint-unusable', { host: url.host });
+    if (fingerprintOf(CACertificate) !== fingerprint) throw clientError('fingerprint-differs', { host: url.host });
+    // The fingerprint covers only the first certificate, so any others are dropped.
+    return new X509Certificate(CACertificate).toString();
+  };
+  const downloads = urls.map((url) =>
+    download(url).catch((error: unknown) => {
+      failures.set(url.host, error);
+      throw error;
+    }),
+  );
+  try {
+    return await Promise.any(downloads);
+  } catch {
+    const mismatch = [...failures.values()].find((error) => error instanceof RucheError && error.kind === 'invalid');
+    throw mismatch ?? noManagerError(failures);
+  } finally {
+    finished.abort();
+  }
+}
