@@ -244,7 +244,7 @@ function watchManager(failover: Failover, manager: DaemonAddress, outer: AbortSi
   const check = async () => {
     // If no manager responds, the request is left to its own deadline.
     const chosen = await failover.choose().catch(() => manager);
-    if (chosen !== manager) replaced.abort(clientError('manager-replaced'));
+    if (chosen !== manager) replaced.abort(clientError('manager-unusable'));
   };
   const timer = setInterval(check, failover.checkIntervalMs).unref();
   const signal = outer === undefined ? replaced.signal : AbortSignal.any([outer, replaced.signal]);

@@ -14,7 +14,7 @@ export const clientError = defineErrors({
     message: ({ reasons }: { reasons: readonly string[] }) =>
       `cannot reach any manager (${reasons.join('; ')}); check your network, and that the managers are running`,
   },
-  'manager-replaced': { kind: 'unavailable', message: () => 'the manager stopped responding, or has no leader' },
+  'manager-unusable': { kind: 'unavailable', message: () => 'the manager stopped responding, or has no leader' },
   'token-variable-missing': {
     kind: 'invalid',
     message: ({ missing, present }: { missing: string; present: string }) =>

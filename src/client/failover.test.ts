@@ -21,8 +21,8 @@ const authority = await newAuthority();
 const ca = authority.certificate;
 
 /** No time limit expires unless a test shortens it. */
-const patient = { headStartMs: 60_000, patienceMs: 60_000, fallbackMs: 60_000, probeTimeoutMs: 60_000 };
-const impatient = { headStartMs: 10, patienceMs: 10, checkIntervalMs: 10 };
+const patient = { headStartMs: 60_000, activeHeadStartMs: 60_000, fallbackMs: 60_000, probeTimeoutMs: 60_000 };
+const impatient = { headStartMs: 10, activeHeadStartMs: 10, checkIntervalMs: 10 };
 
 async function startManager(name: string, URLs: string[], hosts = ['127.0.0.1'], issuer = authority) {
   const state = {
@@ -153,7 +153,7 @@ test.each<[string, (manager: Manager) => RequestListener]>([
 ])('repeats a read if its manager %s', async (_failure, handler) => {
   const { a, connect } = await startCluster();
   a.handle = handler(a);
-  const daemon = connect({ patienceMs: 10, checkIntervalMs: 10 });
+  const daemon = connect({ activeHeadStartMs: 10, checkIntervalMs: 10 });
   expect(await fetchApi(daemon, '/x')).toBe('b');
 });
 
@@ -173,7 +173,7 @@ test('a stream fails when its manager freezes, and the next one opens on another
   const unfreeze = Promise.withResolvers<void>();
   // Until the stream is open, a slow response must not make the client move.
   b.ready = unfreeze.promise;
-  const transport = streamTransport(connect({ patienceMs: 10, checkIntervalMs: 10 }));
+  const transport = streamTransport(connect({ activeHeadStartMs: 10, checkIntervalMs: 10 }));
   const open = async () => Readable.from((await transport.open('/feed', new AbortController().signal)).chunks);
   const first = await open();
   a.isFrozen = true;

@@ -14,7 +14,7 @@ export interface FailoverTiming {
   /** How long the first address of a command is tried alone. */
   readonly headStartMs: number;
   /** How long the manager in use is tried alone. It is longer, because a move interrupts streams. */
-  readonly patienceMs: number;
+  readonly activeHeadStartMs: number;
   /** How long a manager without a leader waits for a better one. */
   readonly fallbackMs: number;
   readonly probeTimeoutMs: number;
@@ -24,7 +24,7 @@ export interface FailoverTiming {
 
 const defaultTiming: FailoverTiming = {
   headStartMs: 2_000,
-  patienceMs: 4_000,
+  activeHeadStartMs: 4_000,
   fallbackMs: 2_000,
   probeTimeoutMs: 15_000,
   checkIntervalMs: 3_000,
@@ -111,7 +111,7 @@ class ManagerChoice implements Failover {
 
   /** Returns the first manager that has a leader, or else any manager that responds. */
   async #findManager(): Promise<Answer> {
-    const { headStartMs, patienceMs, fallbackMs } = this.#timing;
+    const { headStartMs, activeHeadStartMs, fallbackMs } = this.#timing;
     const finished = new AbortController();
     const { signal } = finished;
     const failures = new Map<string, unknown>();
@@ -124,7 +124,7 @@ class ManagerChoice implements Failover {
       const answer = await this.#probe(candidate, signal).catch(fail(candidate.address.url));
       if (answer.session !== undefined && answer.session.HasLeader !== false) return answer;
       fallback.resolve(answer);
-      throw new Error('the manager cannot serve all requests');
+      throw clientError('manager-unusable');
     };
     const resolve = (url: URL) => this.#resolve(url).catch(fail(url));
     const probeAll = async (candidates: Promise<readonly Candidate[]>) => Promise.any((await candidates).map(probe));
@@ -134,7 +134,9 @@ class ManagerChoice implements Failover {
       const first = chosen === undefined ? resolve(this.#origin.url) : Promise.resolve([chosen]);
       const preferred = probeAll(first);
       // A slow DNS server does not count against the manager.
-      const headStart = first.then(() => delay(chosen === undefined ? headStartMs : patienceMs, undefined, { signal }));
+      const headStart = first.then(() =>
+        delay(chosen === undefined ? headStartMs : activeHeadStartMs, undefined, { signal }),
+      );
       const quick = await Promise.race([preferred, headStart]).catch(() => undefined);
       if (quick !== undefined) return quick;
 

@@ -2,7 +2,7 @@
 import { hash, X509Certificate } from 'node:crypto';
 import { RucheError } from '../base/index.ts';
 import { parseEndpoint, type RemoteAddress } from './address.ts';
-import { callApi } from './api-client.ts';
+import { callApi, responseError } from './api-client.ts';
 import { clientError } from './errors.ts';
 import { noManagerError } from './failover.ts';
 
@@ -51,7 +51,8 @@ async function downloadCa(urls: readonly URL[], fingerprint: string): Promise<st
   const download = async (url: URL) => {
     const options = { signal: finished.signal, timeoutMs: CA_TIMEOUT_MS };
     const response = await callApi({ url, tls: { rejectUnauthorized: false } }, '/ruche/v1/login', options);
-    if (!response.ok) throw new Error(`it responded with status ${response.status}`);
+    if (!response.ok)
+      throw responseError({ status: response.status, message: `it responded with status ${response.status}` });
     const { CACertificate } = (response.body ?? {}) as { readonly CACertificate?: string };
     if (CACertificate === undefined) throw clientError('fingerprint-unusable', { host: url.host });
     if (fingerprintOf(CACertificate) !== fingerprint) throw clientError('fingerprint-differs', { host: url.host });

@@ -62,7 +62,7 @@ export class ExecRegistry {
   /** Returns where an instance is, or `undefined` if no manager that responds knows it. */
   async locate(id: string, signal: AbortSignal): Promise<ContainerLocation | undefined> {
     if (this.#entries.get(id)?.location !== undefined) return this.#touch(id).location;
-    const record = isExecId(id) ? await this.#askPeers(id, () => true, signal) : undefined;
+    const record = isExecId(id) ? await this.#queryPeers(id, () => true, signal) : undefined;
     if (record === undefined) return undefined;
     const { remoteNode } = record.Location;
     const location = { ...record.Location, remoteNode: remoteNode === this.#ownId() ? undefined : remoteNode };
@@ -113,7 +113,7 @@ export class ExecRegistry {
    * @throws {RucheError} `exec-output-unconfirmed` if that manager is gone, has restarted, or has cut off the stream.
    */
   async confirmOutput(id: string, signal: AbortSignal): Promise<void> {
-    const record = await this.#askPeers(id, ({ IsStarted }) => IsStarted, signal);
+    const record = await this.#queryPeers(id, ({ IsStarted }) => IsStarted, signal);
     const reason = record === undefined ? 'the manager that relayed it has stopped or is unreachable' : record.Failure;
     if (reason !== undefined) throw apiError('exec-output-unconfirmed', { reason });
   }
@@ -149,7 +149,7 @@ export class ExecRegistry {
   }
 
   /** Returns the first record that `accepts` selects, or `undefined` if no manager sends one in time. */
-  async #askPeers(
+  async #queryPeers(
     id: string,
     accepts: (record: PeerRecord) => boolean,
     signal: AbortSignal,
@@ -159,14 +159,14 @@ export class ExecRegistry {
     const peers = managers.filter(({ ID }) => ID !== this.#ownId());
     if (tunnels === undefined || peers.length === 0) return undefined;
     const finished = new AbortController();
-    const ask = async (peer: Node) => {
+    const query = async (peer: Node) => {
       const record = await readRecord(tunnels, peer, id, finished.signal);
       if (!accepts(record)) throw new Error('the manager has not started the instance');
       return record;
     };
     try {
       const deadline = { what: 'asking the managers', timeoutMs: PEER_TIMEOUT_MS, signal };
-      return await withTimeout(clock, deadline, () => Promise.any(peers.map(ask)));
+      return await withTimeout(clock, deadline, () => Promise.any(peers.map(query)));
     } catch {
       signal.throwIfAborted();
       // Each caller turns the lack of a record into an error, whatever its reason.
