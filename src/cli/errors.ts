@@ -81,6 +81,10 @@ export const cliError = defineErrors({
     message: () =>
       'RUCHE_TOKEN needs no logout; to revoke the token, run "ruche token rm", and to end a login, name it with --context',
   },
+  'token-stack-repeated': {
+    kind: 'invalid',
+    message: () => 'a token can be limited to only one stack; for several, create a user with a grant for each',
+  },
   'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
   'login-ca-file-outdated': {
     kind: 'invalid',

@@ -58,7 +58,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche user create ci --role operator --stack shop --no-password',
   ],
   'ruche user grant': ['ruche user grant alice --role operator --stack shop --allow network:proxy'],
-  'ruche token create': ['ruche token create deploy --user ci --ttl 90d'],
+  'ruche token create': [
+    'ruche token create deploy --user ci --ttl 90d',
+    'ruche token create deploy --stack shop --allow host:shop.example.com',
+    'ruche token create monitoring --read-only',
+  ],
   'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
   'ruche deploy': [
     'ruche deploy',

@@ -6,6 +6,7 @@
  * - The package is pure: it uses no clock, randomness or I/O.
  */
 
+export { formatScope } from './access/format-scope.ts';
 export {
   type Grant,
   grantSchema,
@@ -24,6 +25,7 @@ export {
   type User,
 } from './access/kinds.ts';
 export { Permissions } from './access/permissions.ts';
+export { isConfined, narrowGrants, type TokenScope, tokenScopeSchema } from './access/token-scope.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export {
   backupRequestSchema,

@@ -219,7 +219,13 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
   credential: {
     ID: 'credential1',
     ...meta,
-    Spec: { UserID: 'user1', Type: 'token', Name: 'ci', ExpiresAt: 1 },
+    Spec: {
+      UserID: 'user1',
+      Type: 'token',
+      Name: 'ci',
+      ExpiresAt: 1,
+      Scope: { Stack: 'shop', ReadOnly: false, Allow: ['port:443'] },
+    },
     Internal: { Revision: 1, Digest: 'digest' },
   },
   endpoint: {

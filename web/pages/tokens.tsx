@@ -1,4 +1,5 @@
 import { useState } from 'react';
+import { formatScope } from '../../src/model/access/format-scope.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Ago,
@@ -13,7 +14,7 @@ import {
   Table,
   useMatcher,
 } from '../components/basics.tsx';
-import { Field, Select } from '../components/fields.tsx';
+import { Checkbox, Field, Select } from '../components/fields.tsx';
 import { CREDENTIALS, post, refresh, remove, USERS, useApi } from '../data/api.ts';
 import { byName, count, dateTime, quote, sentence } from '../data/format.ts';
 import { currentSession } from '../data/session.ts';
@@ -46,7 +47,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
       rows={rows}
       empty={empty}
       columns={{
-        Name: ({ ID, Name, Type }) => (
+        Name: ({ ID, Name, Type, Scope }) => (
           <span className="row">
             <strong>{Type === 'token' ? Name : sentence(Name)}</strong>
             {Type !== 'token' && (
@@ -54,6 +55,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
                 {ID === current ? 'this browser' : Type === 'session' ? 'browser' : 'certificate'}
               </span>
             )}
+            {Scope && <span className="tag">{formatScope(Scope)}</span>}
           </span>
         ),
         ...(!owner && { User: ({ User }: CredentialInfo) => <NameLink kind="user" name={User} /> }),
@@ -118,13 +120,18 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
   const [Name, setName] = useState('');
   const [User, setUser] = useState(owner?.Name ?? '');
   const [days, setDays] = useState('30');
+  const [stack, setStack] = useState('');
+  const [isReadOnly, setReadOnly] = useState(false);
+  const limits = { ...(stack !== '' && { Stack: stack }), ...(isReadOnly && { ReadOnly: true }) };
+  const Scope = stack !== '' || isReadOnly ? limits : undefined;
+  const limitFlags = `${stack === '' ? '' : ` --stack ${quote(stack)}`}${isReadOnly ? ' --read-only' : ''}`;
   return (
     <Confirm
       verb="Create"
       isDisabled={User === ''}
-      command={`ruche token create ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d`}
+      command={`ruche token create ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d${limitFlags}`}
       run={() =>
-        post<CredentialInfo>(CREDENTIALS, { Name, User, TTLSeconds: Number(days) * 86_400 }).finally(
+        post<CredentialInfo>(CREDENTIALS, { Name, User, TTLSeconds: Number(days) * 86_400, Scope }).finally(
           refresh(CREDENTIALS),
         )
       }
@@ -139,7 +146,9 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
         <Field label="Name" required value={Name} onChange={setName} />
         {!owner && <OwnerField value={User} onChange={setUser} />}
         <Field label="Lifetime in days" type="number" min={1} max={366} required value={days} onChange={setDays} />
+        <Field label="Limit to a stack" placeholder="All stacks of the owner" value={stack} onChange={setStack} />
       </div>
+      <Checkbox label="Read-only" checked={isReadOnly} onChange={setReadOnly} />
     </Confirm>
   );
 }

@@ -1,6 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { controlError } from '../../control/index.ts';
-import { type Credential, newId, timestamp, type User } from '../../model/index.ts';
+import {
+  type Credential,
+  type Grant,
+  isConfined,
+  narrowGrants,
+  newId,
+  type TokenScope,
+  timestamp,
+  type User,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, json, list } from '../http/response.ts';
@@ -10,7 +19,7 @@ import { commit, consistentView, requireManager } from '../swarm/manager-access.
 import type { Operation } from '../v1/openapi.ts';
 import { accessError, denied, invalid } from './errors.ts';
 import { hidden } from './filters.ts';
-import { digestOf, isLive, wallTime } from './identity.ts';
+import { digestOf, grantsOf, isLive, wallTime } from './identity.ts';
 import { readRequest, unsavedMeta } from './requests.ts';
 import { type CredentialInfo, credentialSchema, credentialsSchema, emptySchema, tokenCreateSchema } from './schemas.ts';
 import { findUser, revocation, saveUser } from './users.ts';
@@ -21,7 +30,7 @@ export const MAX_CREDENTIALS = 60;
 /** Returns 256 random bits. The prefix lets secret scanners recognize them. */
 export const newSecret = (): string => `ruche_${randomBytes(32).toString('base64url')}`;
 
-/** Administrators manage all credentials, and other users their own. */
+/** Administrators manage all credentials, and other users their own. A narrowed token manages only itself and its logins. */
 export function credentialOperations(ports: ApiPorts): readonly Operation[] {
   return [
     {
@@ -32,7 +41,9 @@ export function credentialOperations(ports: ApiPorts): readonly Operation[] {
         const view = await consistentView(ports.swarm, exchange.signal);
         const owner = restrictedTo(exchange);
         return list(owner ? view.find('credential', 'user', owner.ID) : view.list('credential'), (credential) =>
-          isLive(view, credential, wallTime(ports)) ? describeCredential(view, credential) : undefined,
+          isLive(view, credential, wallTime(ports)) && manages(exchange, credential)
+            ? describeCredential(view, credential)
+            : undefined,
         );
       }),
     },
@@ -60,18 +71,24 @@ function restrictedTo({ identity }: Exchange): User | undefined {
   return identity?.permissions.isAdmin ? undefined : identity?.user;
 }
 
+function manages({ identity }: Exchange, { ID, Spec }: Credential): boolean {
+  if (identity === undefined || identity.permissions.isAdmin) return true;
+  const { user, credential: own } = identity;
+  return own.Spec.Scope === undefined ? Spec.UserID === user.ID : own.ID === ID || own.ID === Spec.TokenID;
+}
+
 export function describeCredential(view: View, { ID, CreatedAt, Spec }: Credential): CredentialInfo {
   const User = view.get('user', Spec.UserID)?.Spec.Name ?? Spec.UserID;
-  return { ID, User, Type: Spec.Type, Name: Spec.Name, CreatedAt, ExpiresAt: timestamp(Spec.ExpiresAt) };
+  const { Type, Name, Scope } = Spec;
+  return { ID, User, Type, Name, CreatedAt, ExpiresAt: timestamp(Spec.ExpiresAt), ...(Scope && { Scope }) };
 }
 
 export async function revokeCredential({ swarm }: ApiPorts, exchange: Exchange, id: string): Promise<void> {
-  const owner = restrictedTo(exchange);
   await commit(swarm, exchange.signal, 'the credential', (view) => {
     const credential = view.get('credential', id);
     if (credential === undefined) throw controlError('object-not-found', { object: 'credential', id });
     exchange.subject = { id, name: id };
-    if (owner !== undefined && owner.ID !== credential.Spec.UserID) throw hidden(exchange);
+    if (!manages(exchange, credential)) throw hidden(exchange);
     return { preconditions: [], changes: [revocation(credential)] };
   });
 }
@@ -80,7 +97,7 @@ const categoryOf = ({ Type, TokenID }: Credential['Spec']) =>
   Type === 'token' ? 'token' : TokenID ? 'token login' : 'login';
 
 /**
- * Stores a credential, and removes the user's expired ones. At the limit, a login replaces the oldest one.
+ * Stores a credential, and removes the user's expired ones. At the limit, a login replaces an old one.
  *
  * @throws `login-failed` if the password has changed since `user` was read.
  */
@@ -98,10 +115,8 @@ export async function issueCredential(
     const { live = [], expired = [] } = Object.groupBy(view.find('credential', 'user', user.ID), (credential) =>
       isLive(view, credential, wallTime(ports)) ? 'live' : 'expired',
     );
-    const surplus = live
-      .filter((other) => categoryOf(other.Spec) === categoryOf(Spec))
-      .sort((a, b) => b.Version.Index - a.Version.Index)
-      .slice(MAX_CREDENTIALS - 1);
+    const similar = live.filter((other) => categoryOf(other.Spec) === categoryOf(Spec));
+    const surplus = similar.length < MAX_CREDENTIALS ? [] : oldestOfBusiestToken(similar);
     if (surplus.length > 0 && Spec.Type === 'token')
       throw invalid(`a user can have at most ${MAX_CREDENTIALS} tokens; revoke one with: ruche token rm`);
     // Writing the user makes a concurrent password change or removal start over, so that it sees this credential.
@@ -113,9 +128,35 @@ export async function issueCredential(
   return requireManager(ports.swarm).view().get('credential', object.ID) ?? object;
 }
 
+/** Selects the login to end at the limit. A token that logs in often thereby ends its own logins, and not another token's. */
+function oldestOfBusiestToken(logins: readonly Credential[]): Credential[] {
+  const oldestFirst = logins.toSorted((a, b) => a.Version.Index - b.Version.Index);
+  const byToken = Map.groupBy(oldestFirst, ({ Spec }) => Spec.TokenID);
+  const [busiest = []] = [...byToken.values()].sort((a, b) => b.length - a.length);
+  return busiest.slice(0, 1);
+}
+
+/** Throws if a part of a scope would have no effect, or if the token could do nothing. */
+function checkScope(scope: TokenScope, userName: string, grants: readonly Grant[]): void {
+  const { Stack, ReadOnly, Allow = [] } = scope;
+  if (Stack === undefined && !ReadOnly) throw invalid('a scope needs a stack, or it must be read-only');
+  if (ReadOnly && Allow.length > 0) throw invalid('only a token that can change a stack can have privileges');
+  const [grant] = narrowGrants(grants, scope);
+  if (grant === undefined)
+    throw invalid(`user ${userName} has no role${Stack === undefined ? '' : ` for stack ${Stack}`}`);
+  const lost = Allow.find((privilege) => !grant.Allow?.includes(privilege));
+  if (lost === undefined) return;
+  throw invalid(
+    isConfined(lost)
+      ? `user ${userName} does not have the privilege ${lost} for stack ${Stack}`
+      : `with the privilege ${lost}, the token could reach beyond its stack; create a user for it with: ruche user create --allow`,
+  );
+}
+
 async function createToken(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const { identity, signal } = exchange;
-  const { Name, TTLSeconds, User: name = identity?.user.Spec.Name } = await readRequest(exchange, tokenCreateSchema);
+  const request = await readRequest(exchange, tokenCreateSchema);
+  const { Name, TTLSeconds, Scope, User: name = identity?.user.Spec.Name } = request;
   if (name === undefined) throw invalid('this connection has no user; name the owner of the token with --user');
   const view = await consistentView(ports.swarm, signal);
   const owner = restrictedTo(exchange);
@@ -129,12 +170,13 @@ async function createToken(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
     throw invalid(
       "a single sign-on user cannot have tokens, because they would outlive the user's account; create a user for the token",
     );
+  if (Scope !== undefined) checkScope(Scope, user.Spec.Name, grantsOf(view, user));
   const Token = newSecret();
   const ExpiresAt = wallTime(ports) + TTLSeconds * 1_000;
   const credential = await issueCredential(
     ports,
     user,
-    { Type: 'token', Name, ExpiresAt, Digest: digestOf(Token) },
+    { Type: 'token', Name, ExpiresAt, ...(Scope && { Scope }), Digest: digestOf(Token) },
     signal,
   );
   return json({ ...describeCredential(view, credential), Token });

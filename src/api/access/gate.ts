@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Instant, RucheError, unreachable } from '../../base/index.ts';
+import { formatScope } from '../../model/index.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
 import type { ApiResponse } from '../http/response.ts';
@@ -66,8 +67,13 @@ export class AccessGate {
     }
   }
 
-  /** Removes the names of the objects that the user of a request may not see from an error. */
-  concealError(error: unknown, { identity }: Exchange): unknown {
+  /** Removes the names of the objects that the user of a request may not see from an error, and names a token's limits. */
+  concealError(cause: unknown, { identity }: Exchange): unknown {
+    const scope = identity?.credential.Spec.Scope;
+    const isScopeDenial = scope !== undefined && cause instanceof RucheError && cause.code === 'access-denied';
+    const error = isScopeDenial
+      ? denied(`${cause.params.reason}; this token is limited (${formatScope(scope)})`)
+      : cause;
     if (identity === undefined || identity.permissions.viewsAllStacks) return error;
     const view = this.#ports.swarm.manager()?.view();
     return view === undefined ? error : withoutHiddenNames(error, visibleView(view, identity.permissions));

@@ -5,6 +5,7 @@ import {
   type Grant,
   HTTPS_ENDPOINT_ID,
   type HttpsEndpoint,
+  narrowGrants,
   Permissions,
   type User,
 } from '../../model/index.ts';
@@ -58,7 +59,22 @@ export function findIdentity(view: View, { type, digest }: Presented, now: Insta
   if (credential?.Spec.Type !== type || !isLive(view, credential, now)) return undefined;
   const user = view.get('user', credential.Spec.UserID);
   if (user === undefined || user.Spec.Disabled) return undefined;
-  return { user, credential, permissions: new Permissions(grantsOf(view, user)) };
+  return identityOf(view, user, credential);
+}
+
+/** Returns what a credential of a user may do. This is the only place that turns a caller's grants into permissions. */
+export function identityOf(view: View, user: User, credential: Credential): Identity {
+  const grants = grantsOf(view, user);
+  const { Scope } = credential.Spec;
+  return { user, credential, permissions: new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope)) };
+}
+
+/**
+ * Returns the ID under which a caller owns exec instances. A narrowed token counts as a user of its own, because an instance
+ * of its user may be privileged.
+ */
+export function principalOf({ user, credential: { ID, Spec } }: Identity): string {
+  return Spec.Scope === undefined ? user.ID : (Spec.TokenID ?? ID);
 }
 
 /** Like `findIdentity`, but throws `credential-invalid`. */

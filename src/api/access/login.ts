@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { signEndpointCertificate } from '../../ca/index.ts';
-import { type Credential, type HttpsEndpoint, Permissions, type User } from '../../model/index.ts';
+import type { Credential, HttpsEndpoint, User } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange, Identity } from '../http/exchange.ts';
 import { type ApiResponse, json } from '../http/response.ts';
@@ -10,12 +10,12 @@ import { commit, consistentView, requireManager } from '../swarm/manager-access.
 import type { Operation } from '../v1/openapi.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';
 import { endpointUrls } from './endpoint.ts';
-import { accessError, invalid } from './errors.ts';
+import { accessError, denied, invalid } from './errors.ts';
 import {
   CERTIFICATE_MS,
   digestOf,
   endpointOf,
-  grantsOf,
+  identityOf,
   requireIdentity,
   SESSION_COOKIE,
   sessionSecret,
@@ -100,7 +100,8 @@ export function loginOperations(ports: ApiPorts): readonly Operation[] {
       response: emptySchema,
       route: route('POST /ruche/v1/session/password', 'session', 'update', async (exchange) => {
         const { signal } = exchange;
-        const { user } = callerOf(exchange);
+        const { user, credential } = callerOf(exchange);
+        if (credential.Spec.Scope !== undefined) throw denied("changing a password requires all of the user's grants");
         const { CurrentPassword, Password } = await readRequest(exchange, passwordChangeSchema);
         await limiter.run(addressOf(exchange), user.Spec.Name, () => checkPassword(user, CurrentPassword, signal));
         const hash = await hashPassword(Password, signal);
@@ -136,10 +137,11 @@ async function login(ports: ApiPorts, limiter: LoginLimiter, exchange: Exchange)
       Name: `login from ${address}`,
       ExpiresAt: expiresAt,
       ...(token && { TokenID: token.ID }),
+      ...(token?.Spec.Scope && { Scope: token.Spec.Scope }),
       ...(Type === 'certificate' && Rotation && { CAGeneration: Rotation.Generation }),
     };
     const credential = await issueCredential(ports, user, { ...fields, Digest: digestOf(proof) }, signal);
-    exchange.identity = { user, credential, permissions: new Permissions(grantsOf(manager.view(), user)) };
+    exchange.identity = identityOf(manager.view(), user, credential);
     return describeSession(manager, exchange.identity);
   };
   if (SigningRequest === undefined) {
@@ -192,10 +194,11 @@ function callerOf({ identity }: Exchange): Identity {
 
 const addressOf = ({ caller }: Exchange) => ('address' in caller ? caller.address : caller.kind);
 
-function describeSession(manager: ManagerPort, { user, credential }: Identity): SessionInfo {
+function describeSession(manager: ManagerPort, { user, credential, permissions }: Identity): SessionInfo {
   const view = manager.view();
   return {
-    User: describeUser(view, user),
+    // Clients decide from these grants what they offer, so a narrowed token reports its own.
+    User: { ...describeUser(view, user), Grants: [...permissions.grants] },
     Credential: describeCredential(view, credential),
     URLs: endpointUrls(view),
     HasLeader: manager.leader() !== undefined,

@@ -1,6 +1,6 @@
 /** The requests and responses for users, logins and the HTTPS endpoint. A browser application can import the types. */
 import * as Type from 'typebox';
-import { grantSchema } from '../../model/index.ts';
+import { grantSchema, tokenScopeSchema } from '../../model/index.ts';
 
 const optional = Type.Optional;
 const text = (maxLength = 1_024) =>
@@ -56,6 +56,7 @@ export const credentialSchema = response('Credential', {
   Name: text(),
   CreatedAt: time,
   ExpiresAt: time,
+  Scope: optional(tokenScopeSchema),
   Token: optional(Type.String({ description: 'Present only in the response that creates a token.' })),
 });
 export type CredentialInfo = Type.Static<typeof credentialSchema>;
@@ -64,6 +65,7 @@ export const tokenCreateSchema = request('TokenCreate', {
   Name: text(128),
   User: optional(userName),
   TTLSeconds: Type.Integer({ minimum: 1, maximum: 366 * 86_400, description: 'between one second and 366 days' }),
+  Scope: optional(tokenScopeSchema),
 });
 
 export const loginOptionsSchema = response('LoginOptions', {

@@ -22,6 +22,7 @@ import { readServiceSpec, registryCredentials } from '../swarm/services/spec.ts'
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import { hidden } from './filters.ts';
+import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
 import type { Rule, RuleContext } from './rules.ts';
@@ -209,7 +210,8 @@ export const enterContainer: Rule = async (context) => {
   const Labels = template.ServiceLabels ?? {};
   checkService(context, 'the task', { Labels, TaskTemplate: template.Spec, EndpointSpec: template.EndpointSpec ?? {} });
   // Inspecting a container reveals the IDs of its exec instances, which may be privileged.
-  if (subjectOf(exchange.route) === 'exec' && location.userId !== exchange.identity?.user.ID)
+  const principal = exchange.identity && principalOf(exchange.identity);
+  if (subjectOf(exchange.route) === 'exec' && location.principal !== principal)
     throw denied('the exec instance belongs to another user');
   return undefined;
 };

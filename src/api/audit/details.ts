@@ -9,6 +9,7 @@ import {
   containerCreateSchema,
   decodeJson,
   type execCreateSchema,
+  formatScope,
   type Grant,
   hostClaims,
   type Mount,
@@ -16,6 +17,7 @@ import {
   networkConnectSchema,
   type ServiceSpec,
   type SwarmSpec,
+  type TokenScope,
 } from '../../model/index.ts';
 import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -99,7 +101,10 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
   'POST /networks/{id}/disconnect': connection,
   'POST /ruche/v1/users': user,
   'POST /ruche/v1/users/{id}': user,
-  'POST /ruche/v1/credentials': ({ User }: { User?: string }) => ({ user: User }),
+  'POST /ruche/v1/credentials': ({ User, Scope }: { User?: string; Scope?: TokenScope }) => ({
+    user: User,
+    scope: Scope && formatScope(Scope),
+  }),
   'POST /ruche/v1/endpoint': ({ Enabled, GroupGrants, Sso }: EndpointUpdate) => ({
     enabled: Enabled,
     groups: GroupGrants && `[${GroupGrants.map(({ Group, Grants }) => `${quote(Group)}:${formatGrants(Grants)}`)}]`,

@@ -22,8 +22,8 @@ export interface ContainerLocation {
   readonly remoteNode: NodeId | undefined;
   /** The task according to the store. A standalone container has none. */
   readonly task: { readonly id: TaskId; readonly serviceId: ServiceId } | undefined;
-  /** For an exec instance, the user who created it. */
-  readonly userId?: string;
+  /** For an exec instance, its creator, as `principalOf` identifies it. */
+  readonly principal?: string;
 }
 
 /** Returns what the `id` parameter of a route names, or `undefined` if the route is not about one container. */

@@ -1,5 +1,6 @@
 import { engineError } from '../../engine/index.ts';
 import { encodeJson, execCreateSchema } from '../../model/index.ts';
+import { principalOf } from '../access/identity.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
@@ -69,7 +70,7 @@ async function trackExec(
   }
   if (location === undefined) return response;
   if (route.path === '/containers/{id}/exec')
-    execs.add(String(documentOf(response).Id), { ...location, ...(identity && { userId: identity.user.ID }) });
+    execs.add(String(documentOf(response).Id), { ...location, ...(identity && { principal: principalOf(identity) }) });
   return route.path === '/exec/{id}/start' ? execs.recordStart(id, response) : response;
 }
 

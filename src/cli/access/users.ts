@@ -1,7 +1,10 @@
 import { type Command, Option } from 'commander';
 import type { CredentialInfo, UserInfo } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
+import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { collect } from '../options.ts';
 import { alignColumns } from '../output.ts';
 import {
   addGrants,
@@ -22,6 +25,14 @@ const CREDENTIALS = '/ruche/v1/credentials';
 
 interface PasswordFlags extends CommonFlags {
   readonly passwordFile?: string;
+}
+
+interface TokenFlags extends CommonFlags {
+  readonly user?: string;
+  readonly ttl: string;
+  readonly stack?: readonly string[];
+  readonly readOnly?: true;
+  readonly allow?: readonly string[];
 }
 
 export function registerUser(program: Command): void {
@@ -68,19 +79,40 @@ export function registerToken(program: Command): void {
   apiCommand(token, 'create <name>', 'Create an API token and print it once')
     .option('--user <name>', 'Owner of the token, whose roles it has (default: you)')
     .option('--ttl <duration>', 'Lifetime, such as 12h or 90d', '30d')
-    .action(async (Name: string, flags: CommonFlags & { user?: string; ttl: string }) => {
-      const body = { Name, User: flags.user, TTLSeconds: parseSeconds('--ttl', flags.ttl) };
-      const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
-      print(flags, created, created.Token);
-    });
+    .option('--stack <name>', 'Limit the token to one stack', collect)
+    .option('--read-only', 'Limit the token to the viewer role')
+    .option(
+      '--allow <privilege>',
+      "Privilege of a token for one stack: host, host-address, port or network:NAME (repeatable; default: those in the owner's grants)",
+      collect,
+    )
+    .action(createToken);
   apiCommand(token, 'ls', 'List the valid tokens, client certificates and browser sessions').action(
     async (flags: CommonFlags) => {
       const found = await fetchApi<CredentialInfo[]>(await resolveDaemon(flags), CREDENTIALS);
-      const rows = found.map(({ ID, User, Type, Name, ExpiresAt }) => [ID, User, Type, Name, ExpiresAt]);
-      print(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES'], ...rows]));
+      const rows = found.map(({ ID, User, Type, Name, ExpiresAt, Scope }) => [
+        ID,
+        User,
+        Type,
+        Name,
+        ExpiresAt,
+        Scope ? formatScope(Scope) : '-',
+      ]);
+      print(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));
     },
   );
   apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom(CREDENTIALS));
+}
+
+async function createToken(Name: string, flags: TokenFlags): Promise<void> {
+  const { stack: [Stack, ...otherStacks] = [], readOnly: ReadOnly, allow: Allow } = flags;
+  if (otherStacks.length > 0) throw cliError('token-stack-repeated');
+  // An empty stack name, as from an unset variable, must reach the daemon's validation.
+  const isNarrowed = Stack !== undefined || ReadOnly !== undefined || Allow !== undefined;
+  const Scope = isNarrowed ? { Stack, ReadOnly, Allow } : undefined;
+  const body = { Name, User: flags.user, TTLSeconds: parseSeconds('--ttl', flags.ttl), Scope };
+  const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
+  print(flags, created, created.Token);
 }
 
 function removeFrom(collection: string) {

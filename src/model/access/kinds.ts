@@ -3,6 +3,7 @@ import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { type Grant, grantFeatures } from './grant.ts';
+import type { TokenScope } from './token-scope.ts';
 
 /** A person or a program that uses the HTTPS endpoint. */
 export interface User extends Meta {
@@ -35,6 +36,8 @@ export interface Credential extends Meta {
     readonly ExpiresAt: Instant;
     /** The token that was used to log in. This credential is valid only while that token exists. */
     readonly TokenID?: string;
+    /** The limits of a token that is narrower than its user. A login with that token has a copy. */
+    readonly Scope?: TokenScope;
     /** For a certificate, the `Generation` of the CA that has signed it. It is absent for the first CA. */
     readonly CAGeneration?: number;
   };
@@ -46,6 +49,8 @@ export interface Credential extends Meta {
 
 export const credentialKind: Kind<Credential, 'user' | 'digest'> = {
   level: LEVEL_0_2,
+  // An older manager would give the token all grants of its user.
+  features: ({ Spec }) => (Spec.Scope ? [{ name: 'a token that is narrower than its user', level: LEVEL_0_3 }] : []),
   indexes: { user: ({ Spec }) => Spec.UserID, digest: ({ Internal }) => Internal.Digest },
 };
 

@@ -147,7 +147,7 @@ test('ruche top and its log leave a manager that is cut off from the others', { 
 
 test('a pipeline deploys with three variables while its first manager is down', { timeout: TIMEOUT_MS }, async () => {
   await waitFor('the cluster is healthy', async () => (await attempt(`${RUCHE} status`)).status === 0, 90_000);
-  const token = await root(`${RUCHE} token create ci --user alice`);
+  const token = await root(`${RUCHE} token create ci --user alice --stack shop`);
   const urls = ['node1', 'node2'].map((name) => `https://${addressOf(name)}`);
   const pipeline = `env -i HOME=/nonexistent RUCHE_URL=${urls.join()} RUCHE_TOKEN=${token} RUCHE_FINGERPRINT=${fingerprint} ${RUCHE}`;
   await writeFile(join(directory, 'compose.yaml'), compose('true'));
@@ -155,5 +155,6 @@ test('a pipeline deploys with three variables while its first manager is down', 
   await swarm.leader();
   expect(await ok(`${pipeline} deploy`)).toContain('Revision 2 of shop is running');
   expect(await ok(`${pipeline} exec -n shop_web echo hello`)).toBe('hello');
+  expect((await attempt(`${pipeline} deploy --name blog`)).stderr).toContain('this token is limited (stack shop)');
   expect((await attempt(`${pipeline} logout`)).stderr).toContain('needs no logout');
 });
