@@ -6,7 +6,7 @@ import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
 
 /** The minimum supported major version of Node.js. */
-const NODE_MAJOR = 24;
+export const NODE_MAJOR = 24;
 
 /** These commands run from src/cli/client-main.ts, because compiling the whole daemon would take most of their time. */
 export const CLIENT_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
@@ -111,6 +111,19 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     );
   }
   await chmod(outfile, 0o755);
+}
+
+/** Bundles the command of the npm package. It contains no daemon, helpers or dashboard. */
+export async function bundleClientPackage(outfile: string, plugins: Plugin[]): Promise<void> {
+  const { outputFiles } = await build({
+    ...common,
+    ...asFunction,
+    entryPoints: ['src/cli/package-main.ts'],
+    plugins: [undiciSubset, ...plugins],
+    define: { 'import.meta.url': 'bundleUrl' },
+  });
+  const program = await withCompiledCode('ruche-package', outputFiles[0]?.text ?? '', 'require, bundleUrl');
+  await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });
 }
 
 async function bundleClient(plugins: Plugin[]): Promise<string> {

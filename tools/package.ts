@@ -9,20 +9,23 @@ import { version as sourceVersion } from '../src/cli/version.ts';
 import { bundle } from './bundle.ts';
 import { buildDeb, buildTarball } from './package/archives.ts';
 import { type Architecture, fetchRuntime, formatLicenses, formatSbom, recordLibraries } from './package/components.ts';
+import { buildNpmClient } from './package/npm-client.ts';
 
 const builders = { deb: buildDeb, tar: buildTarball };
+/** `npm` is the client, which is the same for all architectures. */
+const formats = ['deb', 'tar', 'npm'];
 const architectures: Architecture[] = ['amd64', 'arm64'];
 
 const command = new Command('npm run package --')
   .addOption(new Option('--arch <names...>', 'Architectures').choices(architectures).default(architectures))
-  .addOption(new Option('--format <names...>', 'Formats').choices(['deb', 'tar']).default(['deb', 'tar']))
+  .addOption(new Option('--format <names...>', 'Formats').choices(formats).default(formats))
   .option('--version <version>', 'Version that the packages and the program report', sourceVersion)
   .option('--output <directory>', 'Directory for the packages; earlier packages in it are deleted', 'dist/packages')
   .option('--fast', 'Compress quickly, for tests', false)
   .parse();
 const { arch, format, version, output, fast } = command.opts<{
   arch: Architecture[];
-  format: Array<keyof typeof builders>;
+  format: Array<keyof typeof builders | 'npm'>;
   version: string;
   output: string;
   fast: boolean;
@@ -34,16 +37,13 @@ const setVersion: Plugin = {
   setup: ({ onLoad }) =>
     onLoad({ filter: /src\/cli\/version\.ts$/ }, () => ({ contents: `export const version = '${version}';` })),
 };
-const artifacts = () => readdirSync(output).filter((name) => /^ruche_.+\.(deb|tar\.gz|cdx\.json)$/.test(name));
+const artifacts = () =>
+  readdirSync(output).filter((name) => /^ruche(_.+\.(deb|tar\.gz|cdx\.json)|-client-.+\.tgz)$/.test(name));
 
-process.umask(0o022);
-const work = mkdtempSync(join(tmpdir(), 'ruche-package-'));
-try {
+async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, work: string): Promise<void> {
   const program = join(work, 'ruche.mjs');
   const libraries = new Set<string>();
   await bundle(program, [setVersion, recordLibraries(libraries)]);
-  mkdirSync(output, { recursive: true });
-  for (const name of [...artifacts(), 'SHA256SUMS']) rmSync(join(output, name), { force: true });
   for (const architecture of arch) {
     const runtime = await fetchRuntime(architecture, work);
     const components = [runtime, ...[...libraries].sort()];
@@ -51,10 +51,23 @@ try {
     const contents = { version, architecture, program, runtime, sbom, licenses: formatLicenses(components) };
     const stem = resolve(output, `ruche_${version}_${architecture}`);
     writeFileSync(`${stem}.cdx.json`, sbom);
-    for (const name of format) {
+    for (const name of names) {
       process.stderr.write(`Building the ${name} package for ${architecture}\n`);
       await builders[name](contents, { directory: join(work, `${name}-${architecture}`), stem, fast });
     }
+  }
+}
+
+process.umask(0o022);
+const work = mkdtempSync(join(tmpdir(), 'ruche-package-'));
+try {
+  mkdirSync(output, { recursive: true });
+  for (const name of [...artifacts(), 'SHA256SUMS']) rmSync(join(output, name), { force: true });
+  const serverFormats = format.filter((name) => name !== 'npm');
+  if (serverFormats.length > 0) await buildServerPackages(serverFormats, work);
+  if (format.includes('npm')) {
+    process.stderr.write('Building the npm package of the client\n');
+    await buildNpmClient(version, [setVersion], { directory: join(work, 'npm'), output });
   }
   const sums = artifacts().map((name) => {
     const data = readFileSync(join(output, name));

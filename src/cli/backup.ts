@@ -43,6 +43,9 @@ export function registerBackup(program: Command): void {
       const summary = await readBackup(file, await readPassphrase(options));
       process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);
     });
+}
+
+export function registerRestore(program: Command): void {
   program
     .command('restore <file>')
     .description('Restore a swarm from a backup, with this host as its only manager (stop the daemon first)')

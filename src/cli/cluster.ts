@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
-import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
@@ -42,7 +42,7 @@ export function registerCluster(program: Command): void {
     .option('--ingress', 'Serve HTTP routes on ports 80 and 443 of all machines')
     .option('-u, --username <name>', 'Name of the first administrator', 'admin')
     .option('--password-file <file>', 'File with the password, or - for stdin (default: generate one)')
-    .option('--name <name>', 'Name of the docker context', 'ruche')
+    .option('--name <name>', 'Name of the docker context', DEFAULT_CONTEXT)
     .action(create);
   withConnection(cluster.command('upgrade [nodes...]'))
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
@@ -91,6 +91,7 @@ async function create(targets: string[], { managers, ingress, ...flags }: Create
 
 /** Prints an operation's progress with the elapsed time, and closes its connections however it ends. */
 async function withSession(operation: (session: SshSession) => Promise<void>): Promise<void> {
+  if (process.platform === 'win32') throw cliError('ssh-setup-on-windows');
   const { stderr } = process;
   const elapsed = () => `[${process.uptime().toFixed(0).padStart(3)} s]`;
   const session = new SshSession((name, message) => stderr.write(`${elapsed()} ${printable(`${name}: ${message}`)}\n`));

@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { type Command, Option } from 'commander';
+import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, dockerAddress, tokenAddress, withFailover } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { cliError } from './errors.ts';
@@ -32,6 +33,26 @@ export function withConnection(command: Command): Command {
   return command;
 }
 
+/** The docker context that a login creates without `--name`. */
+export const DEFAULT_CONTEXT = 'ruche';
+
+/** Returns the daemon to use if nothing selects one. */
+let defaultDaemon = async (_env: NodeJS.ProcessEnv): Promise<DaemonAddress> =>
+  (await readConfiguration(undefined)).socket;
+
+/** Makes the default login take the place of this host's daemon. A user of the client package may have no docker CLI to select it. */
+export function loginAsDefault(): void {
+  defaultDaemon = async (env) => {
+    try {
+      const login = dockerAddress({ context: DEFAULT_CONTEXT }, env);
+      if (login !== undefined) return login;
+    } catch (error) {
+      if (!(error instanceof RucheError && error.code === 'context-unknown')) throw error;
+    }
+    throw cliError('cluster-not-selected');
+  };
+}
+
 let showNotice = (notice: string): void => void process.stderr.write(`${notice}\n`);
 
 /** Lets a command that controls the screen show the notices about a change of manager. Returns a function that undoes this. */
@@ -52,7 +73,7 @@ export async function resolveDaemon(options: ConnectionOptions, env = process.en
   if (socket !== undefined) return socket;
   if (config !== undefined) return (await readConfiguration(config)).socket;
   const fromToken = host === undefined && context === undefined ? await tokenAddress(env) : undefined;
-  const selected = fromToken ?? dockerAddress(options, env) ?? (await readConfiguration(undefined)).socket;
+  const selected = fromToken ?? dockerAddress(options, env) ?? (await defaultDaemon(env));
   return withFailover(selected, (notice) => showNotice(printable(notice)));
 }
 

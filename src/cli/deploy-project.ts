@@ -1,4 +1,4 @@
-import { resolve } from 'node:path';
+import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import type { Plan } from '../api/index.ts';
 import { formatBytes, formatList } from '../base/index.ts';
@@ -13,7 +13,7 @@ import {
   translateProject,
 } from '../stack/index.ts';
 import { alignColumns, paint, plural } from './output.ts';
-import { localFiles, withFile } from './project-files.ts';
+import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';
 
 const MAX_LISTED_PORTS = 4;
@@ -33,15 +33,16 @@ export function printTranslation(stack: Stack, flags: ProjectFlags): void {
 
 /** Loads and translates the project in the working directory. */
 export async function readStack(flags: ProjectFlags): Promise<Stack> {
+  const workingDirectory = projectPath(process.cwd());
   const files = flags.file?.includes('-')
-    ? withFile(localFiles, resolve('-'), await buffer(process.stdin))
+    ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
     : localFiles;
   const project = loadProject({
     files,
     variables: new Map(Object.entries(process.env).map(([name, value = '']) => [name, value])),
-    workingDirectory: process.cwd(),
-    composeFiles: flags.file,
-    envFiles: flags.envFile,
+    workingDirectory,
+    composeFiles: flags.file?.map(projectPath),
+    envFiles: flags.envFile?.map(projectPath),
     profiles: flags.profile,
     name: flags.name,
   });

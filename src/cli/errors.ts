@@ -85,6 +85,24 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => 'a token can be limited to only one stack; for several, create a user with a grant for each',
   },
+  'command-needs-node': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `"ruche ${name}" is not part of the client package; run it on a Linux machine that has the server package`,
+  },
+  'cluster-not-selected': {
+    kind: 'invalid',
+    message: () =>
+      'no cluster is selected; run "ruche login URL", select a login with DOCKER_CONTEXT, or set RUCHE_URL and RUCHE_TOKEN',
+  },
+  'project-on-other-drive': {
+    kind: 'invalid',
+    message: ({ path }: { path: string }) => `${path} is on another drive; run the command from that drive`,
+  },
+  'ssh-setup-on-windows': {
+    kind: 'invalid',
+    message: () => "this command shares SSH connections, which Windows' ssh cannot do; run it in WSL",
+  },
   'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
   'login-ca-file-outdated': {
     kind: 'invalid',

@@ -6,18 +6,14 @@ import { registerAudit } from './audit.ts';
 import { registerBackup } from './backup.ts';
 import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
-import { registerDialStdio } from './connection.ts';
-import { registerDaemon } from './daemon.ts';
 import { registerDeploy } from './deploy.ts';
-import { registerDoctor, registerNetwork } from './doctor.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
 import { registerImage } from './image.ts';
 import { registerIngress } from './ingress.ts';
-import { registerLab } from './lab.ts';
 import { registerMembership } from './membership.ts';
-import { registerMigrate } from './migrate.ts';
+import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node-commands.ts';
 import { registerPortForward } from './port-forward.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRegistry } from './registry.ts';
@@ -31,11 +27,20 @@ import { registerWhatIf } from './what-if.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
 export function createProgram(): Command {
+  return buildProgram(nodeCommands);
+}
+
+/** Builds the command of the client package, which runs on any operating system. */
+export function createClientProgram(): Command {
+  return buildProgram(nodeCommandPlaceholders);
+}
+
+function buildProgram(node: NodeCommands): Command {
   const program = createRoot();
   // A heading applies to the commands that are registered after it.
   program.commandsGroup('Set up a cluster:');
   registerCluster(program);
-  registerDaemon(program);
+  node.registerDaemon(program);
   registerMembership(program);
 
   program.commandsGroup('Work with services:');
@@ -54,8 +59,8 @@ export function createProgram(): Command {
   registerTop(program);
   registerExplain(program);
   registerWhatIf(program);
-  registerDoctor(program);
-  registerNetwork(program);
+  node.registerDoctor(program);
+  node.registerNetwork(program);
 
   program.commandsGroup('Control access:');
   registerEndpoint(program);
@@ -67,12 +72,13 @@ export function createProgram(): Command {
 
   program.commandsGroup('Back up and migrate:');
   registerBackup(program);
-  registerMigrate(program);
+  node.registerRestore(program);
+  node.registerMigrate(program);
 
   program.commandsGroup('Other commands:');
-  registerLab(program);
+  node.registerLab(program);
   registerCompletion(program);
-  registerDialStdio(program);
+  node.registerDialStdio(program);
   program
     .command('version')
     .description('Print the Ruche, API and Node.js versions')

@@ -1,6 +1,29 @@
 import { lstatSync, readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
+import { win32 } from 'node:path';
 import type { FileInfo, ProjectFiles } from '../stack/index.ts';
 import { cliError } from './errors.ts';
+
+const isWindows = process.platform === 'win32';
+/** Windows has no permission bits. Docker gives its files this mode in a build context too. */
+const WINDOWS_MODE = 0o755;
+
+/** Converts a path from the command line to the form that the Compose loader reads. */
+export function projectPath(path: string): string {
+  const converted = isWindows && path !== '-' ? windowsProjectPath(process.cwd(), path) : path;
+  if (converted === undefined) throw cliError('project-on-other-drive', { path });
+  return converted;
+}
+
+/**
+ * Returns an absolute path with slashes and without its drive, which Windows resolves on the drive of the working directory.
+ * It is `undefined` for a path on another drive.
+ */
+export function windowsProjectPath(workingDirectory: string, path: string): string | undefined {
+  const absolute = win32.resolve(workingDirectory, path);
+  const { root } = win32.parse(workingDirectory);
+  if (!absolute.toLowerCase().startsWith(root.toLowerCase())) return undefined;
+  return `/${absolute.slice(root.length).replaceAll('\\', '/')}`;
+}
 
 /** The files of this machine, for a Compose project that its own user deploys. */
 export const localFiles: ProjectFiles = {
@@ -9,7 +32,12 @@ export const localFiles: ProjectFiles = {
       const stats = statIfExists(path);
       if (stats === undefined) return undefined;
       const isLink = lstatSync(path).isSymbolicLink();
-      return { kind: kindOf(stats), sizeBytes: stats.size, mode: stats.mode & 0o777, isLink };
+      return {
+        kind: kindOf(stats),
+        sizeBytes: stats.size,
+        mode: isWindows ? WINDOWS_MODE : stats.mode & 0o777,
+        isLink,
+      };
     }),
   read: (path) => reading(path, () => readFileSync(path)),
   list: (path) => reading(path, () => readdirSync(path)),

@@ -7,7 +7,7 @@ import { ifExists } from '../os/index.ts';
 import { type ContextMetadata, LoginContext, rememberedHosts } from './context.ts';
 import { clientError } from './errors.ts';
 
-/** Where a daemon listens: the path of a Unix socket, or a remote address. */
+/** Where a daemon listens: the path of a Unix socket or of a Windows named pipe, or a remote address. */
 export type DaemonAddress = string | RemoteAddress;
 
 export interface RemoteAddress {
@@ -60,7 +60,8 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Returns an address in the format of `DOCKER_HOST`. */
 export function formatAddress(address: DaemonAddress): string {
-  if (typeof address === 'string') return `unix://${address}`;
+  if (typeof address === 'string')
+    return address.startsWith('\\\\') ? `npipe://${address.replaceAll('\\', '/')}` : `unix://${address}`;
   return (address.failover?.current ?? address).url.href;
 }
 
@@ -105,6 +106,7 @@ function contextAddress(name: string, env: Environment): DaemonAddress {
 
 function parseHost(host: string, tls: RemoteAddress['tls']): DaemonAddress {
   if (/^unix:\/\/./.test(host)) return host.slice('unix://'.length);
+  if (/^npipe:\/{4}./.test(host)) return host.slice('npipe://'.length).replaceAll('/', '\\');
   const url = URL.parse(host.includes('://') ? host : `tcp://${host}`);
   if (url?.password) throw clientError('daemon-address-has-password');
   if (url?.hostname && url.protocol === 'ssh:') return { url };

@@ -27,14 +27,20 @@ export async function fetchRuntime(architecture: Architecture, work: string): Pr
   return directory;
 }
 
-/** Returns a plugin that adds the directory of every npm package that the bundler reads to `found`. */
-export function recordLibraries(found: Set<string>): Plugin {
+/**
+ * Returns a plugin that adds the directory of every npm package that the bundler reads to `found`.
+ *
+ * @param skipsUnused Leaves out the packages of which no code remains in the output.
+ */
+export function recordLibraries(found: Set<string>, { skipsUnused = false } = {}): Plugin {
   return {
     name: 'record libraries',
     setup({ initialOptions, onEnd }) {
       initialOptions.metafile = true;
       onEnd(({ metafile }) => {
+        const outputs = Object.values(metafile?.outputs ?? {});
         for (const path of Object.keys(metafile?.inputs ?? {})) {
+          if (skipsUnused && !outputs.some(({ inputs }) => inputs[path]?.bytesInOutput)) continue;
           const directory = /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0];
           if (directory !== undefined) found.add(directory);
         }

@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander';
 import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext, parseEndpoint } from '../../client/index.ts';
-import { resolveDaemon } from '../connection.ts';
+import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { apiCommand, type CommonFlags, formatGrants, print } from './flags.ts';
@@ -41,7 +41,7 @@ export function registerLogin(program: Command): void {
     )
     .addOption(new Option('--fingerprint <digest>', "Fingerprint of the endpoint's CA").conflicts('caFile'))
     .option('--ca-file <file>', "CA certificate that has signed the endpoint's certificate")
-    .option('--name <name>', 'Name of the docker context', 'ruche')
+    .option('--name <name>', 'Name of the docker context', DEFAULT_CONTEXT)
     .action(login);
   apiCommand(program, 'whoami', 'Print your user and grants').action(async (flags: CommonFlags) => {
     const session = await fetchApi<SessionInfo>(await resolveDaemon(flags), SESSION);

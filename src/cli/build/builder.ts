@@ -107,7 +107,7 @@ async function listContexts(inherited: Environment): Promise<Array<Endpoint & { 
   );
   const contexts = output.split('\n').flatMap((line) => {
     const [name = '', host = ''] = line.split('\t');
-    if (!/^(unix|tcp|ssh):/.test(host)) return [];
+    if (!/^(unix|npipe|tcp|ssh):/.test(host)) return [];
     const address = dockerAddress(name === 'default' ? { host } : { context: name }, env);
     const description = `the docker context ${name}`;
     return address === undefined ? [] : [{ name, description, address, options: [`--context=${name}`], env }];

@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => machines?.stop());
 
 test('the checksums match, and the SBOM lists the shipped software but not the build tools', async () => {
-  expect((await server(`cd ${machines.directory}; sha256sum -c SHA256SUMS`)).match(/: OK/g)).toHaveLength(3);
+  expect((await server(`cd ${machines.directory}; sha256sum -c SHA256SUMS`)).match(/: OK/g)).toHaveLength(4);
   const { components } = JSON.parse(await readFile(`${stem}.cdx.json`, 'utf8'));
   const names = components.map(({ name }: { name: string }) => name);
   expect(names).toEqual(expect.arrayContaining([`node-linux-${process.arch}`, 'react', 'commander']));

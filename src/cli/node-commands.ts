@@ -1,0 +1,43 @@
+/** The commands that work on the state, the kernel or the daemon of this machine. The client package does not have them. */
+import type { Command } from 'commander';
+import { registerRestore } from './backup.ts';
+import { registerDialStdio } from './connection.ts';
+import { registerDaemon } from './daemon.ts';
+import { registerDoctor, registerNetwork } from './doctor.ts';
+import { cliError } from './errors.ts';
+import { registerLab } from './lab.ts';
+import { registerMigrate } from './migrate.ts';
+
+export const nodeCommands = {
+  registerDaemon,
+  registerDialStdio,
+  registerDoctor,
+  registerLab,
+  registerMigrate,
+  registerNetwork,
+  registerRestore,
+};
+
+export type NodeCommands = typeof nodeCommands;
+
+/** Hidden commands that say where to run the real ones. */
+export const nodeCommandPlaceholders: NodeCommands = {
+  registerDaemon: (program) => addPlaceholders(program, 'daemon', 'start', 'teardown', 'stop-containers'),
+  registerDialStdio: (program) => addPlaceholders(program, 'dial-stdio'),
+  registerDoctor: (program) => addPlaceholders(program, 'doctor'),
+  registerLab: (program) => addPlaceholders(program, 'lab'),
+  registerMigrate: (program) => addPlaceholders(program, 'migrate'),
+  registerNetwork: (program) => addPlaceholders(program, 'network'),
+  registerRestore: (program) => addPlaceholders(program, 'restore'),
+};
+
+function addPlaceholders(program: Command, ...names: readonly string[]): void {
+  for (const name of names)
+    program
+      .command(`${name} [arguments...]`, { hidden: true })
+      .helpOption(false)
+      .allowUnknownOption()
+      .action(() => {
+        throw cliError('command-needs-node', { name });
+      });
+}
