@@ -1,6 +1,6 @@
 import './styles/main.css';
 import { QueryClientProvider, useQuery } from '@tanstack/react-query';
-import { useEffect } from 'react';
+import { lazy, useEffect } from 'react';
 import { createRoot } from 'react-dom/client';
 import { Route, Router, Switch, useLocation } from 'wouter';
 import { Boundary, Empty, Loading, NotFound, Notice, Page } from './components/basics.tsx';
@@ -23,10 +23,14 @@ import { NodePage, Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
 import { PayloadPage, Payloads } from './pages/payloads.tsx';
 import { ServicePage, TaskPage } from './pages/service.tsx';
-import { Services, StackPage } from './pages/services.tsx';
+import { Services } from './pages/services.tsx';
+import { StackPage, Stacks } from './pages/stacks.tsx';
 import { Tokens } from './pages/tokens.tsx';
 import { Account, UserPage, Users } from './pages/users.tsx';
 import { Volumes } from './pages/volumes.tsx';
+
+// The Compose loader is as large as all other pages together.
+const Deploy = lazy(() => import('./pages/deploy.tsx'));
 
 function Pages({ user }: { user: UserInfo }) {
   const section = sectionOf(useLocation()[0]);
@@ -42,6 +46,8 @@ function Pages({ user }: { user: UserInfo }) {
       <Route path="/map" component={ClusterMap} />
       <Route path="/services" component={Services} />
       <Route path="/services/:name/:tab?">{({ name, tab }) => <ServicePage name={name} tab={tab} />}</Route>
+      <Route path="/stacks" component={Stacks} />
+      <Route path="/deploy" component={Deploy} />
       <Route path="/stacks/:name/:tab?">{({ name, tab }) => <StackPage name={name} tab={tab} />}</Route>
       <Route path="/tasks/:id/:tab?">{({ id, tab }) => <TaskPage id={id} tab={tab} />}</Route>
       <Route path="/nodes" component={Nodes} />

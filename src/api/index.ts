@@ -51,6 +51,19 @@ export type {
   UploadProgress,
 } from './ports.ts';
 export type { DeploymentStatus, FieldChange, Plan, RevisionInfo, StackInfo, StackSummary } from './stacks/schemas.ts';
+export {
+  changedServices,
+  describeEffects,
+  describeFailure,
+  describeObjectChange,
+  describeRevisionDetails,
+  describeRevisionState,
+  describeRevisionUser,
+  type ProgressRow,
+  planRisks,
+  progressRow,
+  shortenDigests,
+} from './stacks/wording.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
 export type {
   CatalogImage,

@@ -1,5 +1,6 @@
-// The demo that `npm start` runs on its lab. It loads the images of examples/slip-poule, deploys both services and
+// The demo that `npm start` runs on its lab. It loads the images of examples/slip-poule, runs `ruche deploy` and
 // prints commands to try.
+import { spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi, uploadTo } from '../../src/client/index.ts';
 import { type ApiImage, hasCurrentImages, sourceFingerprint } from './image-list.ts';
@@ -13,23 +14,16 @@ const TIMEOUT_MS = 120_000;
  * using it.
  */
 const PORT_TIMEOUT_MS = 5_000;
-const CONFLICT = 409;
-/** Allows each replica of slip to fail twice. */
-const MAX_FAILURES = 6;
+const COMPOSE_FILE = 'examples/slip-poule/compose.yaml';
 
-/** The fields of `GET /nodes`, `GET /services` and `GET /tasks` that the demo uses. */
+/** The fields of `GET /nodes` and `GET /tasks` that the demo uses. */
 interface ApiNode {
   readonly ID: string;
   readonly Description: { readonly Hostname: string };
   readonly Status: { readonly Addr: string };
 }
-interface ApiService {
-  readonly Spec: { readonly Name: string };
-  readonly ServiceStatus: { readonly RunningTasks: number; readonly DesiredTasks: number };
-}
 interface ApiTask {
   readonly NodeID?: string;
-  readonly Status: { readonly State: string; readonly Err?: string };
 }
 
 const socket = (process.env.DOCKER_HOST ?? '').replace(/^unix:\/\//, '');
@@ -37,8 +31,8 @@ const nodes = await callApi(socket, '/nodes');
 // Skip the demo if the lab was started without a swarm.
 if (nodes.ok) {
   await step('images', loadImages);
-  await step('slip', deploy);
-  process.stdout.write(await step('poule', () => buildInstructions(nodes.body as readonly ApiNode[])));
+  deploy();
+  process.stdout.write(await step('page', () => buildInstructions(nodes.body as readonly ApiNode[])));
 }
 
 /** Prints the name of a step and how long it took. */
@@ -62,51 +56,16 @@ async function loadImages(): Promise<void> {
   await uploadTo(socket, '/images/load?quiet=1', demoImages(stamp));
 }
 
-/**
- * Deploys the services as the example's README does, with an update config that demonstrates both successful updates
- * and rollbacks.
- */
-async function deploy(): Promise<void> {
-  await createIfMissing('/networks/create', { Name: 'disco', Driver: 'overlay' });
-  const Networks = [{ Target: 'disco' }];
-  await createIfMissing('/services/create', {
-    Name: 'slip',
-    TaskTemplate: { ContainerSpec: { Image: 'ippontrain/slip:v0.0.1' }, Networks },
-    Mode: { Replicated: { Replicas: 3 } },
-    UpdateConfig: { Parallelism: 1, Order: 'start-first', FailureAction: 'rollback' },
-    RollbackConfig: { Parallelism: 1, Order: 'start-first' },
-  });
-  // Wait for slip before starting poule. Otherwise the first calls that the user sees would fail.
-  const outcome = await waitFor('slip to start', async () => (await isSlipRunning()) || repeatedFailure('slip'));
-  if (outcome !== true) {
-    const hint = 'If the cached images are corrupt, remove /var/cache/ruche-lab.';
-    process.stderr.write(`\nslip failed to start: ${outcome}\n${hint}\n`);
-    process.exit(1);
-  }
-  await createIfMissing('/services/create', {
-    Name: 'poule',
-    TaskTemplate: { ContainerSpec: { Image: 'ippontrain/poule:v0.0.1' }, Networks },
-    EndpointSpec: { Ports: [{ TargetPort: PORT, PublishedPort: PORT }] },
-  });
-}
-
-/** Creates an object unless it already exists. */
-async function createIfMissing(path: string, body: object): Promise<void> {
-  const response = await callApi(socket, path, { body });
-  if (!response.ok && response.status !== CONFLICT) throw new Error(`${path}: ${response.message}`);
-}
-
-async function isSlipRunning(): Promise<boolean> {
-  const response = await callApi(socket, '/services?status=true');
-  const services = response.ok ? (response.body as readonly ApiService[]) : [];
-  const status = services.find(({ Spec }) => Spec.Name === 'slip')?.ServiceStatus;
-  return status !== undefined && status.RunningTasks >= status.DesiredTasks;
-}
-
-/** Returns the task error if the service's tasks fail repeatedly, and false otherwise. */
-async function repeatedFailure(service: string): Promise<string | false> {
-  const failed = (await listTasks(service)).filter(({ Status }) => ['failed', 'rejected'].includes(Status.State));
-  return failed.length >= MAX_FAILURES && (failed[0]?.Status.Err ?? 'its tasks keep failing');
+/** Runs the command that a user would run, with its output. */
+function deploy(): void {
+  process.stderr.write(`demo: ruche deploy -f ${COMPOSE_FILE}\n\n`);
+  const args = ['dist/ruche.mjs', 'deploy', '--yes', '--timeout', `${TIMEOUT_MS}ms`, '-f', COMPOSE_FILE];
+  const { status, error } = spawnSync(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit'] });
+  if (error !== undefined) throw error;
+  process.stderr.write('\n');
+  if (status === 0) return;
+  process.stderr.write('The demo failed to start. If the cached images are corrupt, remove /var/cache/ruche-lab.\n');
+  process.exit(1);
 }
 
 async function listTasks(service: string): Promise<readonly ApiTask[]> {
@@ -128,13 +87,13 @@ async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> 
   );
   const address = localPage === page ? '127.0.0.1' : first?.address;
   // Suggest killing a host that does not run poule, so that the page stays available.
-  const pouleNodeIds = (await listTasks('poule')).map(({ NodeID }) => NodeID);
+  const pouleNodeIds = (await listTasks('demo_poule')).map(({ NodeID }) => NodeID);
   const victim = hosts.slice(1).findLast(({ id }) => !pouleNodeIds.includes(id)) ?? last;
   const steps = [
-    ['docker service scale slip=6', 'scale out and watch more replicas respond'],
-    ['docker service update --image ippontrain/slip:v0.0.2 slip', 'roll out a new version, one task at a time'],
-    ['docker service update --image ippontrain/slip:v0.0.3 slip', 'deploy an unhealthy version and watch it roll back'],
-    ['docker service ps slip', 'show the task history'],
+    [`SLIP=v0.0.2 ruche deploy -f ${COMPOSE_FILE}`, 'roll out a new version, one task at a time'],
+    [`SLIP=v0.0.3 ruche deploy -f ${COMPOSE_FILE}`, 'deploy an unhealthy version and watch it roll back'],
+    ['ruche stack history demo', 'show who deployed what, and how it ended'],
+    ['docker service scale demo_slip=6', 'scale out and watch more replicas respond'],
     [`ruche lab kill ${victim?.name}`, 'power off a host (ruche lab start restarts it)'],
   ];
   return [
@@ -144,7 +103,7 @@ async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> 
     '',
     `Port ${PORT} is published on every host (${first?.address} to ${last?.address}). Try these commands while you watch the page:`,
     '',
-    ...steps.map(([command = '', description]) => `  ${command.padEnd(60)}${description}`),
+    ...steps.map(([command = '', description]) => `  ${command.padEnd(63)}${description}`),
     '',
     '',
   ].join('\n');

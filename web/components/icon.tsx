@@ -7,6 +7,7 @@ const paths = {
   overview: 'M3 12h4l3-8 4 16 3-8h4',
   map: 'm12 2 9 5v10l-9 5-9-5V7zM12 8l3.5 2v4L12 16l-3.5-2v-4z',
   services: 'm12 3 9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
+  stack: 'M4 14h7v7H4zM13 14h7v7h-7zM8.5 4h7v7h-7z',
   nodes: 'M3 4h18v6H3zM3 14h18v6H3zM7 7h.1M7 17h.1',
   leader: 'M5 19 3 7l5.5 4L12 5l3.5 6L21 7l-2 12z',
   power: 'M12 3v9M7 6a8 8 0 1 0 10 0',

@@ -32,8 +32,9 @@ function* entriesOf(cluster: Cluster): Generator<Entry> {
   for (const section of visibleSections()) yield { ...section, kind: 'Page' };
   yield { label: 'Your account', kind: 'Page', icon: 'user', href: '/account' };
   yield { label: 'Switch theme', kind: 'Action', icon: 'theme', run: switchTheme };
+  if (!denial.create()) yield { label: 'Deploy a Compose file', kind: 'Action', icon: 'action', href: '/deploy' };
   for (const label of stacks)
-    yield { label, kind: 'Stack', icon: 'services', href: `/stacks/${encodeURIComponent(label)}` };
+    yield { label, kind: 'Stack', icon: 'stack', href: `/stacks/${encodeURIComponent(label)}` };
   for (const { Name } of services) yield { label: Name, kind: 'Service', icon: 'services', href: `/services/${Name}` };
   for (const { ID, Name } of nodes) yield { label: Name, kind: 'Node', icon: 'nodes', href: `/nodes/${ID}` };
   for (const { Kind, Name } of Object.values(named).flat())

@@ -15,6 +15,7 @@ interface Section {
 const sections: readonly Section[] = [
   { group: 'Cluster', href: '/', label: 'Overview', icon: 'overview', key: 'o' },
   { group: 'Cluster', href: '/map', label: 'Cluster map', icon: 'map', key: 'm' },
+  { group: 'Cluster', href: '/stacks', label: 'Stacks', icon: 'stack', key: 'd', objects: (it) => it.stacks },
   { group: 'Cluster', href: '/services', label: 'Services', icon: 'services', key: 's', objects: (it) => it.services },
   { group: 'Cluster', href: '/nodes', label: 'Nodes', icon: 'nodes', key: 'n', objects: (it) => it.nodes },
   { group: 'Resources', href: '/ingress', label: 'Ingress', icon: 'ingress', key: 'i' },
@@ -34,6 +35,7 @@ export function sectionOf(path: string): Section | undefined {
   const first = path
     .split('/', 2)
     .join('/')
-    .replace(/^\/(stacks|tasks)$/, '/services');
+    .replace(/^\/tasks$/, '/services')
+    .replace(/^\/deploy$/, '/stacks');
   return sections.find(({ href }) => href === first);
 }

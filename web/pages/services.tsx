@@ -1,9 +1,9 @@
 import { Link } from 'wouter';
-import { Badge, Bar, Blank, Card, NotFound, Page, Search, Table, Tabs, useMatcher } from '../components/basics.tsx';
-import { Logs, ServiceLink, Tasks } from '../components/objects.tsx';
+import { Badge, Bar, Blank, Card, Page, Search, Table, useMatcher } from '../components/basics.tsx';
+import { ServiceLink } from '../components/objects.tsx';
 import { USAGE_MS, useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { bytes, cores, count, quote, shortImage } from '../data/format.ts';
+import { bytes, cores, count, shortImage } from '../data/format.ts';
 import { serviceState } from '../data/states.ts';
 import type { ClusterUsage, ServiceSummary } from '../data/types.ts';
 
@@ -47,34 +47,7 @@ export function Services() {
   );
 }
 
-export function StackPage({ name, tab }: { name: string; tab: string | undefined }) {
-  const cluster = useCluster();
-  // The router decodes a path with `decodeURI`, which leaves reserved characters encoded.
-  const services = cluster.services.filter(({ Stack }) => Stack && decodeURI(encodeURIComponent(Stack)) === name);
-  const stack = services[0]?.Stack;
-  if (stack === undefined) return <NotFound what="stack" />;
-  return (
-    <Page title={stack} about="Stack">
-      <Tabs
-        base={`/stacks/${encodeURIComponent(stack)}`}
-        current={tab}
-        views={{
-          services: <ServiceTable services={services} />,
-          tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
-          logs: (
-            <Logs
-              name={stack}
-              sources={services.map(({ ID }) => `/services/${ID}`)}
-              command={`docker stack services -q ${quote(stack)} | xargs -n1 -P0 docker service logs -f`}
-            />
-          ),
-        }}
-      />
-    </Page>
-  );
-}
-
-function ServiceTable({ services }: { services: readonly ServiceSummary[] }) {
+export function ServiceTable({ services }: { services: readonly ServiceSummary[] }) {
   const { data } = useApi<ClusterUsage>(`${V1}/usage`, { everyMs: USAGE_MS });
   const samples = new Map(data?.Services.map(({ ID, Sample }) => [ID, Sample]));
   return (

@@ -15,7 +15,8 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { stackOf } from '../swarm/stacks.ts';
-import type { DeploymentStatus, Revision, RevisionInfo, StackInfo, StackSummary } from './schemas.ts';
+import { compareFields } from './fields.ts';
+import type { DeploymentStatus, Revision, RevisionChanges, RevisionInfo, StackInfo, StackSummary } from './schemas.ts';
 
 /** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
 export function listStacks(view: View): StackSummary[] {
@@ -54,6 +55,36 @@ export function describeRevision(view: View, stack: StoredStack, record: Revisio
       DependsOn: [...DependsOn],
     })),
   };
+}
+
+/**
+ * Compares a revision with the one that ran when it was submitted, or else with the one before it.
+ *
+ * @param showsValues See `compareFields`.
+ */
+export function describeRevisionChanges(
+  view: View,
+  stack: StoredStack,
+  record: RevisionRecord,
+  showsValues: boolean,
+): RevisionChanges {
+  const earlier = stack.History.filter((each) => each.Number < record.Number);
+  const base =
+    earlier.find((each) => each.Number === record.RollbackTo) ??
+    earlier.findLast(({ State }) => State === 'succeeded') ??
+    earlier.at(-1);
+  const servicesOf = (revision: RevisionRecord | undefined) => {
+    const services = revision === undefined ? [] : contentOf(view, stack, revision.Number).Services;
+    return new Map(services.map((service) => [service.Spec.Name ?? '', service]));
+  };
+  const [before, after] = [servicesOf(base), servicesOf(record)];
+  const Services: RevisionChanges['Services'] = [];
+  for (const [Name, service] of after) {
+    const Fields = compareFields(view, before.get(Name), service, showsValues);
+    if (Fields.length > 0) Services.push({ Name, Action: before.has(Name) ? 'update' : 'create', Fields });
+  }
+  for (const Name of before.keys()) if (!after.has(Name)) Services.push({ Name, Action: 'remove', Fields: [] });
+  return { ...(base && { From: base.Number }), Services };
 }
 
 export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {

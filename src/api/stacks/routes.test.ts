@@ -57,6 +57,24 @@ test('an operator deploys, follows and rolls back a stack, and the audit log has
   expect(audit).not.toContain(btoa('hunter2'));
 });
 
+test('the changes of a revision show the values of variables only to operators who ask for them', async () => {
+  await deployAsRoot(web({ Env: ['KEY=old'] }));
+  await deployAsRoot(web({ Env: ['KEY=hunter2'], User: 'nobody' }));
+  const viewer = await api.user('vera', { Role: 'viewer', Stack: 'shop' });
+  const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
+  const read = (user: RequestOptions, query = '') => api.send(user, 'GET', `${SHOP}/revisions/3/changes${query}`);
+  const user = { Field: 'user', Action: 'add', After: 'nobody' };
+  const hidden = { Field: 'environment.KEY', Action: 'change', Redacted: true };
+  const expected = {
+    From: 2,
+    Services: [{ Name: 'shop_web', Action: 'update', Fields: expect.arrayContaining([user, hidden]) }],
+  };
+  expect((await read(operator)).body).toEqual(expected);
+  expect((await read(viewer, '?show-values=true')).body).toEqual(expected);
+  expect((await read(operator, '?show-values=true')).raw).toContain('"Before":"old","After":"hunter2"');
+  expect((await read(outsider)).status).toBe(404);
+});
+
 const secretOf = (SecretName: string) => ({ Secrets: [{ SecretName, File: { Name: 'key' } }] });
 
 const forbidden = [

@@ -32,11 +32,18 @@ import { commit, consistentView, requireManager } from '../swarm/manager-access.
 import type { Operation } from '../v1/openapi.ts';
 import { list } from '../v1/schemas.ts';
 import { runInSlices } from '../v1/slices.ts';
-import { describeDeployment, describeRevision, describeStack, listStacks } from './describe.ts';
+import {
+  describeDeployment,
+  describeRevision,
+  describeRevisionChanges,
+  describeStack,
+  listStacks,
+} from './describe.ts';
 import { resolveTags } from './resolve-tags.ts';
 import {
   deploymentStatusSchema,
   planSchema,
+  revisionChangesSchema,
   revisionSchema,
   rollbackRequestSchema,
   stackInfoSchema,
@@ -82,6 +89,19 @@ export function stackOperations(ports: ApiPorts): readonly Operation[] {
         const view = await viewOf(exchange);
         const stack = findStack(view, exchange);
         return json(describeRevision(view, stack, findRecord(stack, exchange.param('number'))));
+      }),
+    },
+    {
+      id: 'getRevisionChanges',
+      summary: 'Get what a revision changed, field by field. Only operators of the stack receive the hidden values',
+      query: { 'show-values': planQuery['show-values'] },
+      response: revisionChangesSchema,
+      route: route('GET /ruche/v1/stacks/{name}/revisions/{number}/changes', 'stack', 'read', async (exchange) => {
+        const view = await viewOf(exchange);
+        const stack = findStack(view, exchange);
+        const maySeeValues = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
+        const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
+        return json(describeRevisionChanges(view, stack, findRecord(stack, exchange.param('number')), showsValues));
       }),
     },
     {

@@ -115,6 +115,15 @@ const fieldChange = named('FieldChange', {
 });
 export type FieldChange = Type.Static<typeof fieldChange>;
 
+export const revisionChangesSchema = named('RevisionChanges', {
+  From: optional(integer('The revision that this one is compared with. Absent if no earlier one is kept.')),
+  Services: list(
+    named('RevisionChange', { Name: text(), Action: oneOf('create', 'update', 'remove'), Fields: list(fieldChange) }),
+    'Only the services that differ.',
+  ),
+});
+export type RevisionChanges = Type.Static<typeof revisionChangesSchema>;
+
 const serviceChange = named('ServiceChange', {
   Name: text(),
   Action: oneOf(...serviceActions),

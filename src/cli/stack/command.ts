@@ -1,5 +1,12 @@
 import type { Command } from 'commander';
-import type { DeploymentStatus, RevisionInfo, StackInfo, StackSummary } from '../../api/index.ts';
+import {
+  type DeploymentStatus,
+  describeRevisionDetails,
+  describeRevisionState,
+  describeRevisionUser,
+  type StackInfo,
+  type StackSummary,
+} from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
@@ -7,15 +14,7 @@ import { cliError } from '../errors.ts';
 import { alignColumns, printable } from '../output.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
-import {
-  describeFailure,
-  describeResult,
-  followDeployment,
-  printJson,
-  reportResult,
-  stackPath,
-  watchDeployment,
-} from './wait.ts';
+import { describeResult, followDeployment, printJson, reportResult, stackPath, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
 
@@ -92,7 +91,7 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
     Name,
     String(Services),
     String(Current ?? '-'),
-    Latest === undefined ? 'not deployed with ruche deploy' : describeState(Latest),
+    Latest === undefined ? 'not deployed with ruche deploy' : describeRevisionState(Latest),
     Latest === undefined ? '' : formatTime(Latest.CreatedAt),
   ]);
   return alignColumns([['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED'], ...rows]);
@@ -102,9 +101,9 @@ function formatHistory({ Current, Modified, History, Latest }: StackInfo): strin
   const rows = History.map((revision) => [
     `${revision.Number}${revision.Number === Current ? '*' : ''}`,
     formatTime(revision.CreatedAt),
-    revision.User ?? (revision.Origin === 'adopted' ? '-' : '(socket)'),
-    describeState(revision),
-    describeFailure(revision) || describeOrigin(revision),
+    describeRevisionUser(revision),
+    describeRevisionState(revision),
+    describeRevisionDetails(revision),
   ]);
   const isDeploying = Latest !== undefined && isInProgress(Latest.State);
   const notes = [
@@ -113,17 +112,6 @@ function formatHistory({ Current, Modified, History, Latest }: StackInfo): strin
   ];
   const table = alignColumns([['REVISION', 'STARTED', 'USER', 'RESULT', 'DETAILS'], ...rows]);
   return notes.length === 0 ? table : [...table, '', ...notes];
-}
-
-function describeState({ Origin, State }: RevisionInfo): string {
-  if (Origin === 'adopted') return 'adopted';
-  if (Origin === 'removal' && State !== 'failed') return State === 'succeeded' ? 'removed' : 'removing';
-  return State.replace('-', ' ');
-}
-
-function describeOrigin({ Origin, CopyOf }: RevisionInfo): string {
-  if (Origin === 'adopted') return 'the services as other commands had left them';
-  return CopyOf === undefined ? '' : `rollback to revision ${CopyOf}`;
 }
 
 function formatTime(timestamp: string): string {

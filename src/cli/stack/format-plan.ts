@@ -1,6 +1,13 @@
-import type { FieldChange, Plan } from '../../api/index.ts';
-import { formatList, sanitizeLine } from '../../base/index.ts';
-import { paint, plural, printable, type Style } from '../output.ts';
+import {
+  changedServices,
+  describeEffects,
+  describeObjectChange,
+  type FieldChange,
+  type Plan,
+  shortenDigests,
+} from '../../api/index.ts';
+import { sanitizeLine } from '../../base/index.ts';
+import { paint, printable, type Style } from '../output.ts';
 
 type ServiceChange = Plan['Changes'][number];
 type Action = ServiceChange['Action'] | Plan['Objects'][number]['Action'] | FieldChange['Action'];
@@ -35,13 +42,10 @@ export interface LocalNotes {
 
 /** Returns the lines of a plan. What needs attention comes last, next to the prompt. */
 export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes = {}): string[] {
-  const changed = plan.Changes.filter(({ Action }) => Action !== 'none');
-  const isChanged = (name: string) => changed.some(({ Name }) => Name === name);
   const isUnchanged = plan.Unchanged && plan.Objects.length === 0;
   const blocks = [
     isUnchanged ? [] : formatTitle(plan),
-    // A service that does not change causes no noticeable wait.
-    ...changed.map((change) => formatService({ ...change, WaitsFor: change.WaitsFor.filter(isChanged) })),
+    ...changedServices(plan).map(formatService),
     plan.Objects.map(formatObject),
     section('bold', 'Notes:', notes.map(printable)),
     section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
@@ -71,37 +75,9 @@ function sign(action: Action): string {
 }
 
 function formatService(change: ServiceChange): string[] {
-  const { Name, Action, Reason, Fields } = change;
-  const reason = Reason === undefined ? '' : `, because ${printable(Reason)}`;
-  const heading = `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${describeTasks(change)}${reason}`;
+  const { Name, Action, Fields } = change;
+  const heading = `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${printable(describeEffects(change))}`;
   return [heading, ...formatFields(Fields).map((line) => `    ${line}`)];
-}
-
-function describeTasks({
-  Action,
-  Mode,
-  Tasks: { Started, Replaced, Stopped },
-  Rollout,
-  WaitsFor,
-}: ServiceChange): string {
-  const isJob = Mode.endsWith('-job');
-  const effects = [
-    Stopped > 0 && `stops ${plural(Stopped, 'task')}${Action === 'remove' ? ' at the end' : ''}`,
-    Started > 0 && (isJob ? 'runs the job' : `starts ${plural(Started, 'task')}`),
-    Replaced > 0 && `replaces ${plural(Replaced, 'task')}${describeRollout(Replaced, Rollout)}`,
-  ].filter((effect) => effect !== false);
-  if (effects.length === 0)
-    return isJob ? 'the job does not run' : Action === 'update' ? 'no task restarts' : 'no tasks';
-  return effects.join(', ') + (WaitsFor.length === 0 ? '' : ` after ${printable(formatList(WaitsFor))}`);
-}
-
-function describeRollout(count: number, rollout: ServiceChange['Rollout']): string {
-  if (rollout === undefined) return '';
-  const { Order, Parallelism, Canary } = rollout;
-  if (count === 1 && Canary === undefined) return ` (${Order})`;
-  const canary = Canary === undefined ? '' : `a canary of ${Canary}, then `;
-  const pace = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;
-  return ` (${canary}${pace}, ${Order})`;
 }
 
 function formatFields(fields: readonly FieldChange[]): string[] {
@@ -137,19 +113,14 @@ function escapeValue(value: string): string {
   return sanitizeLine(/^$|^\s|\s$|\p{Cc}/u.test(value) ? JSON.stringify(value) : value);
 }
 
-function shortenDigests(image: string): string {
-  return image.replaceAll(/sha256:([0-9a-f]{12})[0-9a-f]{52}/g, '$1');
-}
-
 function shorten(text: string, start: number): string {
   const end = start + MAX_VALUE_CHARACTERS;
   return `${start > 0 ? '...' : ''}${text.slice(start, end)}${end < text.length ? '...' : ''}`;
 }
 
-function formatObject({ Kind, Name, Action, Version }: Plan['Objects'][number]): string {
-  const line = `${sign(Action)} ${Action} ${Kind} ${paint('bold', printable(Name))}`;
-  if (Version !== undefined) return `${line}: the content changes, to version ${printable(Version)}`;
-  return Action === 'remove' && Kind !== 'network' ? `${line}, once no kept revision needs it` : line;
+function formatObject(change: Plan['Objects'][number]): string {
+  const { Kind, Name, Action } = change;
+  return `${sign(Action)} ${Action} ${Kind} ${paint('bold', printable(Name))}${printable(describeObjectChange(change))}`;
 }
 
 function formatManualChanges({ ManualChanges }: Plan): string[] {

@@ -1,5 +1,5 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
-import type { DeploymentStatus } from '../../api/index.ts';
+import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../api/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { paint, printable, type Style } from '../output.ts';
 
@@ -25,16 +25,6 @@ export interface ProgressDisplay {
   announce(line: string): void;
   /** Stops the timers, and leaves the last state on the screen. */
   close(): void;
-}
-
-interface Row {
-  readonly name: string;
-  readonly kind: 'idle' | 'active' | 'done' | 'failed';
-  readonly state: string;
-  readonly count: string;
-  readonly message: string;
-  /** A task usually starts within moments, so its states are not worth a line in a log. */
-  readonly isRoutine: boolean;
 }
 
 /** Shows one phase: the deployment, or its rollback. */
@@ -79,39 +69,9 @@ export function progressDisplay(screen: Screen, env = process.env): ProgressDisp
   };
 }
 
-function rowOf(entry: Entry, { isRollback, isOver }: { readonly isRollback: boolean; readonly isOver: boolean }): Row {
-  const { Name, Action, State, Ready, Desired, Message = '' } = entry;
-  const hasCount = State !== 'waiting' && Desired > 0 && !(isRollback && entry.Job);
-  const row = {
-    name: printable(Name),
-    count: hasCount ? `${Ready}/${Desired}` : '',
-    message: printable(Message),
-    isRoutine: entry.Routine === true,
-  };
-  if (State === 'failed') return { ...row, kind: 'failed', state: 'failed' };
-  if (Action === 'none' && !isRollback && (State !== 'rolling' || isOver))
-    return { ...row, kind: State === 'done' ? 'done' : 'idle', state: 'unchanged', message: '' };
-  if (State === 'done') return { ...row, kind: 'done', state: doneState(entry, isRollback) };
-  if (isOver) return { ...row, kind: 'idle', state: State === 'waiting' ? 'not started' : 'interrupted', message: '' };
-  if (State === 'rolling') return { ...row, kind: 'active', state: activeState(entry, isRollback) };
-  const message = Action === 'remove' ? 'to be removed at the end' : row.message.replace(/^waiting /, '');
-  return { ...row, kind: 'idle', state: 'waiting', message };
-}
-
-function activeState({ Action, Job, AwaitsPromotion }: Entry, isRollback: boolean): string {
-  if (Action === 'remove') return 'removing';
-  if (isRollback) return 'restoring';
-  if (Action === 'none') return 'checking';
-  if (Job) return 'running';
-  if (AwaitsPromotion) return 'canary';
-  return Action === 'update' || Action === 'restart' ? 'updating' : 'starting';
-}
-
-function doneState({ Action, Job, Desired }: Entry, isRollback: boolean): string {
-  if (Action === 'remove') return 'removed';
-  if (isRollback) return 'restored';
-  if (!Job) return 'ready';
-  return Desired === 0 ? 'not run' : 'completed';
+function rowOf(...args: Parameters<typeof progressRow>): Row {
+  const row = progressRow(...args);
+  return { ...row, name: printable(row.name), message: printable(row.message) };
 }
 
 function canaryNotice(entries: readonly Entry[]): string[] {

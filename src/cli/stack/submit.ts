@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { Plan } from '../../api/index.ts';
-import { formatList, RucheError } from '../../base/index.ts';
+import { type Plan, planRisks } from '../../api/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { parseDuration } from '../../model/index.ts';
 import { prompt } from '../access/prompt.ts';
@@ -100,18 +100,13 @@ function exitIfInterrupted(error: unknown): never {
 }
 
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */
-async function confirmPlan({ Changes, DataWarnings, Fit }: Plan): Promise<void> {
+async function confirmPlan(plan: Plan): Promise<void> {
   if (process.stdin.isTTY) {
     process.stderr.write('\n');
     return confirm('Apply this plan?');
   }
-  const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
-  const risks = [
-    removed.length > 0 && `removes ${printable(formatList(removed))}`,
-    DataWarnings.length > 0 && 'leaves data behind',
-    Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
-  ].filter((risk) => risk !== false);
-  if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: risks.join(' and ') });
+  const risks = planRisks(plan);
+  if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: printable(risks.join(' and ')) });
 }
 
 async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: Plan): Promise<void> {

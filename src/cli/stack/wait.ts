@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { DeploymentStatus, RevisionInfo } from '../../api/index.ts';
+import { type DeploymentStatus, describeFailure } from '../../api/index.ts';
 import { formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import { isInProgress } from '../../model/index.ts';
@@ -106,11 +106,6 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearch
     if (attempt === 1) display.announce(`Waiting for the manager: ${printable(response.message)}`);
     await delay(RETRY_DELAY_MS);
   }
-}
-
-/** Says why a deployment failed, or returns an empty string. */
-export function describeFailure({ Failure }: RevisionInfo): string {
-  return [Failure?.Service, Failure?.Message].filter((part) => part !== undefined).join(': ');
 }
 
 export function describeResult(name: string, status: DeploymentStatus): string[] {

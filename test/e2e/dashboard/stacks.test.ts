@@ -1,0 +1,173 @@
+// Deploys a stack in Chromium as its operator. Each test builds on the state that the previous one left.
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { EndpointInfo } from '../../../src/api/index.ts';
+import { fetchApi } from '../../../src/client/index.ts';
+import { expectAccessible } from '../../support/accessibility.ts';
+import { launchBrowser } from '../../support/browser.ts';
+import { succeed } from '../../support/command.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const WAIT_MS = 120_000;
+const TEST_TIMEOUT_MS = 600_000;
+const PASSWORD = 'correct horse battery staple';
+const HOSTILE = '<img src=x onerror=alert(1)>';
+
+const composeFile = ({ version = 1, migration = 'true', labels = '' }) => `name: shop
+services:
+  migrate:
+    image: busybox
+    command: [sh, -c, '${migration}']
+    restart: "no"
+  web:
+    image: busybox
+    command: [sleep, "1000"]
+    stop_signal: SIGKILL
+    environment: {VERSION: "${version}", GREETING: "\${GREETING:?}"}
+    secrets: [key]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    deploy:
+      replicas: 2
+      update_config: {monitor: 1s}
+      labels: {${labels}}
+secrets: {key: {file: ./key.bin}}
+`;
+
+let swarm: LabSwarm;
+let browser: Browser;
+let page: Page;
+let endpoint: string;
+const pageErrors: string[] = [];
+
+const ruche = (...args: string[]) => succeed(process.execPath, ['dist/ruche.mjs', ...args]);
+const inside = (script: string) => ruche('exec', '--socket', swarm.socketOf('node1'), 'shop_web', 'sh', '-c', script);
+const see = (text: string | RegExp, on = page) => on.getByText(text).first().waitFor();
+const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
+const link = (name: string, on = page) => on.getByRole('link', { name, exact: true }).first();
+
+async function logInAs(name: string, role: string): Promise<Page> {
+  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack: 'shop' }] };
+  await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: user });
+  const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
+  opened.setDefaultTimeout(WAIT_MS);
+  opened.on('pageerror', (error) => pageErrors.push(error.message));
+  await opened.goto(`${endpoint}/ui/stacks`);
+  await opened.getByLabel('User').fill(name);
+  await opened.getByLabel('Password').fill(PASSWORD);
+  await opened.keyboard.press('Enter');
+  await opened.getByRole('heading', { name: 'Stacks', exact: true }).waitFor();
+  return opened;
+}
+
+async function plan(options: Parameters<typeof composeFile>[0]): Promise<void> {
+  await page.getByLabel('Compose file').fill(composeFile(options));
+  await button('Show the plan').click();
+}
+
+async function submitDialog(): Promise<void> {
+  await page.locator('dialog [type=submit]').click();
+  await page.locator('dialog').waitFor({ state: 'detached' });
+}
+
+beforeAll(async () => {
+  [swarm, browser] = await Promise.all([
+    LabSwarm.up(`stack-pages-${process.pid}`, { managers: 1, workers: 0 }),
+    launchBrowser(),
+  ]);
+  await ruche('endpoint', 'enable', '--socket', swarm.socketOf('node1'));
+  [endpoint = ''] = (await fetchApi<EndpointInfo>(swarm.socketOf('node1'), '/ruche/v1/endpoint')).URLs;
+  page = await logInAs('olga', 'operator');
+}, TEST_TIMEOUT_MS);
+
+afterAll(async () => {
+  await browser?.close();
+  await swarm?.down();
+}, TEST_TIMEOUT_MS);
+
+describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
+  test('report the problems of a pasted file, and deploy it with its variables and secrets', async () => {
+    await link('Deploy a Compose file').click();
+    await page.getByLabel('Compose file').fill('name: shop\nservices: {web: {build: .}}');
+    await button('Show the plan').click();
+    await see('the dashboard cannot build the image of web');
+    await plan({});
+    await see(/compose\.yaml:11: .*GREETING/);
+    await button('Add a file').click();
+    await page.getByLabel('Path').fill('.env');
+    await page.getByLabel('Content').fill('GREETING=bonjour');
+    const key = { name: 'key.bin', mimeType: 'application/octet-stream', buffer: Buffer.from([0xff, 0x0d, 0x0a]) };
+    await page.getByLabel('Add files from this computer').setInputFiles(key);
+    await see('3 B from this computer');
+    await plan({});
+    await see('+ environment.GREETING: (hidden)');
+    await expectAccessible(page);
+    await button('Deploy revision 1').click();
+    await see('Revision 1 was deployed.');
+    expect(await inside('echo $VERSION $GREETING $(od -An -tx1 /run/secrets/key)')).toBe('1 bonjour ff 0d 0a');
+  });
+
+  test('keep the draft, discard a plan after an edit, and refuse an outdated plan', async () => {
+    await link('Deploy a new revision').click();
+    await button('Show the plan').click();
+    await see('The stack is unchanged. Revision 1 is running.');
+    await plan({ version: 9 });
+    await button('Deploy revision 2').waitFor();
+    await page.getByLabel('Compose file').fill(composeFile({ version: 2 }));
+    expect(await button('Deploy revision 2').count()).toBe(0);
+    await button('Show the plan').click();
+    await button('Deploy revision 2').waitFor();
+    await succeed('docker', ['-H', `unix://${swarm.socketOf('node1')}`, 'service', 'scale', '-d', 'shop_web=1']);
+    await button('Deploy revision 2').click();
+    await page.getByRole('alert').waitFor();
+    await button('Show the plan').click();
+    await see('+ deploy.replicas: 2 (overwrites a manual change)');
+    await button('Deploy revision 3').click();
+    await see('Revision 3 was deployed.');
+    expect(await inside('echo $VERSION')).toBe('2');
+  });
+
+  test('show why a deployment failed, with its log as text', async () => {
+    await link('Deploy a new revision').click();
+    await plan({ version: 3, migration: `echo "${HOSTILE}"; exit 3` });
+    await button('Deploy revision 4').click();
+    await see('The stack is back at revision 3.');
+    expect(await page.locator('pre').textContent()).toBe(HOSTILE);
+    await expectAccessible(page);
+  });
+
+  test('show the changes of a revision, and roll back', async () => {
+    await button('Changes of revision 3').click();
+    await see('~ environment.VERSION: (hidden)');
+    await page.getByLabel('Show the values of variables').check();
+    await see('+ environment.VERSION: 2');
+    await page.keyboard.press('Escape');
+    await button('Roll back to revision 1').click();
+    await see('ruche stack rollback shop 1');
+    await submitDialog();
+    await see('Revision 5 was deployed.');
+    expect(await inside('echo $VERSION')).toBe('1');
+  });
+
+  test('lead to a waiting canary, and cancel a deployment', async () => {
+    await link('Deploy a new revision').click();
+    await plan({ version: 6, labels: 'ruche.update.canary: "1"' });
+    await button('Deploy revision 6').click();
+    await link('Compare the versions').click();
+    await button('Promote shop_web').waitFor();
+    await page.goBack();
+    await button('Cancel the deployment').click();
+    await submitDialog();
+    await see('The stack is back at revision 5.');
+  });
+
+  test('let a viewer read the history, but neither see values nor deploy', async () => {
+    const viewer = await logInAs('vera', 'viewer');
+    await link('shop', viewer).click();
+    await link('Deployments', viewer).click();
+    expect(await button('Roll back to revision 3', viewer).getAttribute('aria-disabled')).toBe('true');
+    await button('Changes of revision 3', viewer).click();
+    await see('~ environment.VERSION: (hidden)', viewer);
+    expect(await viewer.getByText(/Show the values|Deploy a new revision/).count()).toBe(0);
+    expect(pageErrors).toEqual([]);
+  });
+});

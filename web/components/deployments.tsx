@@ -1,0 +1,258 @@
+import { useQuery } from '@tanstack/react-query';
+import { useEffect, useState } from 'react';
+import { Link } from 'wouter';
+import {
+  describeFailure,
+  describeRevisionDetails,
+  describeRevisionUser,
+  planRisks,
+  progressRow,
+} from '../../src/api/stacks/wording.ts';
+import { post, refresh, useApi } from '../data/api.ts';
+import { quote, sentence } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import {
+  applyPlan,
+  fetchPlan,
+  hasWork,
+  isInProgress,
+  revisionState,
+  STACKS,
+  type StackChange,
+  stackPath,
+} from '../data/stacks.ts';
+import type { DeploymentStatus, RevisionChanges, RevisionInfo, StackInfo } from '../data/types.ts';
+import { Action, Confirm } from './action.tsx';
+import { Ago, Badge, Card, Failure, Loading, Notice, Table } from './basics.tsx';
+import { Checkbox } from './fields.tsx';
+import { Change, PlanDetails } from './plan.tsx';
+
+const PROGRESS_MS = 500;
+const HISTORY_MS = 5_000;
+
+/** Shows the newest deployment of a stack, and the revisions that it keeps. */
+export function Deployments({ name, latest }: { name: string; latest: RevisionInfo }) {
+  const { data, error } = useApi<DeploymentStatus>(`${stackPath(name)}/deployment?revision=${latest.Number}`, {
+    version: latest.State,
+    ...(isInProgress(latest) && { everyMs: PROGRESS_MS }),
+  });
+  // The list of stacks is read less often, and the page's heading must not contradict the progress.
+  const isListBehind = data !== undefined && data.Revision.State !== latest.State;
+  useEffect(() => {
+    if (isListBehind) refresh(STACKS)();
+  }, [isListBehind]);
+  if (data === undefined) return <Loading error={error} />;
+  return (
+    <>
+      <Failure error={error} />
+      <Progress name={name} status={data} />
+      <History name={name} latest={data.Revision} />
+    </>
+  );
+}
+
+function Progress({ name, status }: { name: string; status: DeploymentStatus }) {
+  const { Revision, Services, Rollback } = status;
+  const hasEnded = !isInProgress(Revision);
+  const canaries = hasEnded || Revision.Failure ? [] : Services.filter(({ AwaitsPromotion }) => AwaitsPromotion);
+  const title = (
+    <span className="row">
+      Revision {Revision.Number} <Badge {...revisionState(Revision)} />
+    </span>
+  );
+  return (
+    <Card title={title} aside={!hasEnded && <Cancel name={name} revision={Revision} />}>
+      {canaries.map(({ Name }) => (
+        <Notice key={Name} tone="warn">
+          The deployment waits for the promotion of the canary of {Name}.
+          <Link className="button" href={`/services/${Name}`}>
+            Compare the versions
+          </Link>
+        </Notice>
+      ))}
+      <Outcome status={status} />
+      <ProgressTable entries={Services} isRollback={false} isOver={hasEnded || Revision.Failure !== undefined} />
+      {Rollback.length > 0 && (
+        <>
+          <strong>Rollback to revision {Revision.RollbackTo}</strong>
+          <ProgressTable entries={Rollback} isRollback isOver={hasEnded} />
+        </>
+      )}
+    </Card>
+  );
+}
+
+function Outcome({ status: { Revision, URLs, FailureLog, FailureLogError } }: { status: DeploymentStatus }) {
+  const { Number: number, State, Origin, RollbackTo, Notes } = Revision;
+  const notes = State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`, ...Notes] : Notes;
+  return (
+    <>
+      {State === 'succeeded' && (
+        <Notice tone="good">
+          {Origin === 'removal' ? 'The stack is removed.' : `Revision ${number} was deployed.`}
+          <span className="links">
+            {URLs.map((url) => (
+              <a key={url} href={url} target="_blank" rel="noreferrer">
+                {url}
+              </a>
+            ))}
+          </span>
+        </Notice>
+      )}
+      {Revision.Failure && (
+        <Notice tone="bad">
+          Revision {number} failed: {describeFailure(Revision)}
+        </Notice>
+      )}
+      {FailureLog && FailureLog.length > 0 && (
+        <div className="field">
+          <small>Last log lines of {Revision.Failure?.Service}</small>
+          <pre>{FailureLog.join('\n')}</pre>
+        </div>
+      )}
+      {FailureLogError && <p className="muted">The log of the failed task is unavailable: {FailureLogError}</p>}
+      {notes.length > 0 && <Notice tone="warn">{notes.join(' ')}</Notice>}
+    </>
+  );
+}
+
+const rowTones = { idle: 'idle', active: 'busy', done: 'good', failed: 'bad' } as const;
+
+function ProgressTable({
+  entries,
+  ...phase
+}: {
+  entries: DeploymentStatus['Services'];
+  isRollback: boolean;
+  isOver: boolean;
+}) {
+  return (
+    <Table
+      rows={entries.map((entry) => ({ ID: entry.Name, ...progressRow(entry, phase) }))}
+      empty="The revision has no services."
+      columns={{
+        Service: ({ name }) => name,
+        State: ({ kind, state }) => <Badge tone={rowTones[kind]} label={sentence(state)} />,
+        Tasks: ({ count }) => count || '–',
+        Details: ({ message }) => message || '–',
+      }}
+    />
+  );
+}
+
+function Cancel({ name, revision: { State, RollbackTo } }: { name: string; revision: RevisionInfo }) {
+  const effect =
+    RollbackTo === undefined ? 'Its services stay as they are.' : `The stack returns to revision ${RollbackTo}.`;
+  return (
+    // The key closes the dialog when a rollback starts, because the same request would then stop that rollback.
+    <Action key={State} label="Cancel" subject="the deployment" denied={denial.operate(name)}>
+      <Confirm
+        verb={State === 'rolling-back' ? 'Stop the rollback' : 'End the deployment'}
+        isDestructive
+        command={`ruche stack cancel ${quote(name)}`}
+        run={() => post(`${stackPath(name)}/cancel`).then(refresh(STACKS))}
+      >
+        {State === 'rolling-back' ? 'The stack may then match no revision.' : `The deployment fails. ${effect}`}
+      </Confirm>
+    </Action>
+  );
+}
+
+function History({ name, latest }: { name: string; latest: RevisionInfo }) {
+  const version = `${latest.Number} ${latest.State}`;
+  const { data, error } = useApi<StackInfo>(stackPath(name), { version, everyMs: HISTORY_MS });
+  if (data === undefined) return <Loading error={error} />;
+  const isBusy = isInProgress(latest);
+  const rollbackDenial = ({ Number: number }: RevisionInfo) => {
+    if (isBusy) return 'A deployment is in progress.';
+    return number === data.Current && !data.Modified ? 'This revision is running.' : denial.operate(name);
+  };
+  return (
+    <Card title="History" aside={data.Modified && !isBusy && `The services differ from revision ${data.Current}.`}>
+      <Table
+        rows={data.History.map((revision) => ({ ...revision, ID: String(revision.Number) })).reverse()}
+        empty=""
+        columns={{
+          Revision: ({ Number: number }) => (
+            <span className="row">
+              {number} {number === data.Current && <span className="tag">current</span>}
+            </span>
+          ),
+          Result: (revision) => <Badge {...revisionState(revision)} />,
+          Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
+          User: describeRevisionUser,
+          Details: (revision) => describeRevisionDetails(revision) || '–',
+          Actions: (revision) =>
+            revision.Origin !== 'removal' && (
+              <span className="links">
+                <Action label="Changes" subject={`of revision ${revision.ID}`} kind="quiet" denied={undefined}>
+                  <Changes name={name} number={revision.Number} />
+                </Action>
+                <Action
+                  label="Roll back"
+                  subject={`to revision ${revision.ID}`}
+                  kind="quiet"
+                  denied={rollbackDenial(revision)}
+                >
+                  <RollBack name={name} number={revision.Number} />
+                </Action>
+              </span>
+            ),
+        }}
+      />
+    </Card>
+  );
+}
+
+function Changes({ name, number }: { name: string; number: number }) {
+  const [showsValues, setShowsValues] = useState(false);
+  const path = `${stackPath(name)}/revisions/${number}/changes?show-values=${showsValues}`;
+  // With a version, the values are not cached after the dialog closes.
+  const { data, error } = useApi<RevisionChanges>(path, { version: 'dialog' });
+  const base = data?.From === undefined ? 'No earlier revision is kept.' : `Compared with revision ${data.From}.`;
+  return (
+    <div className="stack">
+      {!denial.operate(name) && (
+        <Checkbox label="Show the values of variables" checked={showsValues} onChange={setShowsValues} />
+      )}
+      {data === undefined ? (
+        <Loading error={error} />
+      ) : (
+        <>
+          <p className="muted">
+            {base} {data.Services.length === 0 && 'No service differs.'}
+          </p>
+          <ul className="changes">
+            {data.Services.map(({ Name, Action, Fields }) => (
+              <Change key={Name} action={Action} name={Name} fields={Fields} />
+            ))}
+          </ul>
+        </>
+      )}
+    </div>
+  );
+}
+
+function RollBack({ name, number }: { name: string; number: number }) {
+  const change: StackChange = { name, action: 'rollback', body: { Revision: number } };
+  // The plan must not change while it is shown, because the button applies exactly what the user has read.
+  const { data: plan, error } = useQuery({
+    queryKey: ['rollback plan', name, number],
+    queryFn: () => fetchPlan(change, false),
+    staleTime: Number.POSITIVE_INFINITY,
+    gcTime: 0,
+  });
+  if (plan === undefined) return <Loading error={error} />;
+  return (
+    <Confirm
+      verb="Roll back"
+      command={`ruche stack rollback ${quote(name)} ${number}`}
+      run={() => applyPlan(change, plan)}
+      isDestructive={planRisks(plan).length > 0}
+      isDisabled={!hasWork(plan)}
+    >
+      A rollback does not run jobs, so it does not undo a migration.
+      <PlanDetails plan={plan} />
+    </Confirm>
+  );
+}

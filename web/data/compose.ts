@@ -1,0 +1,69 @@
+// The browser translates Compose files with the code of `ruche deploy`, so a manager never parses YAML.
+import {
+  formatDiagnostic,
+  loadProject,
+  type MemoryFile,
+  memoryFiles,
+  stackRequestOf,
+  translateProject,
+} from '../../src/stack/index.ts';
+import type { StackChange } from './stacks.ts';
+
+/** The directory that the files appear to be in. Its name gives no valid stack name, so the user must choose one. */
+const DIRECTORY = '/';
+const COMPOSE_FILE = 'compose.yaml';
+
+/** A file that the Compose file refers to, such as `.env` or a secret. */
+export interface DraftFile {
+  readonly id: number;
+  /** Relative to the Compose file. */
+  readonly path: string;
+  /** A file from the disk keeps its bytes, because a text field would change line breaks and binary data. */
+  readonly content: string | Uint8Array;
+  /** A browser cannot see permissions. A bind mount of a private file becomes a secret instead of a config. */
+  readonly isPrivate: boolean;
+}
+
+export interface Draft {
+  /** If it is empty, the Compose file must have the key `name`. */
+  readonly name: string;
+  readonly compose: string;
+  readonly files: readonly DraftFile[];
+}
+
+export interface Translation {
+  readonly change: StackChange;
+  readonly notes: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** @throws An error whose message has one line for each problem of the files. */
+export function translateDraft({ name, compose, files: others }: Draft): Translation {
+  const entries = new Map<string, MemoryFile>([[COMPOSE_FILE, { content: compose }]]);
+  for (const { path, content, isPrivate } of others) {
+    const relative = path.trim().replace(/^(\.\/)+/, '');
+    if (relative === '') throw new Error('a file has no path; enter one, or remove the file');
+    if (entries.has(relative)) throw new Error(`two files have the path ${relative}`);
+    entries.set(relative, { content, mode: isPrivate ? 0o600 : 0o644 });
+  }
+  const files = memoryFiles([...entries].map(([path, file]) => [DIRECTORY + path, file] as const));
+  const project = loadProject({
+    files,
+    variables: new Map(),
+    workingDirectory: DIRECTORY,
+    name: name.trim() || undefined,
+  });
+  const stack = translateProject(project, files);
+  const built = stack.services.find(({ build }) => build !== undefined);
+  if (built !== undefined)
+    throw new Error(
+      `the dashboard cannot build the image of ${built.key}; run "ruche deploy", or replace the key "build" with "image"`,
+    );
+  const linesOf = (level: 'info' | 'warning') =>
+    stack.notes.filter((note) => note.level === level).map(formatDiagnostic);
+  return {
+    change: { name: stack.name, action: 'deploy', body: stackRequestOf(stack) },
+    notes: linesOf('info'),
+    warnings: linesOf('warning'),
+  };
+}

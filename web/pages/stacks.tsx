@@ -1,0 +1,99 @@
+import { Link } from 'wouter';
+import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
+import { Deployments } from '../components/deployments.tsx';
+import { Icon } from '../components/icon.tsx';
+import { Logs, Tasks } from '../components/objects.tsx';
+import { useCluster } from '../data/cluster.ts';
+import { count, quote } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import { revisionState, stackHref, useStacks } from '../data/stacks.ts';
+import { ServiceTable } from './services.tsx';
+
+export function Stacks() {
+  const { data, error } = useStacks();
+  const deploy = !denial.create() && (
+    <Link className="button primary" href="/deploy">
+      Deploy a Compose file
+    </Link>
+  );
+  return (
+    <Page title="Stacks" about="A stack is an application that was deployed from a Compose file." actions={deploy}>
+      {data === undefined && <Loading error={error} />}
+      {data?.length === 0 && (
+        <Blank icon="stack" title="No stacks yet" command="ruche deploy">
+          Paste a Compose file here, or run this command in its directory.
+        </Blank>
+      )}
+      {data !== undefined && data.length > 0 && (
+        <Card title={count(data.length, 'stack')}>
+          <Table
+            rows={data.map((stack) => ({ ...stack, ID: stack.Name }))}
+            empty=""
+            columns={{
+              Stack: ({ Name }) => (
+                <Link className="name" href={stackHref(Name)}>
+                  <Icon name="stack" />
+                  {Name}
+                </Link>
+              ),
+              Services: ({ Services }) => Services,
+              Revision: ({ Current }) => Current ?? '–',
+              'Last deployment': ({ Latest }) => (Latest ? <Badge {...revisionState(Latest)} /> : '–'),
+              Started: ({ Latest }) => (Latest ? <Ago time={Latest.CreatedAt} /> : '–'),
+            }}
+          />
+        </Card>
+      )}
+    </Page>
+  );
+}
+
+export function StackPage({ name, tab }: { name: string; tab: string | undefined }) {
+  const cluster = useCluster();
+  const { data: summaries, error } = useStacks();
+  // The router decodes a path with `decodeURI`, which leaves reserved characters encoded.
+  const isNamed = (candidate: string) => decodeURI(encodeURIComponent(candidate)) === name;
+  const summary = summaries?.find(({ Name }) => isNamed(Name));
+  // The feed still shows the services while the cluster has no leader, and a removed stack has only its summary.
+  const stack = cluster.stacks.find(isNamed) ?? summary?.Name;
+  if (stack === undefined) return summaries === undefined ? <Loading error={error} /> : <NotFound what="stack" />;
+  const services = cluster.services.filter(({ Stack }) => Stack === stack);
+  const latest = summary?.Latest;
+  const noDeployments = (
+    <Blank icon="stack" title="No revisions yet" command={`ruche deploy --name ${quote(stack)}`}>
+      The first deployment with Ruche records the running services as a revision.
+    </Blank>
+  );
+  const deployments = latest ? <Deployments name={stack} latest={latest} /> : noDeployments;
+  return (
+    <Page
+      title={stack}
+      {...(latest && { state: revisionState(latest) })}
+      about={summary?.Current === undefined ? 'Stack' : `Stack at revision ${summary.Current}`}
+      actions={
+        !denial.operate(stack) && (
+          <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
+            Deploy a new revision
+          </Link>
+        )
+      }
+    >
+      <Tabs
+        base={stackHref(stack)}
+        current={tab}
+        views={{
+          services: <ServiceTable services={services} />,
+          deployments: summaries === undefined ? <Loading error={error} /> : deployments,
+          tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
+          logs: (
+            <Logs
+              name={stack}
+              sources={services.map(({ ID }) => `/services/${ID}`)}
+              command={`docker stack services -q ${quote(stack)} | xargs -n1 -P0 docker service logs -f`}
+            />
+          ),
+        }}
+      />
+    </Page>
+  );
+}
