@@ -347,6 +347,11 @@ export const apiError = defineErrors({
     message: ({ image, service }: { image: string; service: string }) =>
       `the cluster has no image ${image}, and the pull policy of ${service} is "never": build or load the image on a manager, or use --pull missing`,
   },
+  'stack-upload-rejected': {
+    kind: 'invalid',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `cannot deploy ${service}, because ${reason}`,
+  },
   'image-in-cluster': {
     kind: 'notFound',
     message: ({ image }: { image: string }) =>

@@ -2,12 +2,15 @@ import { RucheError, Semaphore, withTimeout } from '../../base/index.ts';
 import {
   type AcceptedRequest,
   describeResolutionFailure,
+  findUpload,
   type ImageQuery,
   type ImageResolver,
   type TagLookup,
   tagLookups,
 } from '../../control/index.ts';
 import type { ImagePin } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { uploadRejection } from '../access/image-rules.ts';
 import { apiError } from '../errors.ts';
 import type { ApiPorts } from '../ports.ts';
 import { consistentView } from '../swarm/manager-access.ts';
@@ -34,7 +37,8 @@ export async function resolveTags(
   signal: AbortSignal,
 ): Promise<ResolvedRequest> {
   if (images === undefined) return { request, warnings: [] };
-  const lookups = tagLookups(await consistentView(swarm, signal), request);
+  const view = await consistentView(swarm, signal);
+  const lookups = tagLookups(view, request);
   const resolver = sharingRegistryLookups(images);
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
   const pins = new Map<string, ImagePin>();
@@ -49,7 +53,8 @@ export async function resolveTags(
         );
         if (pin !== undefined) pins.set(lookup.service, pin);
       } catch (error) {
-        if (error instanceof RucheError && error.code === 'stack-image-absent') return error;
+        if (error instanceof RucheError && error.code === 'stack-image-absent')
+          return rejectedUploadError(view, lookup) ?? error;
         const reason = describeResolutionFailure(error);
         if (lookup.isDeployed) return apiError('stack-tag-unchecked', { image, service: lookup.service, reason });
         // The image may exist only on the workers, or in a registry that only they can reach.
@@ -66,6 +71,13 @@ export async function resolveTags(
     return Pin === undefined ? service : { ...service, Pin };
   });
   return { request: { ...request, services }, warnings: [...warnings].sort() };
+}
+
+/** The resolver ignores an upload that is not trusted enough for its service, which then seems to have no image. */
+function rejectedUploadError(view: View, { service, query: { stack, reference, spec = {} } }: TagLookup) {
+  const upload = findUpload(view, stack, reference);
+  const reason = upload && uploadRejection(view, upload, spec);
+  return reason === undefined ? undefined : apiError('stack-upload-rejected', { service, reason });
 }
 
 /** Applies the pull policy. As in Compose, an image that was rebuilt in the cluster counts under every policy. */

@@ -140,8 +140,14 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
     await rm(directory, { recursive: true, force: true });
   }, 180_000);
 
-  test('the first deployment prints an address that serves the application', async () => {
+  test('an operator who may not use the host name is told so', async () => {
     await edit(1);
+    const { status, stderr } = await asOperator(...deployment());
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/cannot deploy shop_web.*host:shop\.test/)]);
+    await asRoot('user', 'grant', 'alice', '--role', 'operator', '--stack', 'shop', '--allow', 'host:shop.test');
+  });
+
+  test('the first deployment prints an address that serves the application', async () => {
     const { status, stdout, stderr } = await asOperator(...deployment());
     expect(status, stderr + stdout).toBe(0);
     expect(stdout).toContain('https://shop.test\n');
