@@ -23,11 +23,14 @@ import {
   type AgentNetwork,
   type AgentStateStorage,
   noNetwork,
+  noProber,
+  type Prober,
   type TaskFiles,
 } from './dependencies.ts';
 import { agentError } from './errors.ts';
 import { type FetchImage, type FindCredentials, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
+import { type ProbeCounts, TaskProbes } from './probes/task-probes.ts';
 import { PayloadCache } from './session/payload-cache.ts';
 import type { SessionClusterInfo } from './session/session.ts';
 import { SessionLoop } from './session/session-loop.ts';
@@ -59,6 +62,7 @@ export interface AgentOptions {
   readonly state: AgentStateStorage;
   readonly files: TaskFiles;
   readonly network?: AgentNetwork;
+  readonly prober?: Prober;
   /** Returns fields that the engine does not know, such as TLSInfo. They override the engine's node description. */
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly addDevices?: AddDevices;
@@ -103,6 +107,7 @@ export interface Agent {
   checkDescription(): void;
   /** Tells whether the node has stopped making progress with starting its tasks. */
   readonly starts: Pick<StartProgress, 'problem' | 'reset'>;
+  readonly probeCounts: ProbeCounts;
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
   /** Lists the running containers of the node's tasks, without contacting the engine. */
   runningContainers(): readonly TaskContainer[];
@@ -137,6 +142,7 @@ class NodeAgent implements Agent {
   readonly #engineWatcher: EngineWatcher;
   readonly #runner: StepRunner;
   readonly #images: ImagePuller;
+  readonly #probes: TaskProbes;
   #watching: Promise<void> = Promise.resolve();
   #sessionLoop: Promise<void> = Promise.resolve();
   #isLeaving = false;
@@ -178,12 +184,14 @@ class NodeAgent implements Agent {
       addDevices: options.addDevices,
       hostPathExists: options.hostPathExists,
     });
+    this.#probes = new TaskProbes({ clock, random, prober: options.prober ?? noProber });
     this.#taskManager = new TaskManager({
       nodeId,
       bootId,
       clock,
       log,
       runner: this.#runner,
+      probes: this.#probes,
       dataPlane: network.dataPlane,
       files,
       payloads,
@@ -287,6 +295,10 @@ class NodeAgent implements Agent {
 
   get starts(): StartProgress {
     return this.#taskManager.starts;
+  }
+
+  get probeCounts(): ProbeCounts {
+    return this.#probes.counts;
   }
 
   get sessionProblem(): string | undefined {

@@ -6,6 +6,7 @@ import type {
   NodeNetworkAttachment,
   NodeRange,
   PortConfig,
+  ProbeTarget,
   TaskId,
   TunnelKey,
   UnreachablePeers,
@@ -146,6 +147,42 @@ export const noNetwork: AgentNetwork = {
     checkNetd: () => Promise.resolve(),
     unreachablePeers: () => undefined,
   },
+};
+
+/** Where the engine has put a running container. The container cannot change these values. */
+export interface ContainerSandbox {
+  /** The path of the network namespace. */
+  readonly path: string;
+  /** The IPv4 address at which clients reach the container, or the loopback address if it has none. */
+  readonly address: string;
+}
+
+export interface ProbeRequest {
+  readonly taskId: TaskId;
+  /** Undefined if the engine reports no network namespace. */
+  readonly sandbox: ContainerSandbox | undefined;
+  readonly target: ProbeTarget;
+  readonly timeoutMs: number;
+}
+
+export interface ProbeResult {
+  /** `error` means that the node could not run the probe. */
+  readonly outcome: 'success' | 'failure' | 'error';
+  /** Describes the result for users. Equal results have equal messages, so it contains no counts or latencies. */
+  readonly message: string;
+}
+
+/** Runs HTTP and TCP probes against the node's tasks. */
+export interface Prober {
+  /** Runs one probe. It never rejects, and it resolves within a bounded time. */
+  probe(request: ProbeRequest): Promise<ProbeResult>;
+  /** Frees all resources until the next probe. The probes in flight end with an error. */
+  release(): void;
+}
+
+export const noProber: Prober = {
+  probe: () => Promise.resolve({ outcome: 'error', message: 'this node does not support probes' }),
+  release: () => undefined,
 };
 
 /** The content, owner and mode of a secret or config file for one task. */

@@ -22,11 +22,15 @@ export {
   type DataPlane,
   type NetworkStatus,
   noNetwork,
+  type ProbeRequest,
+  type ProbeResult,
+  type Prober,
   type TaskFile,
   type TaskFiles,
   type TaskNetwork,
 } from './dependencies.ts';
 export { agentError } from './errors.ts';
+export type { ProbeCounts } from './probes/task-probes.ts';
 export { type AppliedAssignments, reconcile, templateKey } from './session/reconcile.ts';
 export type { SessionClusterInfo } from './session/session.ts';
 export { SessionLoop } from './session/session-loop.ts';

@@ -15,6 +15,7 @@ const TITLES: Readonly<Record<Problem['Reason'], string>> = {
   image: 'Cannot pull the image',
   crash: 'Crashed',
   health: 'Unhealthy',
+  probe: 'Probe failing',
   start: 'Cannot start',
   node: 'Node lost',
   exited: 'Exited',
@@ -67,7 +68,7 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
   const fitting = Nodes.filter(({ Fits }) => Fits).length;
   const omitted = listed.length < Nodes.length ? `\nand ${Nodes.length - listed.length} more (use --all)` : '';
   return [
-    formatHeadline(explanation),
+    [formatHeadline(explanation), ...formatProbes(explanation)].join('\n'),
     ...Problems.map(formatProblem),
     ...(OmittedProblems > 0 ? [`and ${plural(OmittedProblems, 'more problem')}`] : []),
     `${paint('bold', `${fitting} of ${plural(Nodes.length, 'node')} can take another task:`)}\n${formatPlacement(listed)}${omitted}`,
@@ -77,14 +78,19 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
 function formatHeadline({ Service, Task, Image }: Explanation): string {
   if (Service === undefined)
     return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`);
-  const { Name, Mode, RunningTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
+  const { Name, Mode, RunningTasks, UnreadyTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
   const counts = Mode.endsWith('job')
     ? `${plural(RunningTasks, 'task')} running, ${CompletedTasks} completed`
     : `${RunningTasks} of ${plural(DesiredTasks, 'task')} running`;
   const rollout =
     Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
   const image = Image === undefined ? '' : `\nImage: ${printable(Image)}`;
-  return paint('bold', `Service ${Name}: ${counts}`) + image + rollout;
+  const unready = UnreadyTasks === undefined ? '' : `, ${UnreadyTasks} not ready`;
+  return paint('bold', `Service ${Name}: ${counts}${unready}`) + image + rollout;
+}
+
+function formatProbes({ Service, Probes = [] }: Explanation): string[] {
+  return Probes.map(({ Result, Count }) => printable(Service ? `${plural(Count, 'task')}: ${Result}` : Result));
 }
 
 function formatProblem({ Reason, Message, Hint, Current, Count, Task, Logs, LogsError }: Problem): string {

@@ -70,7 +70,7 @@ export function formatStatus(
       `${Services.Total - Services.Unconverged.length} of ${Services.Total} converged, ${plural(Services.RunningTasks, 'task')} running`,
       Services.Unconverged.map(({ Service, Problem }) => [
         Service.Name,
-        `${Service.RunningTasks}/${Service.DesiredTasks}`,
+        `${Service.RunningTasks - (Service.UnreadyTasks ?? 0)}/${Service.DesiredTasks}`,
         Problem?.Message ?? '',
       ]),
     ),

@@ -185,6 +185,7 @@ export {
   parseDeviceCgroupRule,
   parseSize,
 } from './labels/option-types.ts';
+export type { ProbeTarget } from './labels/probe-labels.ts';
 export { type LabelRule, type LabelScope, labelRegistry } from './labels/registry.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
@@ -474,7 +475,20 @@ export {
   serviceActions,
   stackId,
 } from './stack/stack.ts';
+export {
+  describeProbes,
+  failsReadiness,
+  isReady,
+  MAX_PROBE_MESSAGE,
+  type Probe,
+  probeKinds,
+  probeProblem,
+  probesOf,
+  readySince,
+  reportedAt,
+} from './task/probes.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
+export type { ProbeKind, ProbeStatus, ProbeStatuses } from './task/task.ts';
 export {
   type ContainerStatus,
   creationTime,

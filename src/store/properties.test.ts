@@ -1,8 +1,16 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
-import type { NodeId, Service, ServiceId, ServiceSpec, Task, TaskId } from '../model/index.ts';
-import { kindNames } from '../model/index.ts';
+import {
+  failsReadiness,
+  kindNames,
+  type NodeId,
+  type Service,
+  type ServiceId,
+  type ServiceSpec,
+  type Task,
+  type TaskId,
+} from '../model/index.ts';
 import type { Change, Entry, Precondition, Transaction } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { snapshotSlices } from './codec/snapshot.ts';
@@ -162,6 +170,7 @@ function expectIndexesEqualScan(store: Store): void {
     const isUp = ({ NodeID }: Task) => store.get('node', NodeID ?? '')?.Status.State === 'ready';
     expect(store.taskTotals(service as ServiceId)).toEqual({
       running: count((t) => t.Status.State === 'running' && isUp(t)),
+      unready: count((t) => t.Status.State === 'running' && isUp(t) && failsReadiness(t.Status)),
       desiredRunning: count((t) => t.DesiredState === 'running'),
       complete: count((t) => t.Status.State === 'complete'),
     });

@@ -77,7 +77,7 @@ export function compactTask(task: Task, before: Task | undefined, contents: Cont
 }
 
 function compactStatus(status: TaskStatus, before: TaskStatus | undefined, { strings }: Contents): TaskStatus {
-  const { Timestamp: at, Err, ContainerStatus: container, PortStatus, IsFailing } = status;
+  const { Timestamp: at, Err, ContainerStatus: container, PortStatus, IsFailing, Probes } = status;
   const Timestamp = at === before?.Timestamp ? before.Timestamp : flatString(at);
   const State = strings.intern(status.State);
   const Message = strings.intern(status.Message);
@@ -85,10 +85,11 @@ function compactStatus(status: TaskStatus, before: TaskStatus | undefined, { str
     ...(Err === undefined ? {} : { Err: flatString(Err) }),
     ...(PortStatus === undefined ? {} : { PortStatus }),
     ...(IsFailing === undefined ? {} : { IsFailing }),
+    ...(Probes === undefined ? {} : { Probes }),
   };
   if (container === undefined) return { Timestamp, State, Message, ...optional };
   const ContainerStatus = compactContainerStatus(container, before?.ContainerStatus);
-  if (Err === undefined && PortStatus === undefined && IsFailing === undefined)
+  if (Err === undefined && PortStatus === undefined && IsFailing === undefined && Probes === undefined)
     return { Timestamp, State, Message, ContainerStatus };
   return { Timestamp, State, Message, ContainerStatus, ...optional };
 }

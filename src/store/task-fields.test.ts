@@ -28,10 +28,13 @@ const statusSamples: OptionalFields<TaskStatus> = {
   ContainerStatus: { ContainerID: 'container1' as ContainerId, PID: 7, ExitCode: 1 },
   PortStatus: { Ports: [{ TargetPort: 80 }] },
   IsFailing: true,
+  Probes: { Readiness: { State: 'failing', Message: 'HTTP status 503' } },
 };
 
 const internalSamples: OptionalFields<TaskInternal> = {
   RanSince: 1,
+  FirstUnreadyAt: 6,
+  ReadyAgainAt: 7,
   StartAt: 2,
   StartAfter: 'task0' as TaskId,
   StartBy: 3,

@@ -61,7 +61,8 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
-  if ((deadline ?? origin ?? HasSlot ?? Attachment ?? internal.VolumeNotice) !== undefined)
+  const readiness = internal.FirstUnreadyAt ?? internal.ReadyAgainAt;
+  if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? internal.VolumeNotice) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

@@ -159,6 +159,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SpecVersion: 1,
       AppliedAt: NOW,
       RanSince: NOW,
+      FirstUnreadyAt: NOW,
+      ReadyAgainAt: NOW,
       StartAt: NOW,
       StartAfter: taskId,
       StartBy: NOW,

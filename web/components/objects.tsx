@@ -105,7 +105,11 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
           State: (task) => <Badge {...taskState(cluster, task)} />,
           Node: ({ NodeID }) => <NodeLink id={NodeID} />,
           Since: ({ Since }) => <Ago time={Since} />,
-          Message: (task) => <span className="muted">{task.Error ?? task.Message}</span>,
+          Message: (task) => (
+            <span className="muted">
+              {task.Error ?? (isActive(task) ? task.Probes?.join('; ') : undefined) ?? task.Message}
+            </span>
+          ),
           Open: ({ ID, State }) => (
             <span className="links">
               <Link href={`/tasks/${ID}/logs`}>Logs</Link>
@@ -152,8 +156,10 @@ export function Problems({ path, version }: { path: string; version: unknown }) 
   const { data, error } = useApi<Explanation>(`${V1}${path}/explanation`, { everyMs: 5_000, version });
   const problems = data?.Problems.filter(({ Reason }) => Reason !== 'waiting') ?? [];
   if (problems.length === 0) return <Failure error={error} />;
+  const current = problems.filter(({ Current }) => Current);
+  const state = current.every(({ Reason }) => Reason === 'probe') ? 'ready' : 'running';
   return (
-    <Card title={problems.some(({ Current }) => Current) ? 'Why is this not running?' : 'Recent failures'}>
+    <Card title={current.length > 0 ? `Why is this not ${state}?` : 'Recent failures'}>
       {problems.map(({ Message, Hint, Count, Current, Task, Logs: lines }) => (
         <div className="field" key={`${Task?.ID} ${Message}`}>
           <p>

@@ -25,6 +25,7 @@ export function taskState({ nodeById }: Cluster, task: TaskSummary): State {
   if (hasEnded(task)) return { tone: hasFailed(task) ? 'bad' : 'idle', label };
   if (nodeById.get(task.NodeID)?.State === 'down') return { tone: 'bad', label: 'Lost' };
   if (!isActive(task)) return { tone: 'idle', label: 'Stopping' };
+  if (task.Unready) return { tone: 'warn', label: 'Not ready' };
   return { tone: task.State === 'running' ? 'good' : task.State === 'pending' ? 'warn' : 'busy', label };
 }
 
@@ -47,11 +48,13 @@ export const rolloutStates = {
   rollback_completed: { tone: 'warn', label: 'Rolled back' },
 } as const satisfies Record<string, State>;
 
-export function serviceState({ Rollout, Mode, RunningTasks, DesiredTasks, CompletedTasks }: ServiceSummary): State {
+export function serviceState(service: ServiceSummary): State {
+  const { Rollout, Mode, RunningTasks, UnreadyTasks = 0, DesiredTasks, CompletedTasks } = service;
   if (Rollout && !Rollout.State.endsWith('completed')) return rolloutStates[Rollout.State];
   if (Mode.endsWith('job')) return { tone: RunningTasks > 0 ? 'busy' : 'idle', label: `${CompletedTasks} completed` };
   if (DesiredTasks === 0) return { tone: 'idle', label: 'No tasks' };
-  if (RunningTasks >= DesiredTasks) return { tone: 'good', label: 'Running' };
+  if (RunningTasks - UnreadyTasks >= DesiredTasks) return { tone: 'good', label: 'Running' };
+  if (UnreadyTasks > 0 && UnreadyTasks === RunningTasks) return { tone: 'bad', label: 'Not ready' };
   return RunningTasks === 0 ? { tone: 'bad', label: 'Not running' } : { tone: 'warn', label: 'Degraded' };
 }
 

@@ -61,7 +61,7 @@ export function ClusterMap() {
   const heatCell = (node: NodeSummary) => {
     const tasks = loads.get(node.ID) ?? [];
     const { tone, label } = nodeState(node);
-    const isStarting = tone === 'good' && tasks.some(({ State }) => State !== 'running');
+    const isStarting = tone === 'good' && tasks.some(({ State, Unready }) => State !== 'running' || Unready);
     return (
       <HeatCell
         key={node.ID}

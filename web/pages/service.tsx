@@ -49,7 +49,11 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
           summary: (
             <>
               <div className="stats facts">
-                <Stat label="Replicas" value={service.RunningTasks} of={service.DesiredTasks} />
+                <Stat
+                  label={service.UnreadyTasks ? 'Ready replicas' : 'Replicas'}
+                  value={service.RunningTasks - (service.UnreadyTasks ?? 0)}
+                  of={service.DesiredTasks}
+                />
                 <Stat
                   label="Placed on"
                   value={count(new Set(tasks.filter(isActive).flatMap(({ NodeID }) => NodeID ?? [])).size, 'node')}

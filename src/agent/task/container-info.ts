@@ -7,6 +7,7 @@ import {
   zeroTimestamp,
 } from '../../model/index.ts';
 import { reportedPorts } from '../container/host-ports.ts';
+import type { ContainerSandbox } from '../dependencies.ts';
 import { type HealthInfo, toHealthInfo } from './health.ts';
 
 /** The container state that the agent needs, taken from one inspect result. */
@@ -22,6 +23,8 @@ export interface ContainerInfo extends HealthInfo {
   readonly oomKilled: boolean;
   /** Host ports published for the container. Absent if there are none. */
   readonly ports?: readonly PortConfig[];
+  /** Absent if the container has no network namespace. */
+  readonly sandbox?: ContainerSandbox;
   readonly startedAt?: Timestamp;
   readonly finishedAt?: Timestamp;
 }
@@ -29,6 +32,7 @@ export interface ContainerInfo extends HealthInfo {
 export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const { State } = inspect;
   const ports = reportedPorts(inspect);
+  const sandbox = sandboxOf(inspect);
   const imageId = parseImageId(inspect.Image);
   return {
     id: inspect.Id,
@@ -40,6 +44,7 @@ export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
     oomKilled: State.OOMKilled,
     ...toHealthInfo(inspect),
     ...(ports.length === 0 ? {} : { ports }),
+    ...(sandbox === undefined ? {} : { sandbox }),
     ...(isSet(State.StartedAt) ? { startedAt: State.StartedAt } : {}),
     ...(isSet(State.FinishedAt) ? { finishedAt: State.FinishedAt } : {}),
   };
@@ -71,6 +76,18 @@ export function mergeContainerInfo(cached: ContainerInfo | undefined, observed: 
 export function containerStatus(info: ContainerInfo | undefined): ContainerStatus {
   if (info === undefined) return { ContainerID: '' as ContainerId, PID: 0, ExitCode: 0 };
   return { ContainerID: info.id, PID: info.pid, ExitCode: info.exitCode };
+}
+
+/** The namespace comes from the engine, not from `/proc/PID`, because a container can move its process to another one. */
+function sandboxOf({ NetworkSettings }: ContainerInspect): ContainerSandbox | undefined {
+  const path = NetworkSettings?.SandboxKey;
+  if (typeof path !== 'string' || path === '') return undefined;
+  // The Engine API defines this shape.
+  const networks = (NetworkSettings?.Networks ?? {}) as Readonly<Record<string, { readonly IPAddress?: string }>>;
+  // A server that listens only on the address of its hostname does not listen on the ingress network.
+  const { ingress, ...others } = networks;
+  const address = [...Object.values(others), ingress].find((network) => network?.IPAddress)?.IPAddress;
+  return { path, address: address ?? '127.0.0.1' };
 }
 
 function phaseOf({ State }: ContainerInspect): ContainerInfo['phase'] {

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import type { DesiredState, TaskStatus } from '../../model/index.ts';
+import type { DesiredState, Probe, ProbeStatuses, TaskStatus } from '../../model/index.ts';
 import type { ContainerInfo } from './container-info.ts';
 
 /** An engine operation. Only one runs per task at a time. `inspect` determines what a failed step left behind. */
@@ -23,6 +23,8 @@ export type TaskEvent =
   | { readonly kind: 'imageFallback'; readonly text: string }
   /** The engine is not responding. `text` is shown to users. */
   | { readonly kind: 'engineLost'; readonly text: string }
+  /** These probes have a new status. */
+  | { readonly kind: 'probed'; readonly statuses: ProbeStatuses }
   /** The endpoint is drained: no node sends new connections to the task. */
   | { readonly kind: 'drained' }
   /** The agent has a session with a manager and can report statuses. */
@@ -51,6 +53,8 @@ export interface TaskPolicy {
   readonly isLoadBalanced: boolean;
   /** Set if the image tag is not known to be pinned. The node then reports the image, so that managers can compare replicas. */
   readonly reportsImage?: true;
+  /** Absent if the task has no probes. */
+  readonly probes?: readonly Probe[];
 }
 
 /** The state of one task on this node. It is immutable: each event produces a new value. */
@@ -80,6 +84,8 @@ export interface TaskMachine {
   readonly fatalError: string | undefined;
   /** Why the container is being stopped even though the task should be running. */
   readonly stopCause: string | undefined;
+  /** The statuses of the probes for the current run of the container. Undefined if the task has no probes. */
+  readonly probes: ProbeStatuses | undefined;
   readonly healthDeadline: Instant | undefined;
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
   readonly drain: { readonly until: Instant } | 'complete' | undefined;

@@ -2,8 +2,11 @@ import type { Instant } from '../../base/index.ts';
 import {
   type ContainerStatus,
   compareStates,
+  equalCanonical,
+  failsReadiness,
   interruptionMessages,
   isTerminal,
+  type ProbeStatuses,
   parseInstant,
   type TaskState,
   type TaskStatus,
@@ -16,6 +19,7 @@ import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.
 
 /** The status message after a reboot killed the container. A later agent process uses it to recognize the cause. */
 export const HOST_RESTARTED = interruptionMessages.reboot;
+const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
 const STARTED_AGAIN = 'started again after the host restarted';
 
 /** Returns whether the task is assigned and its desired state is not past `complete`. */
@@ -54,7 +58,27 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
   if (!machine.isListed) return syncBlockedReason(machine, now);
   if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
-  return observeActive(machine, now, monotonicNow) ?? syncBlockedReason(machine, now);
+  return observeActive(machine, now, monotonicNow) ?? syncProbes(machine) ?? syncBlockedReason(machine, now);
+}
+
+/** Copies the statuses of the probes to the task's status. The timestamp stays, because the state has not changed. */
+function syncProbes(machine: TaskMachine): TaskMachine | undefined {
+  const { status } = machine;
+  const Probes = probesToReport(machine, status.State);
+  if (Probes === undefined || equalCanonical(Probes, status.Probes)) return undefined;
+  return { ...machine, status: { ...status, Probes } };
+}
+
+/** Probes are reported from the start of the container. A task that has ended keeps their last statuses. */
+function probesToReport({ probes, status, container }: TaskMachine, state: TaskState): ProbeStatuses | undefined {
+  const isProbed = state === 'running' || (state === 'starting' && container?.phase === 'running');
+  return isProbed ? probes : status.Probes;
+}
+
+/** Returns the error for a task that has failed its liveness probe. */
+function livenessError({ probes }: TaskMachine): string | undefined {
+  const liveness = probes?.Liveness;
+  return liveness?.State === 'failing' ? `${UNHEALTHY}: the liveness probe failed: ${liveness.Message}` : undefined;
 }
 
 function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | undefined {
@@ -95,7 +119,8 @@ function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant
   }
 }
 
-function hasRun({ container, killedByReboot, stopCause }: TaskMachine): boolean {
+function hasRun({ container, killedByReboot, stopCause, probes }: TaskMachine): boolean {
+  if (probes?.Readiness !== undefined) return false;
   if (container === undefined || container.phase !== 'exited' || container.health !== 'none') return false;
   return container.startedAt !== undefined && stopCause === undefined && !killedByReboot;
 }
@@ -107,7 +132,10 @@ export function isAwaitingHealth(machine: TaskMachine): boolean {
   return shouldRun(machine) && container?.phase === 'running';
 }
 
-/** Keeps the task in `starting` until the engine reports a health result or the health deadline passes. */
+/**
+ * Keeps the task in `starting` until the engine reports a health result or the health deadline passes, and then until
+ * its readiness probe passes.
+ */
 function observeHealth(
   machine: TaskMachine,
   container: ContainerInfo,
@@ -117,13 +145,23 @@ function observeHealth(
   const { health, healthTimeoutMs } = container;
   if (machine.stopCause !== undefined) return undefined;
   if (health === 'unhealthy') return { ...machine, stopCause: UNHEALTHY, healthDeadline: undefined };
-  if (health !== 'starting' || healthTimeoutMs === undefined)
-    return { ...transition(machine, 'running', { message: 'started', at: now }), healthDeadline: undefined };
+  const stopCause = livenessError(machine);
+  if (stopCause !== undefined) return { ...machine, stopCause, healthDeadline: undefined };
+  if (health !== 'starting' || healthTimeoutMs === undefined) return observeReadiness(machine, now);
   const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
   if (machine.status.Message !== message) return transition(machine, 'starting', { message, at: now });
   if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: monotonicNow + healthTimeoutMs };
   if (monotonicNow < machine.healthDeadline) return undefined;
   return { ...machine, stopCause: healthTimeoutError(healthTimeoutMs), healthDeadline: undefined };
+}
+
+/** The wait has no deadline, because a task that is not ready keeps running. An update has a deadline of its own. */
+function observeReadiness(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  if (machine.healthDeadline !== undefined) return { ...machine, healthDeadline: undefined };
+  const isWaiting = machine.probes !== undefined && failsReadiness({ Probes: machine.probes });
+  if (!isWaiting) return transition(machine, 'running', { message: 'started', at: now });
+  if (machine.status.Message === READINESS_PENDING) return undefined;
+  return transition(machine, 'starting', { message: READINESS_PENDING, at: now });
 }
 
 function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
@@ -135,8 +173,9 @@ function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Ins
   // A previous agent process may have marked the task as failing, which removes it from load balancers, and crashed
   // before stopping it.
   const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
-  if (!isFailing || stopCause !== undefined) return reportMissingImage(machine, container);
-  return { ...machine, stopCause: UNHEALTHY, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
+  const cause = livenessError(machine) ?? (isFailing ? UNHEALTHY : undefined);
+  if (cause === undefined || stopCause !== undefined) return reportMissingImage(machine, container);
+  return { ...machine, stopCause: cause, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
 }
 
 /** Adds the image to the status of a task that an earlier version of the agent started. */
@@ -220,6 +259,7 @@ function transition(machine: TaskMachine, state: TaskState, { message, error, at
   const hasContainerStatus = container !== undefined || isTerminal(state) || status.ContainerStatus !== undefined;
   const removedStatus =
     status.ContainerStatus === undefined ? containerStatus(undefined) : { ...status.ContainerStatus, PID: 0 };
+  const Probes = probesToReport(machine, state);
   return {
     ...machine,
     status: {
@@ -231,6 +271,7 @@ function transition(machine: TaskMachine, state: TaskState, { message, error, at
         ? { ContainerStatus: container === undefined ? removedStatus : statusOfContainer(machine, container) }
         : {}),
       ...(container?.ports === undefined ? {} : { PortStatus: { Ports: container.ports } }),
+      ...(Probes === undefined ? {} : { Probes }),
     },
     blockedReason: error !== undefined && !isTerminal(state) ? error : undefined,
   };

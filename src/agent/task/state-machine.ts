@@ -4,11 +4,13 @@ import {
   type DesiredState,
   isMutableReference,
   isTerminal,
+  probesOf,
   restartPolicy,
   type TaskStatus,
   type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
+import { pendingStatuses } from '../probes/tracker.ts';
 import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
@@ -53,6 +55,7 @@ export function newTask(start: {
     blockedReason: undefined,
     fatalError: undefined,
     stopCause: undefined,
+    probes: start.status.Probes ?? pendingStatuses(start.policy.probes),
     healthDeadline: undefined,
     drain: undefined,
     killedByReboot: false,
@@ -85,6 +88,9 @@ export function advance(
 ): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
   const effects: TaskEffect[] = [];
   let next = applyEvent(machine, event, now);
+  // A container that is started again after a reboot must pass its probes again.
+  if (next.probes !== undefined && next.isListed && next.container?.phase !== 'running')
+    next = { ...next, probes: pendingStatuses(next.policy.probes) };
   for (let observed = observe(next, wallNow, now); observed !== undefined; observed = observe(next, wallNow, now)) {
     const [from, to] = [next.status.State, observed.status.State];
     assert(compareStates(to, from) >= 0, 'observed task state regressed', { from, to });
@@ -129,6 +135,8 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, imageWarning: truncateError(event.text) };
     case 'engineLost':
       return isTerminal(machine.status.State) ? machine : { ...machine, blockedReason: truncateError(event.text) };
+    case 'probed':
+      return { ...machine, probes: { ...machine.probes, ...event.statuses } };
     case 'drained':
       return { ...machine, drain: 'complete' };
     case 'managerReached':
@@ -239,8 +247,10 @@ export function taskPolicy(
 ): TaskPolicy {
   const isUnpinned =
     template?.Image?.State !== 'pinned' && isMutableReference(template?.Spec.ContainerSpec?.Image ?? '');
+  const probes = probesOf(template?.Spec.ContainerSpec);
   return {
     ...(isUnpinned && { reportsImage: true }),
+    ...(probes.length > 0 && { probes }),
     restartsOffline: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
     isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };

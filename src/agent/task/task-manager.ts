@@ -3,10 +3,13 @@ import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
   compareStates,
+  equalCanonical,
+  isReady,
   isTerminal,
   type NetworkId,
   type NodeId,
   type TaskId,
+  type TaskStatus,
   type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
@@ -17,6 +20,7 @@ import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { PullObserver } from '../images/image-puller.ts';
 import { isResolving, ResolutionWaiters } from '../images/resolution-waiters.ts';
+import type { TaskProbes } from '../probes/task-probes.ts';
 import { AssignmentCache } from '../session/assignment-cache.ts';
 import type { PayloadCache } from '../session/payload-cache.ts';
 import { isReassigned } from '../session/reconcile.ts';
@@ -42,6 +46,7 @@ export interface TaskManagerOptions {
   readonly clock: Clock;
   readonly log: AgentLog;
   readonly runner: StepRunner;
+  readonly probes: TaskProbes;
   readonly dataPlane: DataPlane | undefined;
   readonly files: TaskFiles;
   readonly payloads: PayloadCache;
@@ -271,6 +276,7 @@ export class TaskManager {
   /** Stops all activity in the task manager. Containers keep running. */
   stop(): void {
     this.#stopping.stop(agentError('agent-stopped'));
+    this.#options.probes.stopAll();
     for (const entry of this.#entries.values()) {
       entry.cancelTimer?.();
       entry.stepAbort?.abort(agentError('agent-stopped'));
@@ -305,6 +311,21 @@ export class TaskManager {
     const { status } = entry.machine;
     const isBehind = compareStates(status.State, task.Status.State) > 0 && compareStates(status.State, 'accepted') >= 0;
     if (isComplete && isBehind && !entry.machine.isRemoved) this.#reports.report(task.ID, status, false);
+    else if (isComplete && !entry.machine.isRemoved) this.#reconcileProbes(entry, task.Status);
+  }
+
+  /** Resolves a difference from the managers' probe statuses. The previous process may have reported more than it saved. */
+  #reconcileProbes(entry: TaskEntry, stored: TaskStatus): void {
+    const { status } = entry.machine;
+    if (stored.State !== 'running' || stored.Probes === undefined || equalCanonical(stored.Probes, status.Probes))
+      return;
+    if (status.State === 'running') {
+      this.#reports.report(entry.task.ID, status, entry.isRestored);
+    } else if (status.State === 'starting' && isReady(stored)) {
+      // Managers discard reports about a starting task that they know as running, so it could never lose its readiness.
+      this.#options.probes.stop(entry.task.ID);
+      this.#dispatch(entry, { kind: 'probed', statuses: stored.Probes });
+    }
   }
 
   #addTask(task: AssignedTask, isRestored = false): void {
@@ -349,6 +370,10 @@ export class TaskManager {
         'task state changed',
       );
     this.#scheduleWake(entry);
+    this.#options.probes.sync(entry.task.ID, entry.machine, (kind, status) => {
+      this.#options.log.info({ taskId: entry.task.ID, probe: kind, ...status }, 'probe status changed');
+      this.#dispatch(entry, { kind: 'probed', statuses: { [kind]: status } });
+    });
   }
 
   #perform(entry: TaskEntry, effect: TaskEffect): void {
@@ -391,8 +416,8 @@ export class TaskManager {
           )
         : runner.run(step, subject, signal);
     // Persist the task first. Otherwise, the next agent process would remove the new container as stale.
-    const isReady = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
-    const work = isReady === undefined ? runStep() : isReady.then(runStep);
+    const saved = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
+    const work = saved === undefined ? runStep() : saved.then(runStep);
     const isStartStep = step === 'create' || step === 'start';
     if (isStartStep) this.starts.begin(task.ID, step, template);
     work.then(

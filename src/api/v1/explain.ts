@@ -1,5 +1,6 @@
 import { messageOf, withTimeout } from '../../base/index.ts';
-import type { Task } from '../../model/index.ts';
+import { isLive } from '../../control/tasks/index.ts';
+import { describeProbes, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
@@ -34,6 +35,7 @@ export function explainOperations(ports: ApiPorts): readonly Operation[] {
         return json({
           Service,
           ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
+          ...probeResults([...view.tasksOfService(service.ID)].filter(isLive)),
           ...(await withLogs(ports, view, problems, exchange.signal)),
         });
       }),
@@ -46,10 +48,25 @@ export function explainOperations(ports: ApiPorts): readonly Operation[] {
         const view = await consistentView(ports.swarm, exchange.signal);
         const task = findNewestTask(view, exchange.param('id'));
         const Task = summarizeTask(view, task);
-        return json({ Task, ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)) });
+        return json({
+          Task,
+          ...probeResults([task]),
+          ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)),
+        });
       }),
     },
   ];
+}
+
+/** Counts the tasks by the last reported result of each probe. The most common results come first. */
+function probeResults(tasks: readonly Task[]): Pick<Explanation, 'Probes'> {
+  const results = tasks.flatMap(({ Status }) => describeProbes(Status));
+  if (results.length === 0) return {};
+  const counts = Array.from(
+    Map.groupBy(results, (result) => result),
+    ([Result, { length }]) => ({ Result, Count: length }),
+  );
+  return { Probes: counts.sort((a, b) => b.Count - a.Count).slice(0, MAX_PROBLEMS) };
 }
 
 async function withLogs(
@@ -61,7 +78,7 @@ async function withLogs(
   const timeout = { what: 'reading the log', timeoutMs: LOG_TIMEOUT_MS, signal };
   const listed = problems.slice(0, MAX_PROBLEMS).map(async (problem): Promise<Problem> => {
     const task = view.get('task', problem.Task?.ID ?? '');
-    if (task === undefined || !['crash', 'health', 'exited'].includes(problem.Reason)) return problem;
+    if (task === undefined || !['crash', 'health', 'probe', 'exited'].includes(problem.Reason)) return problem;
     try {
       return { ...problem, Logs: await withTimeout(ports.clock, timeout, (inner) => lastLines(ports, task, inner)) };
     } catch (error) {

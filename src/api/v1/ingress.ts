@@ -12,6 +12,7 @@ import {
   INGRESS,
   INGRESS_CA_ID,
   isIngressNode,
+  isReady,
   labelValue,
   type Network,
   type Node,
@@ -197,9 +198,6 @@ function countServingTasks(view: View, service: Service): number {
   const ingress = ingressNetwork(view)?.ID;
   return [...view.tasksOfService(service.ID)].filter(
     ({ Status, DesiredState, NetworksAttachments = [] }) =>
-      Status.State === 'running' &&
-      Status.IsFailing !== true &&
-      DesiredState === 'running' &&
-      NetworksAttachments.some(({ Network }) => Network === ingress),
+      isReady(Status) && DesiredState === 'running' && NetworksAttachments.some(({ Network }) => Network === ingress),
   ).length;
 }

@@ -10,6 +10,7 @@ import {
   isTerminal,
   nameOf,
   parseInstant,
+  probeProblem,
   type Service,
   serviceModeKind,
   type Task,
@@ -21,6 +22,9 @@ import type { Problem } from './schemas.ts';
 
 /** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
 export const RECENT_FAILURE_MS = 5 * 60_000;
+
+/** A starting task that is not ready after this long has a problem. Until then, it is merely starting. */
+const SLOW_START_MS = 30_000;
 
 type Cause = Pick<Problem, 'Reason' | 'Message' | 'Hint'>;
 
@@ -160,17 +164,20 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
     return task.JobIteration === undefined
       ? { Reason: 'exited', Message: 'the container exited with code 0' }
       : undefined;
-  if (State === 'shutdown') return { Reason: 'stopped', Message: Err || 'the cluster shut the task down' };
+  if (State === 'shutdown')
+    return { Reason: 'stopped', Message: Err || probeProblem(task.Status) || 'the cluster shut the task down' };
   const node = view.get('node', task.NodeID ?? '');
   const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
   if (State === 'orphaned' || (isNodeLost && !isTerminal(State)))
     return { Reason: 'node', Message: node ? `node ${nameOf('node', node)} went down` : "the task's node was removed" };
+  const probeCause = isTerminal(State) || IsFailing ? undefined : probeCauseOf(task, now);
   if (isKnownToRun(view, task))
-    return (
-      IsFailing && { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
-    );
+    return IsFailing
+      ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
+      : probeCause;
   if (Message.startsWith('the health check failed') && (State === 'starting' || Err.includes('unhealthy container')))
     return { Reason: 'health', Message };
+  if (probeCause !== undefined && Err === '') return probeCause;
   const conditions = node === undefined || isTerminal(State) ? [] : conditionsAgainst(view, node, task);
   if (node !== undefined && conditions.length > 0 && !Message.includes('health')) {
     const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
@@ -184,6 +191,28 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
   if (Message === WAITING_MESSAGE) return { Reason: 'network', Message: Err };
   if (State === 'pending') return { Reason: 'placement', Message: Err };
   return classifyError(Err || Message);
+}
+
+function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefined {
+  const Message = probeProblem(Status);
+  if (Message === undefined) return undefined;
+  if (Object.values(Status.Probes ?? {}).some(({ CannotRun }) => CannotRun))
+    return { Reason: 'probe', Message, Hint: 'Probes need Perl on the node, and a daemon that runs as root.' };
+  if (Status.State === 'running')
+    return { Reason: 'probe', Message, Hint: 'The task gets no new connections until its readiness probe passes.' };
+  if (now - Internal.AppliedAt < SLOW_START_MS) return { Reason: 'waiting', Message };
+  const Hint = 'Check the port and the path in ruche.probe.readiness. The server must not listen only on localhost.';
+  return { Reason: 'probe', Message, Hint };
+}
+
+/** Returns a problem if a running task of the service is not ready, or if its node cannot run its probes. */
+export function probeProblemOf(view: View, service: Service, now: Instant): Problem | undefined {
+  const findings = [...view.tasksOfService(service.ID)].flatMap((task) => {
+    const isProbed = task.Status.Probes !== undefined && isLive(task) && isKnownToRun(view, task);
+    const cause = isProbed ? probeCauseOf(task, now) : undefined;
+    return cause === undefined ? [] : { task, cause, isCurrent: true };
+  });
+  return findings[0] && toProblem(view, findings[0], findings.length);
 }
 
 function classifyError(Message: string): Cause {

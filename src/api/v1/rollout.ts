@@ -4,6 +4,7 @@ import { isKnownToRun, isLive, isOutdated } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   endedOnItsOwn,
+  isReady,
   nameOf,
   parseInstant,
   type Service,
@@ -80,7 +81,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
     return {
       Image: spec?.TaskTemplate?.ContainerSpec?.Image ?? '',
       Tasks: live.length,
-      Ready: running.filter(({ Status }) => Status.IsFailing !== true).length,
+      Ready: running.filter(({ Status }) => isReady(Status)).length,
       Failures: failed.length,
       RunningTaskIDs: running.map(({ ID }) => ID),
     };

@@ -95,6 +95,7 @@ const serviceSummary = named('ServiceSummary', {
   Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
   Image: text(),
   RunningTasks: integer(),
+  UnreadyTasks: optional(integer('The number of running tasks that fail their readiness probe, if any do.')),
   DesiredTasks: integer(),
   CompletedTasks: integer(),
   Ports: list(
@@ -124,6 +125,8 @@ const taskSummary = named('TaskSummary', {
   Message: text(),
   Error: optional(text()),
   ExitCode: optional(integer()),
+  Probes: optional(list(text(), 'The last reported result of each probe.')),
+  Unready: optional(flag('Set if the task is running, but fails its readiness probe.')),
   CreatedAt: time(),
   Since: time('When the task entered its state.'),
   Reserved: optional(resources),
@@ -170,7 +173,19 @@ export type FeedMessage = Type.Static<typeof feedMessageSchema>;
 const problem = named(
   'Problem',
   {
-    Reason: oneOf('placement', 'network', 'image', 'crash', 'health', 'start', 'node', 'exited', 'stopped', 'waiting'),
+    Reason: oneOf(
+      'placement',
+      'network',
+      'image',
+      'crash',
+      'health',
+      'probe',
+      'start',
+      'node',
+      'exited',
+      'stopped',
+      'waiting',
+    ),
     Message: text(),
     Hint: optional(text('What happens next, or what to do.')),
     Current: flag('False if the tasks failed recently, but are no longer missing.'),
@@ -187,6 +202,7 @@ export const explanationSchema = named('Explanation', {
   Service: optional(serviceSummary),
   Task: optional(taskSummary),
   Image: optional(text("The service's image, and what its tag is pinned to.")),
+  Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
   Problems: list(problem),
   OmittedProblems: integer('The number of problems beyond the limit of the list.'),
 });

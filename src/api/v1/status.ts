@@ -31,7 +31,7 @@ import { imageProblems } from './image-problems.ts';
 import { imageWarnings } from './images.ts';
 import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
-import { crashLoopOf, misplacementOf, serviceProblems } from './problems.ts';
+import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './problems.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { registryProblems } from './registries.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
@@ -172,7 +172,10 @@ async function serviceStatuses(
   return { Services, Rollouts: Rollouts.sort(byName) };
 }
 
-/** Returns an entry for a service that is missing tasks, is in a crash loop, violates its affinity or may run a wrong image. */
+/**
+ * Returns an entry for a service that is missing tasks, is in a crash loop, fails a probe, violates its affinity or may run
+ * a wrong image.
+ */
 function unconverged(
   view: View,
   service: Service,
@@ -182,6 +185,8 @@ function unconverged(
   const isShort = Service.RunningTasks < Service.DesiredTasks;
   const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
   if (loop !== undefined) return [{ Service, Problem: loop }];
+  const probe = isShort ? undefined : probeProblemOf(view, service, now);
+  if (probe !== undefined) return [{ Service, Problem: probe }];
   const misplacement = isShort ? undefined : misplacementOf(view, service);
   if (misplacement !== undefined) return [{ Service, Problem: misplacement }];
   const [imageProblem] = isShort || isJob(service.Spec) ? [] : imageProblems(view, service);

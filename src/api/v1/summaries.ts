@@ -6,9 +6,12 @@ import {
   clockOffsetMs,
   conditionsOf,
   conditionTraits,
+  describeProbes,
+  failsReadiness,
   NO_SERVICE,
   type Node,
   nameOf,
+  probeProblem,
   publishAddressesOf,
   reservations,
   type Service,
@@ -72,6 +75,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const Stack = stackOf(service);
   const { Canary } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
+  const UnreadyTasks = view.taskTotals(ID).unready;
   return {
     Kind: 'service',
     ID,
@@ -81,6 +85,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     Mode: serviceModeKind(Spec),
     Image: Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
     ...serviceStatus(view, service),
+    ...(UnreadyTasks > 0 && { UnreadyTasks }),
     ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
     Ports: (Endpoint?.Ports ?? []).map((port) => ({
       Protocol: port.Protocol ?? 'tcp',
@@ -139,6 +144,7 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
   const Stack = stackOfTask(view, task, template);
   const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(template?.Spec ?? {});
   const ExitCode = exitCodeOf(task);
+  const error = Status.Err || probeProblem(Status);
   return {
     Kind: 'task',
     ID,
@@ -152,7 +158,9 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
     Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)),
     ...(NodeID && { NodeID }),
     ...(Stack && { Stack }),
-    ...(Status.Err && { Error: Status.Err }),
+    ...(error && { Error: error }),
+    ...(Status.Probes && { Probes: describeProbes(Status) }),
+    ...(Status.State === 'running' && failsReadiness(Status) && { Unready: true }),
     ...(ExitCode !== undefined && { ExitCode }),
     ...(NanoCPUs + MemoryBytes > 0 && { Reserved: { NanoCPUs, MemoryBytes } }),
   };

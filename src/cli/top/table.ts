@@ -78,7 +78,9 @@ function rowOf(state: ClusterState, object: FeedObject, now: number): Row {
     const { RunningTasks, DesiredTasks, CompletedTasks, Mode, Rollout, Ports, Image } = object;
     const isJob = Mode.endsWith('job');
     return row(
-      (!isJob && RunningTasks < DesiredTasks) || Rollout?.State.endsWith('paused') ? 'yellow' : undefined,
+      (!isJob && RunningTasks - (object.UnreadyTasks ?? 0) < DesiredTasks) || Rollout?.State.endsWith('paused')
+        ? 'yellow'
+        : undefined,
       isJob ? `${RunningTasks} (${CompletedTasks} done)` : `${RunningTasks}/${DesiredTasks}`,
       ...usageCells(usage),
       Rollout?.State.replace('_', ' ') ?? '',

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { affinityRules, affinityScope, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
+import { affinityRules, affinityScope, isReady, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
@@ -134,10 +134,10 @@ export function affinityLoop(): Loop {
   };
 }
 
-/** Returns whether all tasks of the service run, and no related task is stopping. Otherwise a move is in progress. */
+/** Returns whether all tasks of the service are ready, and no related task is stopping. Otherwise a move is in progress. */
 function isSteady(view: View, relations: Relations): boolean {
   for (const task of view.tasksOfService(relations.service.ID))
-    if (isLive(task) && !(isActive(task) && task.Status.State === 'running')) return false;
+    if (isLive(task) && !(isActive(task) && isReady(task.Status))) return false;
   for (const id of relatedServices(relations))
     for (const task of view.tasksOfService(id)) if (!isLive(task) && mayStillRun(view, task)) return false;
   return true;

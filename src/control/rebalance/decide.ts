@@ -16,7 +16,7 @@ import { startMove } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest } from '../runtime/worklist.ts';
 import { hasCapacityFor } from '../scheduler/index.ts';
-import { isAssigned, isKnownToRun, isLive, isMigrating, mayStillRun, STOP_WAIT_MS } from '../tasks/index.ts';
+import { isAssigned, isKnownReady, isLive, isMigrating, mayStillRun, STOP_WAIT_MS } from '../tasks/index.ts';
 import { type Ending, ended, withRebalance } from './writes.ts';
 
 /** The most tasks of one service that move at a time. Below this limit, the update parallelism applies. */
@@ -71,7 +71,8 @@ function progressOf(view: View, service: Service, rebalance: Rebalance, move: Ta
     const until = rebalance.ChangedAt + timeoutMs;
     return now < until ? { until } : failed(`did not start within ${formatMs(timeoutMs)}`);
   }
-  if (!isKnownToRun(view, replacement)) return noLongerFits(view, move);
+  if (Internal.FirstUnreadyAt !== undefined) return failed('failed its readiness probe');
+  if (!isKnownReady(view, replacement)) return noLongerFits(view, move);
   const monitoredUntil = Internal.AppliedAt + updatePolicy(service.Spec).monitorMs;
   if (now < monitoredUntil) return { until: monitoredUntil };
   // The next move may need the resources of the old task, but a task that cannot be stopped must not block it forever.
@@ -117,12 +118,12 @@ export function startBatch(
   };
 }
 
-/** Returns whether a task runs, and nothing else is about to replace it. */
+/** Returns whether a task is ready, and nothing else is about to replace it. */
 function isSteady(view: View, task: Task): boolean {
   const isOnlyLiveTask = [...view.tasksOfSlot(task.ServiceID, task.Slot)].every(
     (other) => other.ID === task.ID || !isLive(other),
   );
-  return isOnlyLiveTask && isLive(task) && isKnownToRun(view, task) && !isMigrating(task);
+  return isOnlyLiveTask && isLive(task) && isKnownReady(view, task) && !isMigrating(task);
 }
 
 export function noLongerFits(view: View, move: TaskMove): Ending {

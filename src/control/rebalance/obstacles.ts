@@ -9,7 +9,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { RuleGraph } from '../affinity/index.ts';
-import { isKnownToRun, isLive, isOutdated, isReplicated } from '../tasks/index.ts';
+import { isKnownReady, isLive, isOutdated, isReplicated } from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
 /** Why the tasks of a service must stay where they are. */
@@ -57,6 +57,6 @@ function obstacleInState(view: View, service: Service): string | undefined {
   if (isPaused(service)) return 'its update is paused';
   const live = [...view.tasksOfService(service.ID)].filter(isLive);
   if (isRolling(service) || live.some((task) => isOutdated(view, service, task))) return 'it is being updated';
-  const isSteady = live.length === desiredReplicas(service.Spec) && live.every((task) => isKnownToRun(view, task));
-  return isSteady ? undefined : 'some of its tasks are starting, stopping or missing';
+  const isSteady = live.length === desiredReplicas(service.Spec) && live.every((task) => isKnownReady(view, task));
+  return isSteady ? undefined : 'some of its tasks are starting, stopping, missing or not ready';
 }

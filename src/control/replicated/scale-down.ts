@@ -1,4 +1,4 @@
-import type { NodeId } from '../../model/index.ts';
+import { isReady, type NodeId } from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { isLive } from '../tasks/index.ts';
@@ -14,7 +14,7 @@ interface Replica {
  * Chooses `surplus` slots to remove and returns them in reverse order of removal. Reads all slots, in steps.
  *
  * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
- * Within a node, tasks that are not running go first, then the highest slot numbers. This keeps one replica per node
+ * Within a node, tasks that are not ready go first, then the highest slot numbers. This keeps one replica per node
  * for as long as possible. The slots of a canary go last.
  */
 export function* surplusSlots(
@@ -29,8 +29,8 @@ export function* surplusSlots(
   yield* eachInSteps(occupied.values(), (slot) => {
     if (canarySlots.includes(slot)) return void canaries.push(slot);
     const [only, ...additional] = reader.tasksOf(slot).filter(isLive);
-    const isRunning = [only, ...additional].some((task) => task?.Status.State === 'running');
-    (isRunning ? running : others).push({ slot, nodeId: additional.length === 0 ? only?.NodeID : undefined });
+    const hasReadyTask = [only, ...additional].some((task) => task !== undefined && isReady(task.Status));
+    (hasReadyTask ? running : others).push({ slot, nodeId: additional.length === 0 ? only?.NodeID : undefined });
   });
   const unassigned: number[] = [];
   /** Slots grouped by the number of replicas that precede them on their node. */

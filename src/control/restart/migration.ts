@@ -1,12 +1,20 @@
 import type { Instant } from '../../base/index.ts';
-import { drainPolicy, isTerminal, type NodeId, type Service, type Task, type TaskId } from '../../model/index.ts';
+import {
+  drainPolicy,
+  isTerminal,
+  type NodeId,
+  probeProblem,
+  type Service,
+  type Task,
+  type TaskId,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import {
   createTask,
   isDirty,
-  isKnownToRun,
+  isKnownReady,
   isLive,
   isMigrating,
   isNewer,
@@ -41,7 +49,7 @@ export function decideMigration(view: View, service: Service, task: Task, contex
   const others = slot.filter((other) => other.ID !== task.ID && isLive(other));
   // If both tasks are on drained nodes, the newer one is replaced last.
   const replacement = others.find(
-    (other) => isKnownToRun(view, other) && (!isOnDrained(view, other) || isNewer(other, task)),
+    (other) => isKnownReady(view, other) && (!isOnDrained(view, other) || isNewer(other, task)),
   );
   if (replacement !== undefined) return { transactions: [finishMigration(task, replacement)] };
   const leaveBy = task.Internal.LeaveBy ?? context.now + drainPolicy(service.Spec).timeoutMs;
@@ -61,7 +69,7 @@ export function decideOptionalMigration(view: View, service: Service, task: Task
   const others = tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(
     (other) => other.ID !== task.ID && isLive(other),
   );
-  const isReplaced = others.some((other) => isKnownToRun(view, other) && !isOnDrained(view, other));
+  const isReplaced = others.some((other) => isKnownReady(view, other) && !isOnDrained(view, other));
   if (isReplaced) return { transactions: stopTask(task, 'shutdown') };
   if (isBeingMoved(service, task, others)) return settled;
   const awaitsUpdate = isDirty(view, service, task) && others.some(({ Internal }) => Internal.MoveTo === undefined);
@@ -157,7 +165,8 @@ function waitForReplacement(task: Task, leaveBy: Instant, reason: string | undef
 /** Returns why the replacement is not running: its own error, or else the error of the previous attempt. */
 function blockedReason(slot: readonly Task[], task: Task, others: readonly Task[]): string | undefined {
   const last = newestOf(others);
-  if (last?.Status.Err !== undefined && !isMigrating(last)) return `task ${last.ID}: ${last.Status.Err}`;
+  const problem = last && (last.Status.Err ?? probeProblem(last.Status));
+  if (last !== undefined && problem !== undefined && !isMigrating(last)) return `task ${last.ID}: ${problem}`;
   const lastFailed = newestOf(slot.filter((other) => isTerminal(other.Status.State) && isNewer(other, task)));
   return lastFailed?.Status.Err === undefined ? undefined : `task ${lastFailed.ID}: ${lastFailed.Status.Err}`;
 }

@@ -3,6 +3,8 @@ import {
   desiredReplicas,
   endedOnItsOwn,
   isJob,
+  probeProblem,
+  readySince,
   restartPolicy,
   type Service,
   type ServiceDependency,
@@ -13,7 +15,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, mayRunGlobal } from '../restart/index.ts';
-import { isDirty, isInCurrentIteration, isKnownToRun, isLive, newestOf, slotKeyOf } from '../tasks/index.ts';
+import { isDirty, isInCurrentIteration, isKnownReady, isLive, newestOf, slotKeyOf } from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
 /**
@@ -23,8 +25,8 @@ import { isPaused, isRolling } from '../update/index.ts';
 export const MAX_ATTEMPTS = 3;
 
 /**
- * The stages of a replica, in order. It has `started` when its container runs, and it is `running` when it is also
- * healthy. It is `ready` when it has run for the monitor period, or has completed.
+ * The stages of a replica, in order. It has `started` when its container runs, and it is `running` when it also
+ * passes its health check and its readiness probe. It is `ready` when it has run for the monitor period, or has completed.
  */
 const stages = ['pending', 'started', 'running', 'ready'] as const;
 type Stage = (typeof stages)[number];
@@ -100,7 +102,8 @@ export function meetsCondition({ state }: Readiness, condition: ServiceDependenc
 /** Explains why an update was paused or rolled back. The update's own message names only the ID of the failed task. */
 export function describeFailedUpdate(view: View, service: Service): Pick<Readiness, 'taskId'> & { message: string } {
   const message = service.UpdateStatus?.Message ?? '';
-  const failed = [...view.tasksOfService(service.ID)].filter(endedOnItsOwn);
+  const hasFailed = (task: Task) => endedOnItsOwn(task) || probeProblem(task.Status) !== undefined;
+  const failed = [...view.tasksOfService(service.ID)].filter(hasFailed);
   const task = failed.find(({ ID }) => message.includes(ID));
   if (task !== undefined) return describeTask(task);
   const newest = service.UpdateStatus?.State === 'rollback_completed' ? newestOf(failed) : undefined;
@@ -126,21 +129,29 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
     return { stage: final.Status.State === 'complete' ? 'ready' : 'failed', task: final };
 
   const live = current.filter(isLive);
-  const running = live.find((task) => isKnownToRun(view, task) && !task.Status.IsFailing);
+  const running = live.find((task) => isKnownReady(view, task));
   const hasOldTask = tasks.some((task) => isLive(task) && !current.includes(task));
-  const isMonitored = running !== undefined && now - running.Internal.AppliedAt >= updatePolicy(service.Spec).monitorMs;
+  const readyAt = running && readySince(running);
+  const isMonitored = readyAt !== undefined && now - readyAt >= updatePolicy(service.Spec).monitorMs;
   if (isMonitored && !isForJob && !hasOldTask) return { stage: 'ready', task: running };
   const failures = current.filter((task) => endedOnItsOwn(task) && task.Internal.AppliedAt > since);
   const isRetriedForever = restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts === 0;
   if (isRetriedForever && failures.length >= MAX_ATTEMPTS) return { stage: 'failed', task: newestOf(failures) };
   if (running !== undefined) return { stage: 'running', task: running };
-  // The agent mentions the health check only after it has started the container.
-  const started = live.find(({ Status }) => Status.State === 'starting' && Status.Message.includes('health'));
+  const started = live.find(hasStarted);
   if (started !== undefined) return { stage: 'started', task: started };
   return { stage: 'pending', task: newestOf(failures) ?? newestOf(live) };
 }
 
-function describeTask({ ID, Status: { State, Message, Err } }: Task): { message: string; taskId: TaskId } {
+/** The agent mentions the health check and the probes only after it has started the container. */
+function hasStarted({ Status: { State, Message, Probes } }: Task): boolean {
+  if (State === 'running') return Probes !== undefined;
+  return State === 'starting' && (Probes !== undefined || Message.includes('health'));
+}
+
+function describeTask({ ID, Status }: Task): { message: string; taskId: TaskId } {
+  const { State, Message } = Status;
+  const Err = Status.Err ?? probeProblem(Status);
   // This message quotes the output of the check, which the error does not.
   if (Message.startsWith('the health check failed')) return { message: Message, taskId: ID };
   if (Err !== undefined) return { message: Err, taskId: ID };

@@ -104,8 +104,9 @@ export function mayHaveConvertedData(view: View, live: Service, older: RevisionS
 
 /** A database can convert its files and still never become healthy, so the running state is not the criterion. */
 function mayHaveStarted(task: Task): boolean {
-  const { State, ContainerStatus } = task.Status;
+  const { State, ContainerStatus, Probes } = task.Status;
   if (State === 'rejected') return false;
+  if (Probes !== undefined) return true;
   if (State === 'shutdown') return runningSince(task) !== undefined || Boolean(ContainerStatus?.ExitCode);
   // The report of a start takes a moment to arrive.
   if (State === 'ready') return task.DesiredState === 'running';

@@ -30,6 +30,7 @@ export {
   isAssigned,
   isCreatedForCurrentSpec,
   isFinished,
+  isKnownReady,
   isKnownToRun,
   isLive,
   isNewer,

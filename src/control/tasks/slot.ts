@@ -1,5 +1,12 @@
-import type { NodeId, Service, ServiceId, Task } from '../../model/index.ts';
-import { compareStates, isTerminal } from '../../model/index.ts';
+import {
+  compareStates,
+  isReady,
+  isTerminal,
+  type NodeId,
+  type Service,
+  type ServiceId,
+  type Task,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** Identifies a slot: `<service>#<number>` in replicated modes, and `<service>@<node>` in global modes. */
@@ -103,4 +110,9 @@ export function isKnownToRun(view: View, { NodeID, Status }: Task): boolean {
   if (Status.State !== 'running') return false;
   const node = view.get('node', NodeID ?? '');
   return node !== undefined && node.Status.State !== 'down';
+}
+
+/** Reports whether a task is ready for new connections, on a node that is up. */
+export function isKnownReady(view: View, task: Task): boolean {
+  return isReady(task.Status) && isKnownToRun(view, task);
 }

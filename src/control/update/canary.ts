@@ -10,6 +10,7 @@ import {
   canarySize,
   labelValue,
   nameOf,
+  readySince,
   type Service,
   type ServiceImage,
   type ServiceSpec,
@@ -22,7 +23,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import type { Decision } from '../runtime/worklist.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
-import { isDirty, isKnownToRun, isLive } from '../tasks/index.ts';
+import { isDirty, isKnownReady, isLive } from '../tasks/index.ts';
 import { isPaused } from './status.ts';
 
 /**
@@ -98,14 +99,14 @@ function waitingMessage(service: Service): string {
 
 /**
  * Returns the store time at which a waiting canary is promoted if its tasks keep running. It is `undefined` if the
- * promotion is manual, or while a task of the canary does not serve. A restart therefore starts the wait again.
+ * promotion is manual, or while a task of the canary is not ready. A restart or a loss of readiness therefore
+ * starts the wait again.
  */
 export function promotionTime(view: View, service: Service): Instant | undefined {
   const waitMs = labelValue(service.Spec, 'ruche.update.promote');
   const { Canary: canary } = service.Internal;
   if (waitMs === 'manual' || canary?.IsWaiting !== true) return undefined;
-  const serves = (task: Task) =>
-    isLive(task) && isKnownToRun(view, task) && task.Status.IsFailing !== true && !isDirty(view, service, task);
+  const serves = (task: Task) => isLive(task) && isKnownReady(view, task) && !isDirty(view, service, task);
   let latestStart: Instant | undefined;
   for (const slot of canary.Slots) {
     const tasks = [...view.tasksOfSlot(service.ID, slot)].filter(({ DesiredState }) => DesiredState !== 'remove');
@@ -113,7 +114,7 @@ export function promotionTime(view: View, service: Service): Instant | undefined
     if (tasks.length === 0) continue;
     const serving = tasks.find(serves);
     if (serving === undefined) return undefined;
-    latestStart = Math.max(latestStart ?? 0, serving.Internal.AppliedAt);
+    latestStart = Math.max(latestStart ?? 0, readySince(serving) ?? 0);
   }
   return latestStart === undefined ? undefined : latestStart + waitMs;
 }

@@ -31,41 +31,45 @@ import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
 
-/** Returns the changed task if it reached a terminal state while it was still live. */
-export function terminatedTaskIn(changed: Changed): Task | undefined {
+/** Returns the changed task if it reached a terminal state or first lost its readiness while it was still live. */
+export function failedTaskIn(changed: Changed): Task | undefined {
   if (changed.table !== 'task') return undefined;
   const { before, after } = changed;
   if (before === undefined || after === undefined || !isLive(after)) return undefined;
-  return isTerminal(after.Status.State) && !isTerminal(before.Status.State) ? after : undefined;
+  const hasTerminated = isTerminal(after.Status.State) && !isTerminal(before.Status.State);
+  const hasLostReadiness = after.Internal.FirstUnreadyAt !== before.Internal.FirstUnreadyAt;
+  return hasTerminated || hasLostReadiness ? after : undefined;
 }
 
-/** Returns the tasks that may have terminated on their own while the cluster had no leader. */
-export function possiblyMissedTerminations(tasks: readonly Task[]): readonly Task[] {
-  return tasks.filter(
-    ({ DesiredState, Status: { State } }) => DesiredState !== 'remove' && isTerminal(State) && State !== 'shutdown',
-  );
+/** Returns the tasks that may have terminated on their own or lost their readiness while the cluster had no leader. */
+export function possiblyMissedFailures(tasks: readonly Task[]): readonly Task[] {
+  return tasks.filter(({ DesiredState, Status: { State }, Internal }) => {
+    const hasEnded = isTerminal(State) && State !== 'shutdown';
+    return DesiredState !== 'remove' && (hasEnded || Internal.FirstUnreadyAt !== undefined);
+  });
 }
 
 /**
- * Returns the terminated tasks that count as update failures, because they never ran or ran for less than the monitor
+ * Returns the tasks that count as update failures, because they never ran or were ready for less than the monitor
  * period. Each task counts once, and is returned again until its failure is recorded.
  */
 export function collectFailures(view: View, service: Service, rollout: Rollout): TaskId[] {
-  if (rollout.terminated.length === 0) return [];
+  if (rollout.failed.length === 0) return [];
   const { monitorMs } = rolloutPolicy(service);
   const counted = new Set(service.Internal.Rollout?.Failed);
-  const failed = rollout.terminated.filter((task) => {
+  const failed = rollout.failed.filter((task) => {
     if (!isCreatedForCurrentSpec(service, task) || counted.has(task.ID) || isSuccessfulExit(view, service, task))
       return false;
     const since = runningSince(task);
-    if (since !== undefined && task.Internal.AppliedAt - since > monitorMs) return false;
+    const failedAt = task.Internal.FirstUnreadyAt ?? task.Internal.AppliedAt;
+    if (since !== undefined && failedAt - since > monitorMs) return false;
     if (!isMonitored(view, service, task)) return false;
     // The failure ratio counts slots, and a node that was paused can get a second task.
     if (tasksInSlot(view, service.ID, slotRefOf(task)).some(({ ID }) => counted.has(ID))) return false;
     counted.add(task.ID);
     return true;
   });
-  rollout.terminated = toleratesAllFailures(service) ? [] : failed;
+  rollout.failed = toleratesAllFailures(service) ? [] : failed;
   return failed.map(({ ID }) => ID);
 }
 
@@ -104,16 +108,18 @@ export function handleOverdueTasks(
   context: LoopContext,
 ): Transaction | undefined {
   const deadline = formatDuration(msToNanos(updateDeadlineMs(service.Spec) ?? 0));
-  return handleFailures(
-    view,
-    service,
-    overdue,
-    context,
-    (task) => `because task ${task} did not start within ${deadline}`,
-  );
+  return handleFailures(view, service, overdue, context, (task) => {
+    const isStarted = view.get('task', task)?.Status.Probes?.Readiness !== undefined;
+    return `because task ${task} did not ${isStarted ? 'become ready' : 'start'} within ${deadline}`;
+  });
 }
 
-const describeFailure = (task: TaskId) => `due to failure or early termination of task ${task}`;
+function describeFailure(view: View, task: TaskId): string {
+  const hasLostReadiness = view.get('task', task)?.Internal.FirstUnreadyAt !== undefined;
+  return hasLostReadiness
+    ? `because task ${task} failed its readiness probe`
+    : `due to failure or early termination of task ${task}`;
+}
 
 /** Pauses or rolls back the update if the failures exceed the maximum failure ratio. Otherwise, only records them. */
 export function handleFailures(
@@ -121,7 +127,7 @@ export function handleFailures(
   service: Service,
   failures: readonly TaskId[],
   context: LoopContext,
-  describeCause: (task: TaskId) => string = describeFailure,
+  describeCause = (task: TaskId) => describeFailure(view, task),
 ): Transaction | undefined {
   const last = failures.at(-1);
   const policy = rolloutPolicy(service);

@@ -16,7 +16,7 @@ import {
   slotKeyOf,
 } from '../tasks/index.ts';
 import { decideUpdate, resolveOverlaps } from './decide.ts';
-import { terminatedTaskIn } from './failure.ts';
+import { failedTaskIn } from './failure.ts';
 import { decideFallback } from './fallback.ts';
 import { Rollout } from './rollout.ts';
 import { isPaused, isRolling } from './status.ts';
@@ -51,8 +51,8 @@ export function updateLoop(): Loop {
     }
     if (task === undefined || rollout === undefined) return;
     rollout.markDirty(slotKeyOf(task));
-    const terminated = terminatedTaskIn(changed);
-    if (terminated !== undefined) rollout.terminated.push(terminated);
+    const failed = failedTaskIn(changed);
+    if (failed !== undefined) rollout.failed.push(failed);
     services.mark(task.ServiceID);
   };
 

@@ -1,5 +1,4 @@
-import type { Service, Task } from '../../model/index.ts';
-import { isTerminal, rollbackPolicy, updatePolicy } from '../../model/index.ts';
+import { isReady, isTerminal, rollbackPolicy, type Service, type Task, updatePolicy } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import {
@@ -49,7 +48,7 @@ export function replaceSlot(
   if (order === 'start-first') {
     // The slot may already have two tasks, for example during a migration. Keep one, so that it never has three.
     const viable = live.filter((task) => !isTerminal(task.Status.State));
-    const retained = newestOf(viable.filter(isRunning)) ?? newestOf(viable);
+    const retained = newestReady(viable) ?? newestOf(viable.filter(isRunning)) ?? newestOf(viable);
     const others = viable.filter((task) => task !== retained);
     return {
       preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
@@ -72,7 +71,7 @@ export function replaceSlot(
 /**
  * Resolves a slot with several live tasks by keeping one and shutting down the others.
  *
- * An up-to-date task is preferred. With start-first, it takes over only once it is running, so that the old task
+ * An up-to-date task is preferred. With start-first, it takes over only once it is ready, so that the old task
  * survives if the new one never starts. If the spec changed again and no task is up to date, a running task stays until
  * the update reaches the slot.
  */
@@ -85,11 +84,16 @@ export function finishSlot(
   const upToDate = viable.filter(isUpToDate);
   // The up-to-date task has terminated but will be restarted. Keep the old task until the restarted one runs.
   if (upToDate.length === 0 && live.some(isUpToDate)) return [];
-  const mustWaitForRunning = rolloutPolicy(service).order === 'start-first' && upToDate.length > 0;
+  const mustWaitForReady = rolloutPolicy(service).order === 'start-first' && upToDate.length > 0;
   const candidates = upToDate.length > 0 ? upToDate : viable;
-  const retained = newestOf(candidates.filter(isRunning)) ?? (mustWaitForRunning ? undefined : newestOf(candidates));
+  const fallback = mustWaitForReady ? undefined : (newestOf(candidates.filter(isRunning)) ?? newestOf(candidates));
+  const retained = newestReady(candidates) ?? fallback;
   if (retained === undefined) return [];
   return live.filter((task) => task !== retained).flatMap((task) => stopTask(task, 'shutdown'));
+}
+
+function newestReady(tasks: readonly Task[]): Task | undefined {
+  return newestOf(tasks.filter(({ Status }) => isReady(Status)));
 }
 
 function isRunning({ Status }: Task): boolean {

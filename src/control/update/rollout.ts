@@ -16,7 +16,7 @@ import {
   slotRefOf,
   tasksInSlot,
 } from '../tasks/index.ts';
-import { possiblyMissedTerminations } from './failure.ts';
+import { possiblyMissedFailures } from './failure.ts';
 import { monitoredTask, settledTime } from './monitored-task.ts';
 import { UpdateProgress } from './progress.ts';
 import { Releases } from './releases.ts';
@@ -37,8 +37,8 @@ export class Rollout {
   readonly isGlobal: boolean;
   /** The number of tasks visited by the initial scan. */
   scannedTasks = 0;
-  /** Terminated tasks that have not been evaluated yet, or whose failure has not been recorded yet. */
-  terminated: Task[] = [];
+  /** Terminated or unready tasks that have not been evaluated yet, or whose failure has not been recorded yet. */
+  failed: Task[] = [];
   /** Slots that are waiting to be replaced, lowest first. */
   readonly waiting = new Set<SlotKey>();
   /** Slots that keep an older spec, because their node accepts no new tasks or their new task failed. */
@@ -118,9 +118,7 @@ export class Rollout {
   #scanSlot(view: View, service: Service, key: SlotKey, tasks: readonly Task[]): void {
     this.#evaluate(view, service, key, tasks);
     if (isRolling(service))
-      this.terminated.push(
-        ...possiblyMissedTerminations(tasks.filter((task) => isCreatedForCurrentSpec(service, task))),
-      );
+      this.failed.push(...possiblyMissedFailures(tasks.filter((task) => isCreatedForCurrentSpec(service, task))));
   }
 
   markDirty(key: SlotKey): void {

@@ -8,6 +8,7 @@ import {
   isSameImage,
   type PullCredentials,
   parseInstant,
+  readySince,
   type Service,
   type ServiceImage,
   type ServiceSpec,
@@ -94,7 +95,7 @@ function isRollbackTarget(view: View, service: Service, now: Timestamp): boolean
 }
 
 /**
- * Reports whether all tasks of an update in progress have run for the monitor period. The docker CLI returns at that
+ * Reports whether all tasks of an update in progress have been ready for the monitor period. The docker CLI returns at that
  * point, while the update may still wait for its last delay.
  */
 function hasPassedMonitoring(view: View, service: Service, now: Instant): boolean {
@@ -105,7 +106,8 @@ function hasPassedMonitoring(view: View, service: Service, now: Instant): boolea
   for (const slot of [...view.slotsOfService(service.ID)].reverse())
     for (const task of view.tasksOfSlot(service.ID, slot)) {
       if (!isLive(task)) continue;
-      if (task.Status.State !== 'running' || task.Internal.AppliedAt > latestStart) return false;
+      const since = readySince(task);
+      if (since === undefined || since > latestStart) return false;
       if (isDirty(view, service, task)) return false;
       hasLiveTask = true;
     }

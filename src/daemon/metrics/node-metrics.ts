@@ -26,10 +26,14 @@ export function nodeMetrics({ version, metrics, isReady, member }: ScrapeInput):
   ];
 }
 
-function memberMetrics({ sessionProblem, certificateExpiry, rootCertificates }: MemberReport): Metric[] {
+function memberMetrics({ sessionProblem, probeCounts, certificateExpiry, rootCertificates }: MemberReport): Metric[] {
   // There are two root certificates during a CA rotation.
   const roots = rootCertificates.length === 0 ? [] : [Math.min(...rootCertificates.map(validUntil))];
+  const probes = Object.entries(probeCounts ?? {}).flatMap(([kind, counts]) =>
+    Object.entries(counts).map(([result, value]) => ({ labels: { probe: kind.toLowerCase(), result }, value })),
+  );
   return [
+    counter('ruche_probes_total', 'Number of probes that this node has run against its tasks', probes),
     gauge('ruche_agent_has_session', 'Whether this node has a session with a manager', sessionProblem === undefined),
     gauge(
       'ruche_certificate_expiry_timestamp_seconds',

@@ -55,6 +55,11 @@ export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
       services.map(({ labels, RunningTasks }) => ({ labels, value: RunningTasks })),
     ),
     gauge(
+      'ruche_service_replicas_ready',
+      'Number of running tasks of a service that do not fail a readiness probe',
+      services.map(({ labels, RunningTasks, UnreadyTasks = 0 }) => ({ labels, value: RunningTasks - UnreadyTasks })),
+    ),
+    gauge(
       'ruche_service_update_state',
       'Whether the latest update of a service is in this state',
       services.flatMap(({ labels, Rollout }) =>

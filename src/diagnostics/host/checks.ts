@@ -65,6 +65,12 @@ export const programs: readonly Program[] = [
     purpose: 'required for containers that use --init',
   },
   {
+    name: 'perl',
+    files: binaryPaths('perl'),
+    packageName: 'perl-base',
+    purpose: 'required for readiness and liveness probes',
+  },
+  {
     name: 'socat',
     files: binaryPaths('socat'),
     packageName: 'socat',

@@ -16,7 +16,8 @@ export function checkContainerOptions(spec: ServiceSpec, labels: Labels): void {
     swapProblem(spec, labels) ??
     ipcProblem(spec, labels) ??
     appArmorProblem(spec, labels) ??
-    publishProblem(spec, labels);
+    publishProblem(spec, labels) ??
+    probeLabelProblem(spec, labels);
   if (reason !== undefined) throw modelError('spec-unusable', { reason });
 }
 
@@ -49,6 +50,18 @@ function appArmorProblem({ TaskTemplate }: ServiceSpec, labels: Labels): string 
   const isDisabled = TaskTemplate?.ContainerSpec?.Privileges?.AppArmor?.Mode === 'disabled';
   const allowed = isDisabled ? 0 : 1;
   return profiles.length > allowed ? 'a container can have only one AppArmor profile: remove the others' : undefined;
+}
+
+function probeLabelProblem({ TaskTemplate, Networks }: ServiceSpec, labels: Labels): string | undefined {
+  for (const probe of ['ruche.probe.readiness', 'ruche.probe.liveness']) {
+    if (labels[probe] === undefined) {
+      const setting = Object.keys(labels).find((label) => label.startsWith(`${probe}.`));
+      if (setting !== undefined) return `${setting} has no effect without ${probe}: add that label, or remove this one`;
+    } else if ([...(TaskTemplate?.Networks ?? []), ...(Networks ?? [])].some(({ Target }) => Target === 'host')) {
+      return `on the host network, ${probe} could reach any process of the node: use a health check instead`;
+    }
+  }
+  return undefined;
 }
 
 /** This label makes a port private, so every spec in which the port would stay public is an error. */

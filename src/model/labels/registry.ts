@@ -3,6 +3,7 @@ import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2, LEVEL_0_3 } from '../cluster/
 import { ingressLabels } from '../ingress/labels.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
+import { probeLabels } from './probe-labels.ts';
 import {
   balancingAlgorithms,
   booleanType,
@@ -66,7 +67,7 @@ export const labelRegistry = {
     privilege: 'none',
     default: 'false',
     description:
-      'Lists tasks in DNS while they are starting, before their first successful health check, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
+      'Lists tasks in DNS while they are starting, before their first successful health check, and while they are not ready, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
   },
   'ruche.drain.order': {
     scope: 'service',
@@ -178,6 +179,7 @@ export const labelRegistry = {
     type: positiveDurationType,
     level: LEVEL_0_2,
     privilege: 'none',
+    defaultText: 'the start period of the readiness probe, if there is one',
     description:
       'Sets how long a new task may take from creation to running during an update. A task that takes longer counts as an update failure.',
   },
@@ -199,6 +201,7 @@ export const labelRegistry = {
       'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
   },
   ...containerOptionLabels,
+  ...probeLabels,
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

@@ -2,6 +2,7 @@ import { msToNanos, nanosToMs } from '../duration.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
+import { probesOf } from '../task/probes.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
@@ -109,9 +110,13 @@ export function unreachableTimeoutMs(spec: ServiceSpec): number {
   return labelValue(spec, 'ruche.unreachable.timeout');
 }
 
-/** Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. */
+/**
+ * Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. A
+ * readiness probe brings a limit, because nothing else ends the wait for a task that never becomes ready.
+ */
 export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
-  return labelValue(spec, 'ruche.update.deadline');
+  const readiness = probesOf(spec.TaskTemplate?.ContainerSpec).find(({ kind }) => kind === 'Readiness');
+  return labelValue(spec, 'ruche.update.deadline') ?? readiness?.startPeriodMs;
 }
 
 /** Returns the time between the stop signal and SIGKILL. 0 kills the container immediately. */

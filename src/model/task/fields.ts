@@ -34,6 +34,7 @@ const statusLevels: FieldLevels<TaskStatus> = {
   ContainerStatus: LEVEL_0_2,
   PortStatus: LEVEL_0_2,
   IsFailing: LEVEL_0_2,
+  Probes: LEVEL_0_3,
 };
 
 const internalLevels: FieldLevels<TaskInternal> = {
@@ -41,6 +42,8 @@ const internalLevels: FieldLevels<TaskInternal> = {
   SpecVersion: LEVEL_0_2,
   AppliedAt: LEVEL_0_2,
   RanSince: LEVEL_0_2,
+  FirstUnreadyAt: LEVEL_0_3,
+  ReadyAgainAt: LEVEL_0_3,
   StartAt: LEVEL_0_2,
   StartAfter: LEVEL_0_2,
   StartBy: LEVEL_0_2,

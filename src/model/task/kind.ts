@@ -11,6 +11,7 @@ import { taskSpecView } from '../service/kind.ts';
 import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/service-spec.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import { taskFeatures } from './fields.ts';
+import { probeProblem } from './probes.ts';
 import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 
 /** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
@@ -47,15 +48,16 @@ export const taskKind: Kind<Task, 'startAfter'> = {
 };
 
 /**
- * Reports a move away from a local volume, and an image that may be outdated, as errors. `docker service ps` prints no
- * other message.
+ * Reports a failing probe, a move away from a local volume, and an image that may be outdated, as errors.
+ * `docker service ps` prints no other message.
  */
 function statusView({ Status, Internal: { VolumeNotice } }: Task, template: TaskTemplate | undefined): Task['Status'] {
   const move = VolumeNotice?.Kind === 'moved' ? VolumeNotice.Message : undefined;
   const imageWarning =
     template?.Image?.State === 'pinned' ? template.Image.Warning : Status.ContainerStatus?.ImageWarning;
-  if (move === undefined && imageWarning === undefined) return Status;
-  const messages = [Status.Err, move, imageWarning].filter((message) => message !== undefined && message !== '');
+  const probe = probeProblem(Status);
+  if (probe === undefined && move === undefined && imageWarning === undefined) return Status;
+  const messages = [Status.Err, probe, move, imageWarning].filter((message) => message !== undefined && message !== '');
   return { ...Status, Err: messages.join('; ') };
 }
 

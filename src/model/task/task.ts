@@ -19,6 +19,20 @@ export interface ContainerStatus {
   readonly ImageWarning?: string;
 }
 
+export type ProbeKind = 'Readiness' | 'Liveness';
+
+/** The last reported result of a probe. Nodes report only changes, at a limited rate. */
+export interface ProbeStatus {
+  /** `pending` until the probe first passes. A liveness probe can also go from `pending` to `failing`. */
+  readonly State: 'pending' | 'passing' | 'failing';
+  /** The result, such as `HTTP status 503`. */
+  readonly Message: string;
+  /** The node cannot run the probe, for the reason in `Message`. The state is the last known one. */
+  readonly CannotRun?: true;
+}
+
+export type ProbeStatuses = Readonly<Partial<Record<ProbeKind, ProbeStatus>>>;
+
 export interface TaskStatus {
   /** When the state was observed, by the clock of the node that observed it. */
   readonly Timestamp: Timestamp;
@@ -33,6 +47,8 @@ export interface TaskStatus {
    * leaving the swarm. The API does not expose this field.
    */
   readonly IsFailing?: true;
+  /** Set once the container of a task with probes has started. The Docker API reports problems as the task's error. */
+  readonly Probes?: ProbeStatuses;
 }
 
 /** The service ID of network attachment tasks, which represent standalone containers. */
@@ -69,6 +85,10 @@ export interface TaskInternal extends InternalMeta {
   readonly AppliedAt: Instant;
   /** Store time at which the task started running. Set when the task leaves the `running` state. */
   readonly RanSince?: Instant;
+  /** Store time at which the running task first lost its readiness. */
+  readonly FirstUnreadyAt?: Instant;
+  /** Store time at which the running task last regained its readiness. */
+  readonly ReadyAgainAt?: Instant;
   /** For a replacement whose desired state is `ready`: the earliest store time at which it may start. */
   readonly StartAt?: Instant;
   /** For such a replacement: the older task in the slot that must stop first. */

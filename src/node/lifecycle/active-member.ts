@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
+import { type Agent, agentError, createAgent, type ProbeCounts, type SessionClusterInfo } from '../../agent/index.ts';
 import type { ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
@@ -16,6 +16,7 @@ import { nodeError } from '../errors.ts';
 import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
 import { createIngressProxy, withIngressProxy } from '../runtime/ingress.ts';
+import { NamespaceProber } from '../runtime/prober/namespace-prober.ts';
 import type { UsageExchange } from '../usage/exchange.ts';
 import type { UsageReading } from '../usage/sampler.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
@@ -63,6 +64,8 @@ export interface MemberReport {
   readonly role: NodeRole;
   /** Why the agent has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
+  /** Absent while the agent starts. */
+  readonly probeCounts?: ProbeCounts | undefined;
   /** Set once the manager component has started. */
   readonly manager: Manager | undefined;
   /** Whether the manager's store is up to date with the cluster. */
@@ -197,6 +200,7 @@ export class ActiveMember {
       const agent = createAgent({
         ...agentOptions,
         network: withIngressProxy(context.node.network, proxy),
+        prober: new NamespaceProber(context.clock),
         onCertificates: (update) => proxy.updateCertificates(update),
         nodeId: member.nodeId,
         address: member.usesObservedAddress === true ? undefined : member.advertiseHost,
@@ -323,6 +327,7 @@ export class ActiveMember {
       clusterId,
       role: this.role,
       sessionProblem: this.#agent === undefined ? 'the agent is starting' : this.#agent.sessionProblem,
+      probeCounts: this.#agent?.probeCounts,
       manager: this.manager,
       isCurrent: this.#component?.isCurrent === true,
       certificateExpiry,

@@ -11,6 +11,7 @@ import {
   isTunnelPublicKey,
   MAX_CDI_NAMES,
   MAX_CONDITION_MESSAGE,
+  MAX_PROBE_MESSAGE,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
   MAX_REPORTED_DEVICES,
@@ -108,6 +109,11 @@ const portStatus = modelObject<PortConfig>(
 
 export const imageDigest = matching('a SHA-256 digest', /^sha256:[0-9a-f]{64}$/);
 
+const probeStatus = object(
+  { State: oneOf('pending', 'passing', 'failing'), Message: { ...displayLine, maxLength: MAX_PROBE_MESSAGE } },
+  { CannotRun: oneOf(true) },
+);
+
 export const taskStatus = typed<TaskStatus>(
   object(
     { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: displayText },
@@ -119,6 +125,7 @@ export const taskStatus = typed<TaskStatus>(
       ),
       PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),
+      Probes: object({}, { Readiness: probeStatus, Liveness: probeStatus }),
     },
   ),
 );

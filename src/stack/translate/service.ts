@@ -143,7 +143,8 @@ function translateDependencies(service: ComposeService, list: Place): StackDepen
       return [];
     }
     const hasNoCheck = other.healthcheck?.disable === true || other.healthcheck?.test?.[0] === 'NONE';
-    if (condition === 'service_healthy' && hasNoCheck)
+    const hasProbe = other.labels?.['ruche.probe.readiness'] !== undefined;
+    if (condition === 'service_healthy' && hasNoCheck && !hasProbe)
       place.reject('invalid', `${key} can never be healthy, because its health check is disabled`);
     return [{ service: key, condition: conditions[condition], isRequired: required, restartsDependent: restart }];
   });

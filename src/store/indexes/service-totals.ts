@@ -1,10 +1,12 @@
 import { IdMap } from '../../base/index.ts';
-import type { ServiceId, Task } from '../../model/index.ts';
+import { failsReadiness, type ServiceId, type Task } from '../../model/index.ts';
 
 /** The numbers of a service's tasks, including its task history. */
 export interface TaskTotals {
   /** Tasks that are running on a node that exists and is not down. */
   readonly running: number;
+  /** The running tasks that fail their readiness probe. */
+  readonly unready: number;
   /** Tasks whose desired state is `running`. */
   readonly desiredRunning: number;
   readonly complete: number;
@@ -12,7 +14,7 @@ export interface TaskTotals {
 
 type Counters = { -readonly [Name in keyof TaskTotals]: number };
 
-const noTasks: TaskTotals = { running: 0, desiredRunning: 0, complete: 0 };
+const noTasks: TaskTotals = { running: 0, unready: 0, desiredRunning: 0, complete: 0 };
 
 /** Counts the tasks of each service incrementally, so that listing services does not read their tasks. */
 export class ServiceTotals {
@@ -42,31 +44,29 @@ export class ServiceTotals {
 
   /** Counts the running tasks of a node again when it comes up, and stops counting them when it is down or removed. */
   onNodeChange(tasks: Iterable<Task>, isLive: boolean): void {
-    for (const { ServiceID, Status } of tasks)
-      if (Status.State === 'running') this.#add(ServiceID, isLive ? 1 : -1, 0, 0);
+    for (const task of tasks) if (task.Status.State === 'running') this.#countRunning(task, isLive ? 1 : -1);
   }
 
   #count(task: Task, delta: 1 | -1): void {
-    const { State } = task.Status;
-    this.#add(
-      task.ServiceID,
-      State === 'running' && this.#isOnLiveNode(task) ? delta : 0,
-      task.DesiredState === 'running' ? delta : 0,
-      State === 'complete' ? delta : 0,
-    );
+    const { ServiceID, Status, DesiredState } = task;
+    if (Status.State === 'running' && this.#isOnLiveNode(task)) this.#countRunning(task, delta);
+    if (DesiredState === 'running') this.#add(ServiceID, 'desiredRunning', delta);
+    if (Status.State === 'complete') this.#add(ServiceID, 'complete', delta);
   }
 
-  #add(id: ServiceId, running: number, desiredRunning: number, complete: number): void {
-    if (running === 0 && desiredRunning === 0 && complete === 0) return;
+  #countRunning({ ServiceID, Status }: Task, delta: 1 | -1): void {
+    this.#add(ServiceID, 'running', delta);
+    if (failsReadiness(Status)) this.#add(ServiceID, 'unready', delta);
+  }
+
+  #add(id: ServiceId, counter: keyof TaskTotals, delta: 1 | -1): void {
     let totals = this.#totals.get(id);
     if (totals === undefined) {
       totals = { ...noTasks };
       this.#totals.set(id, totals);
     }
-    totals.running += running;
-    totals.desiredRunning += desiredRunning;
-    totals.complete += complete;
-    if (totals.running + totals.desiredRunning + totals.complete === 0) this.#totals.delete(id);
+    totals[counter] += delta;
+    if (totals.running + totals.unready + totals.desiredRunning + totals.complete === 0) this.#totals.delete(id);
   }
 }
 

@@ -2,9 +2,11 @@ import type { Cancel } from '../../../src/base/index.ts';
 import {
   type NodeId,
   observedAt,
+  reportedAt,
   type Task,
   type TaskId,
   type TaskState,
+  type TaskStatus,
   taskStateOrder,
   timestamp,
 } from '../../../src/model/index.ts';
@@ -64,6 +66,17 @@ export class FakeAgents {
   /** Makes a task's container exit on its own. */
   exit(task: Task, exitCode: number): void {
     this.#report(task.ID, exitCode === 0 ? 'complete' : 'failed');
+  }
+
+  /** Reports that a task runs, and passes or fails its readiness probe. */
+  setReady({ ID }: Task, isReady: boolean): void {
+    const task = this.#world.view.get('task', ID) as Task;
+    const Readiness = isReady
+      ? ({ State: 'passing', Message: 'HTTP status 200' } as const)
+      : ({ State: 'failing', Message: 'HTTP status 503' } as const);
+    const Status: TaskStatus = { ...task.Status, State: 'running', Probes: { Readiness } };
+    const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now()) };
+    this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
 
   #cancelStep(id: TaskId): void {

@@ -1,4 +1,12 @@
-import { isTerminal, type Service, type Task, type TaskState, taskDisplayName } from '../../../model/index.ts';
+import {
+  failsReadiness,
+  isTerminal,
+  probeProblem,
+  type Service,
+  type Task,
+  type TaskState,
+  taskDisplayName,
+} from '../../../model/index.ts';
 import { STACK_LABEL, stackOf } from '../stacks.ts';
 import type { EventSubject } from './swarm-events.ts';
 
@@ -7,7 +15,7 @@ export const extendedEventTypes: readonly string[] = ['task', 'rollout', 'certif
 
 /** A change of a task, with the names that its service and node had at the time. */
 export interface TaskTransition {
-  readonly action: TaskState | 'create' | 'update';
+  readonly action: TaskState | 'create' | 'update' | 'readiness_lost' | 'readiness_regained';
   readonly task: Task;
   readonly serviceName: string;
   readonly nodeName: string | undefined;
@@ -19,7 +27,14 @@ export function taskAction(before: Task | undefined, after: Task | undefined): T
   if (before === undefined) return 'create';
   if (after === undefined) return 'remove';
   if (before.Status.State !== after.Status.State) return after.Status.State;
-  return before.DesiredState !== after.DesiredState || before.Status.Err !== after.Status.Err ? 'update' : undefined;
+  const isUnready = failsReadiness(after.Status);
+  if (after.Status.State === 'running' && isUnready !== failsReadiness(before.Status))
+    return isUnready ? 'readiness_lost' : 'readiness_regained';
+  return before.DesiredState !== after.DesiredState || errorOf(before) !== errorOf(after) ? 'update' : undefined;
+}
+
+function errorOf({ Status }: Task): string | undefined {
+  return Status.Err ?? probeProblem(Status);
 }
 
 /** Returns the exit code of a task whose container has run and exited. */
@@ -30,6 +45,7 @@ export function exitCodeOf({ Status: { State, ContainerStatus } }: Task): number
 
 export function taskEvent({ action, task, serviceName, nodeName, stack }: TaskTransition): EventSubject {
   const exitCode = exitCodeOf(task);
+  const error = errorOf(task);
   const Attributes = {
     name: taskDisplayName({ ...task, ServiceName: serviceName }),
     'service.id': task.ServiceID,
@@ -40,7 +56,7 @@ export function taskEvent({ action, task, serviceName, nodeName, stack }: TaskTr
     state: task.Status.State,
     desiredstate: task.DesiredState,
     message: task.Status.Message,
-    ...(task.Status.Err && { error: task.Status.Err }),
+    ...(error && { error }),
     ...(exitCode !== undefined && { exitCode: String(exitCode) }),
   };
   return { Type: 'task', Action: action, Actor: { ID: task.ID, Attributes } };

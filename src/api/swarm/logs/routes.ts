@@ -153,9 +153,9 @@ async function* afterReportedByNode(
   yield* items;
 }
 
-/** Without `follow`, Swarm requests logs only for tasks that have run. */
-function hasOutput(task: Task): boolean {
-  return task.NodeID !== undefined && compareStates(task.Status.State, 'running') >= 0;
+/** Without `follow`, Swarm requests logs only for tasks that have run. The log of a probed task tells why it is not ready. */
+function hasOutput({ NodeID, Status }: Task): boolean {
+  return NodeID !== undefined && (compareStates(Status.State, 'running') >= 0 || Status.Probes !== undefined);
 }
 
 /** Reports whether the tasks use a TTY. Throws if only some do, because a response cannot mix raw and framed output. */

@@ -7,6 +7,7 @@ import {
   dataPathAddressOf,
   type EndpointRecord,
   expandTemplate,
+  failsReadiness,
   forwardsPackets,
   hasNetAdmin,
   httpRoutes,
@@ -15,6 +16,7 @@ import {
   isEncrypted,
   isIngressNode,
   isPredefinedNetwork,
+  isReady,
   isTerminal,
   MIN_DATA_PATH_MTU,
   MTU_OPTION,
@@ -114,7 +116,7 @@ export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
 export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const { ID, NodeID, ServiceID, Slot, Status, DesiredState, NetworksAttachments = [], Internal } = task;
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
-  const IsServing = Status.State === 'running' && Status.IsFailing !== true && DesiredState === 'running';
+  const IsServing = isReady(Status) && DesiredState === 'running';
   const { ContainerID, Names } = Internal.Attachment ?? { ContainerID: Status.ContainerStatus?.ContainerID };
   if (NetworksAttachments.length === 0) return [];
   const isEarly = isPublishedEarly(view, task);
@@ -149,7 +151,8 @@ function privilegesOf(view: View, { ServiceID, Internal }: Task): Pick<TaskInNet
 }
 
 function isPublishedEarly(view: View, { ServiceID, Status, DesiredState }: Task): boolean {
-  if (Status.State !== 'starting' || DesiredState !== 'running') return false;
+  const isUnready = Status.State === 'running' && Status.IsFailing !== true && failsReadiness(Status);
+  if (!(Status.State === 'starting' || isUnready) || DesiredState !== 'running') return false;
   const service = view.get('service', ServiceID);
   return service !== undefined && publishesUnhealthyTasks(service.Spec);
 }

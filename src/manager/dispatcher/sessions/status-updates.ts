@@ -3,7 +3,7 @@ import {
   compareStates,
   equalCanonical,
   MOVED_MESSAGE,
-  observedAt,
+  reportedAt,
   type Task,
   type TaskId,
   type TaskStatus,
@@ -197,7 +197,7 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   const task = view.get('task', taskId);
   if (task === undefined || task.NodeID !== session.nodeId || !shouldStore(task, status)) return undefined;
   if (isSuperseded(view, session)) return undefined;
-  const object: Task = { ...task, Status: status, Internal: observedAt(task, status.State, now) };
+  const object: Task = { ...task, Status: status, Internal: reportedAt(task, status, now) };
   return {
     preconditions: [{ kind: 'revision', table: 'task', id: taskId, revision: task.Internal.Revision }],
     changes: [{ kind: 'put', table: 'task', object }],
