@@ -76,6 +76,7 @@ export const expectedCoverage: readonly string[] = [
   'branch node disconnected',
   'log node rejected',
   'branch task failed its health check',
+  'branch task lost its readiness',
   'branch task waits for an address or port',
   'branch task waits for a node',
   'branch task evicted by constraints',

@@ -1,9 +1,11 @@
 import { unreachable } from '../../../src/base/index.ts';
+import { taskIdOf } from '../../../src/model/index.ts';
 import { simulatedError } from '../../support/engine/simulated/errors.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
 import { describeHardware } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
+import { UNREADY_DURATION } from '../world/prober.ts';
 import type { World } from '../world/world.ts';
 import { isRoutine, leaveSwarm, restartDaemon } from './lifecycle.ts';
 import { forceNewCluster, takeBackup } from './recovery.ts';
@@ -134,7 +136,10 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
     case 'unhealthy':
       for (const container of engine.containers()) {
         const random = randomStream(world.scenario.seed, `unhealthy ${container.name} at ${world.timeline.now}`);
-        if (withProbability(random, fault.fraction)) container.setHealth('unhealthy');
+        if (!withProbability(random, fault.fraction)) continue;
+        container.setHealth('unhealthy');
+        const taskId = taskIdOf(container.create.Labels);
+        if (taskId !== undefined) host.unreadyUntil.set(taskId, world.timeline.now + UNREADY_DURATION);
       }
       return undefined;
     case 'engineDropsEvents':

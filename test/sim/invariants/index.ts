@@ -40,6 +40,7 @@ import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
 import { tasksStayWithVolumes } from './tasks-stay-with-volumes.ts';
 import { uniqueAllocations } from './unique-allocations.ts';
+import { unreadyTasksGetNoTraffic } from './unready-tasks-get-no-traffic.ts';
 import { updatesKeepSpread } from './updates-keep-spread.ts';
 import { updatesMatchConfig } from './updates-match-config.ts';
 import { updatesProgress } from './updates-progress.ts';
@@ -63,6 +64,7 @@ export const invariants: readonly Invariant[] = [
   runningMeansHealthy,
   stoppedAfterDraining,
   dnsResolvesToRunningTasks,
+  unreadyTasksGetNoTraffic,
   noInternalRejection,
   secretsWhereNeeded,
   oneContainerPerTask,

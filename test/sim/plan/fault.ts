@@ -58,7 +58,7 @@ export const faultSchema = Type.Union([
   fault('engineHangs', { forMs }),
   /** Makes every container start hang. The engine answers all other requests, and the node keeps sending heartbeats. */
   fault('startsHang', { forMs }),
-  /** Marks this fraction of the host's health-checked containers as unhealthy. */
+  /** Marks this fraction of the host's health-checked containers as unhealthy. Those with a probe fail it for a while. */
   fault('unhealthy', { fraction }),
   /** Drops the events that the engine emits. */
   fault('engineDropsEvents', { forMs }),

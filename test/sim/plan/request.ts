@@ -51,6 +51,8 @@ export const paramsSchema = Type.Object(
     apart: Type.Optional(Type.String()),
     /** Mounts a local volume, with this volume affinity. */
     volume: Type.Optional(Type.Enum(['prefer', 'require', 'none'] as const)),
+    /** Whether the tasks have a readiness probe. */
+    probe: Type.Optional(Type.Boolean()),
     /** The number of replicas in a canary. 0 means that updates have none. */
     canary: Type.Optional(Type.Integer({ minimum: 0 })),
     /** How long a canary must run before it is promoted. Without it, only a request promotes it. */

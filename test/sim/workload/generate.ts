@@ -57,10 +57,15 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
   const drained = new Set<string>();
   const state: GeneratorState = { workers: hosts.workers, services, random, drainRandom };
   const canaryRandom = randomStream(seed, 'canaries');
+  const probeRandom = randomStream(seed, 'probes');
   const decorate = (request: Request) => {
     const attached = withNetworks(withSecret(withVolume(request, volumeRandom), secretRandom), networkRandom);
     const mode = modeOf(request, services);
-    const placed = withCanary(withPlacement(attached, mode, placementRandom), mode, canaryRandom);
+    const placed = withCanary(
+      withPlacement(withProbe(attached, mode, probeRandom), mode, placementRandom),
+      mode,
+      canaryRandom,
+    );
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
   const setupRequests = [
@@ -99,6 +104,12 @@ function withCanary(request: Request, mode: ServiceParams['mode'] | undefined, r
   const canary = withProbability(random, 0.4) ? randomBetween(random, [1, 2]) : 0;
   const promotion = withProbability(random, 0.3) ? { promoteMs: randomBetween(random, [1_000, 20_000]) } : {};
   return { ...request, defaultSpec: { ...request.defaultSpec, canary, ...promotion } };
+}
+
+/** Gives some updates of services a readiness probe, and removes it again with others. */
+function withProbe(request: Request, mode: ServiceParams['mode'] | undefined, random: Random): Request {
+  if (request.kind !== 'update' || (mode !== 'replicated' && mode !== 'global')) return request;
+  return { ...request, defaultSpec: { ...request.defaultSpec, probe: withProbability(random, 0.4) } };
 }
 
 function modeOf(request: Request, services: ReadonlyMap<string, ServiceParams>): ServiceParams['mode'] | undefined {

@@ -24,6 +24,7 @@ import type { Caller, ManagerCalls } from './manager-calls.ts';
 import { SimulatedComponent } from './manager-component.ts';
 import type { MemberNetwork } from './member-network.ts';
 import type { Network } from './network.ts';
+import { simulatedProber } from './prober.ts';
 import type { Seams } from './seams.ts';
 
 const ADDRESSES = { advertiseHost: '', advertisePort: 0, listenHost: '', listenPort: 0 };
@@ -269,6 +270,7 @@ export class Daemon {
       }),
       onClusterInfo: (info) => this.#onClusterInfo(info),
       onRemoved,
+      prober: simulatedProber(host, () => this.#options.timeline.now),
       extendDescription: () => {
         const Conditions = this.#conditions.conditions;
         return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }) } };

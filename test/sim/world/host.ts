@@ -1,6 +1,6 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
-import type { EndpointRecord, NodeId, NodeRole, RucheVersion } from '../../../src/model/index.ts';
+import type { EndpointRecord, NodeId, NodeRole, RucheVersion, TaskId } from '../../../src/model/index.ts';
 import type { RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
@@ -56,6 +56,8 @@ export class Host {
   /** The endpoint records that the agent currently has. */
   endpointRecords: ReadonlyMap<string, EndpointRecord> = new Map();
   readonly loadBalancers = new LoadBalancers();
+  /** The times until which tasks fail their probes. */
+  readonly unreadyUntil = new Map<TaskId, Micros>();
   /** Task files of the current boot. */
   files = new MemoryTaskFiles();
   engine: SimulatedEngine;

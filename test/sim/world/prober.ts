@@ -1,0 +1,17 @@
+import type { Prober } from '../../../src/agent/index.ts';
+import { ms } from '../virtual/index.ts';
+import type { Host } from './host.ts';
+
+/** How long the `unhealthy` fault makes a task fail its probes. */
+export const UNREADY_DURATION = ms(8_000);
+
+/** Creates a prober whose probes succeed, unless a fault has made their task unready. */
+export function simulatedProber(host: Host, now: () => number): Prober {
+  return {
+    probe: ({ taskId }) => {
+      const isBusy = now() < (host.unreadyUntil.get(taskId) ?? 0);
+      return Promise.resolve(isBusy ? { outcome: 'failure', message: 'busy' } : { outcome: 'success', message: 'ok' });
+    },
+    release: () => undefined,
+  };
+}
