@@ -79,6 +79,30 @@ test('a log resumes without repeating lines, and reports cut-off frames and erro
   expect(paths.map((path) => path.split('&').at(-1))).toEqual(['tail=200', 'since=15', 'since=16']);
 });
 
+test("a task's log resumes without a gap after the manager has failed to read it", async () => {
+  const warning = 'warning: incomplete log stream. node2 is not available';
+  const failure = frame(2, record(30, `rpc error: code = Unknown desc = ${warning}`));
+  const ofOtherTask = frame(1, record(40, 'other').replace('t1', 't2'));
+  const [one, two] = [frame(1, record(20, 'one')), frame(1, record(21, 'two'))];
+  const { transport, paths } = serve('application/vnd.docker.multiplexed-stream', [
+    Buffer.concat([one, failure, ofOtherTask]),
+    Buffer.concat([one, two, ofOtherTask]),
+  ]);
+  // The first response stays open, as it does for a service.
+  const open: StreamTransport['open'] = async (path, signal) => {
+    const response = await transport.open(path, signal);
+    async function* chunks() {
+      yield* response.chunks;
+      await new Promise((_, reject) => signal.addEventListener('abort', reject));
+    }
+    return { ...response, chunks: chunks() };
+  };
+  const events = await collectLog({ ...transport, open });
+  await vi.advanceTimersByTimeAsync(20_000);
+  expect(events).toEqual(['one', `problem: ${warning}`, 'other', 'two']);
+  expect(paths.map((path) => path.split('&').at(-1))).toEqual(['tail=200', 'since=15']);
+});
+
 test('the log of a terminal is split into lines, and long ones are limited', async () => {
   const body = Buffer.from(`${record(20, 'é')}\n${record(21, 'x'.repeat(50))}\n`);
   const { transport } = serve('application/vnd.docker.raw-stream', [body]);

@@ -7,6 +7,12 @@ const TAIL_LINES = 200;
 const POLL_MS = 2_000;
 /** A later request starts this long before the newest line, because the clocks of nodes differ. */
 const OVERLAP_SECONDS = 5;
+/** How long a response stays open for the other tasks after the log of one task has failed. */
+const RENEW_MS = 8_000;
+/** How far a request goes back for such a task. It repeats the lines of all tasks, for as long as a node is down. */
+const MAX_CATCH_UP_SECONDS = 60;
+/** Matches the line with which a manager reports that it cannot read the log of a task. The group is the message. */
+const TASK_FAILURE = /^(?:rpc error: code = Unknown desc = )?(warning: incomplete log stream\..*)/;
 /** Matches a record with a timestamp and details. The groups are the time, the task ID and the text. */
 const RECORD = /^(\d\S+) \S*?swarm\.task\.id=(\w+)\S* (.*)$/s;
 
@@ -39,21 +45,45 @@ export async function readLog(transport: StreamTransport, source: string, option
   const { follow, maxRecordLength = Number.POSITIVE_INFINITY, signal, onLine, onProblem, onInterrupted } = options;
   /** The time of the last line of each task. */
   const newest = new Map<string, string>();
-  const read = async (active: AbortSignal) => {
+  /** The tasks whose logs a manager has failed to read, and which may therefore be behind the others. */
+  let lagging = new Set<string>();
+  const readOnce = async (active: AbortSignal, onTaskFailure: () => void) => {
     const seen = new Map(newest);
-    const last = [...seen.values()].sort().at(-1);
-    const range = last ? `since=${Math.floor(Date.parse(last) / 1_000) - OVERLAP_SECONDS}` : `tail=${TAIL_LINES}`;
-    const path = `${source}/logs?stdout=1&stderr=1&timestamps=1&details=1&follow=${follow}&${range}`;
+    const failed = new Set<string>();
+    const path = `${source}/logs?stdout=1&stderr=1&timestamps=1&details=1&follow=${follow}&${rangeOf(seen, lagging)}`;
     const response = await transport.open(path, active);
     onProblem(undefined);
     for await (const record of recordsOf(response, maxRecordLength)) {
       const clipped = record.length > maxRecordLength ? `${record.slice(0, maxRecordLength)} [truncated]` : record;
       const [, time, taskId = '', text = ''] = RECORD.exec(clipped) ?? [];
+      const failure = TASK_FAILURE.exec(text)?.[1];
       if (time === undefined) onProblem(clipped);
-      else if (time > (seen.get(taskId) ?? '')) {
+      else if (failure !== undefined) {
+        // This record has the current time, so counting it as a line would skip the lines that are missing.
+        failed.add(taskId);
+        lagging.add(taskId);
+        onProblem(failure);
+        onTaskFailure();
+      } else if (time > (seen.get(taskId) ?? '')) {
         newest.set(taskId, time);
+        lagging.delete(taskId);
         onLine({ time, taskId, text });
       }
+    }
+    lagging = failed;
+  };
+  // A manager does not return to a task that it has failed to read, so only a new request resumes that log.
+  const read = async (active: AbortSignal) => {
+    const renewal = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    try {
+      await readOnce(AbortSignal.any([active, renewal.signal]), () => {
+        timer ??= setTimeout(() => renewal.abort(), RENEW_MS);
+      });
+    } catch (error) {
+      if (!renewal.signal.aborted) throw error;
+    } finally {
+      clearTimeout(timer);
     }
   };
   while (!signal.aborted) {
@@ -65,6 +95,15 @@ export async function readLog(transport: StreamTransport, source: string, option
     }
     await pause(POLL_MS);
   }
+}
+
+/** Returns the query parameter with which a request continues, given the time of each task's last line. */
+function rangeOf(newest: ReadonlyMap<string, string>, lagging: ReadonlySet<string>): string {
+  const last = [...newest.values()].sort().at(-1);
+  if (last === undefined) return `tail=${TAIL_LINES}`;
+  const secondsOf = (time: string | undefined) => (time === undefined ? 0 : Math.floor(Date.parse(time) / 1_000));
+  const oldest = Math.min(secondsOf(last), ...[...lagging].map((taskId) => secondsOf(newest.get(taskId))));
+  return `since=${Math.max(oldest, secondsOf(last) - MAX_CATCH_UP_SECONDS) - OVERLAP_SECONDS}`;
 }
 
 /** Returns the newest `limit` lines of both lists, oldest first. */
