@@ -127,6 +127,24 @@ test('no manager reports the exit code of an exec whose manager has died', { tim
   await restore('node1');
 });
 
+test('the docker CLI works through one name for all managers', { timeout: TIMEOUT_MS }, async () => {
+  const hosts = swarm.managers.map((name) => `${labHostAddress(swarm.lab, { name })} swarm.test\n`);
+  await writeFile(join(directory, 'hosts'), hosts.join(''));
+  const named = (line: string) => `unshare -m sh -c 'mount --bind hosts /etc/hosts && exec ${line}'`;
+  await root(`${RUCHE} endpoint enable --name swarm.test`);
+  // Each manager renews its certificate within a second.
+  const login = `${RUCHE} login swarm.test --fingerprint ${fingerprint} -u alice --password-file password`;
+  await waitFor('the name is certified', async () => (await attempt(named(login))).status === 0, 60_000);
+  const exec = start(named('docker exec shop_web.1 sh -c "echo started; sleep 600"'));
+  await exec.match(/started/);
+  await swarm.kill('node1');
+  expect((await exec.result).status).not.toBe(0);
+  expect(await ok(named('docker exec shop_web.1 echo hello'))).toBe('hello');
+  await ok(named(`${RUCHE} whoami`));
+  expect(await dockerHost()).toBe('tcp://swarm.test:2378');
+  await restore('node1');
+});
+
 test('ruche top and its log leave a manager that is cut off from the others', { timeout: TIMEOUT_MS }, async () => {
   await loginTo('node2');
   const tmux = (...args: string[]) => succeed('tmux', ['-f', '/dev/null', '-S', join(directory, 'tmux'), ...args]);

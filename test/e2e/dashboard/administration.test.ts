@@ -175,6 +175,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await visit('/account', operator);
     await button('Create a token', operator).click();
     await field('Name', operator).fill('deploy');
+    await field('Limit to a stack', operator).fill('shop');
     await button('Create', operator).click();
     const headers = {
       authorization: `Bearer ${await operator.getByText(/^ruche_/).innerText()}`,
@@ -185,6 +186,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     expect(await (await call('/volumes?node=node2')).json()).toMatchObject({ Volumes: [] });
     expect((await call('/volumes/shop_data1?node=node2', 'DELETE')).status).toBe(403);
     await button('Close', operator).click();
+    await row(/deploy stack shop/, operator).waitFor();
     await button('Revoke deploy', operator).click();
     await submit(operator);
     expect((await call('/services')).status).toBe(401);

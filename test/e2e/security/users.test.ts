@@ -206,7 +206,7 @@ test('a restored cluster accepts earlier certificates and passwords, and single 
   const daemon = await Daemon.start({ engine: 'embedded', directory: join(directory, 'restored') });
   onTestFinished(() => daemon.dispose());
   socket = daemon.socket;
-  await ok(`sed -i 's|tcp://[0-9.]*|tcp://127.0.0.1|' docker/contexts/meta/*/meta.json`);
+  await ok(`sed -i 's|tcp://[0-9.]*|tcp://127.0.0.1|g' docker/contexts/meta/*/meta.json`);
   await eventually('test "$(docker service ls --format {{.Name}})" = shop_web');
   await ok(`${loginTo('127.0.0.1')} -u alice --password-file password`);
 
