@@ -72,6 +72,8 @@ export type {
   UploadRequest,
   UploadResponse,
 } from './v1/image-schemas.ts';
+export type { RotationResult } from './v1/rotation.ts';
+export type { RunRequestBody, RunStatus } from './v1/runs.ts';
 export type {
   CertificateStatus,
   ClusterStatus,

@@ -182,6 +182,33 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ option }: { option: string }) => `put options such as ${option} before the service name`,
   },
+  'run-option-misplaced': {
+    kind: 'invalid',
+    message: ({ option }: { option: string }) =>
+      `put options such as ${option} before the service name, or put -- before the arguments of the entrypoint`,
+  },
+  'run-input-not-terminal': {
+    kind: 'invalid',
+    message: () => 'the input is not a terminal; remove --tty, or add --no-interactive',
+  },
+  'run-variable-unset': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) => `the variable ${name} is not set here; use --env ${name}=VALUE`,
+  },
+  'run-aborted': {
+    kind: 'conflict',
+    message: ({ reason }: { reason: string }) => `the one-off task did not run to its end: ${reason}`,
+  },
+  'run-connection-lost': {
+    kind: 'unavailable',
+    message: ({ cause }: { cause: unknown }) =>
+      `lost the connection to the one-off task, so its output may be incomplete and its result is unknown (${messageOf(cause)})`,
+  },
+  'rotation-unknown': {
+    kind: 'unavailable',
+    message: ({ cause }: { cause: unknown }) =>
+      `the result of the rotation is unknown (${messageOf(cause)}); it is safe to repeat the command with the same content`,
+  },
   'exec-result-lost': {
     kind: 'unavailable',
     message: () => 'the output of the command may be incomplete, because its manager or its container has stopped',

@@ -23,6 +23,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
   'ruche stack rollback': ['ruche stack rollback shop', 'ruche stack rollback shop 4'],
   'ruche stack rm': ['ruche stack rm shop', 'ruche stack rm --volumes shop'],
+  'ruche secret rotate': [
+    'ruche secret rotate shop_api_key new-key.txt',
+    'openssl rand -hex 32 | ruche secret rotate shop_session_key -',
+  ],
+  'ruche config rotate': ['ruche config rotate site nginx.conf'],
+  'ruche run': ['ruche run shop_web sh', 'ruche run shop_migrate', 'ruche run shop_web npm run import < products.csv'],
   'ruche ingress enable': [
     'ruche ingress enable',
     'ruche ingress enable --node-label ingress=true',

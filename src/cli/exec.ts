@@ -1,14 +1,10 @@
-import { once } from 'node:events';
 import type { Command } from 'commander';
-import { callApi, type DaemonAddress, demultiplex, fetchApi, responseError, upgradeApi } from '../client/index.ts';
-import { errorCode } from '../os/index.ts';
+import { callApi, fetchApi, responseError, upgradeApi } from '../client/index.ts';
+import { BROKEN_PIPE_STATUS, connectStandardStreams } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { pickContainer } from './tasks.ts';
-
-/** The status that a shell reports for a program that SIGPIPE has killed. */
-const BROKEN_PIPE_STATUS = 141;
 
 interface ExecFlags extends ConnectionOptions {
   readonly interactive?: boolean;
@@ -57,43 +53,17 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
     Env: env.map((entry) => (process.env[entry] === undefined ? entry : `${entry}=${process.env[entry]}`)),
   };
   const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
-  await runAttached(daemon, Id, terminal, interactive);
+  const socket = await upgradeApi(daemon, `/exec/${Id}/start`, terminal);
+  await connectStandardStreams(daemon, socket, {
+    hasTerminal: tty,
+    hasInput: interactive,
+    path: `/exec/${Id}`,
+    onBrokenPipe: () => process.exit(BROKEN_PIPE_STATUS),
+  });
   const inspected = await callApi(daemon, `/exec/${Id}/json`);
   // The instance is unknown if the manager that relayed its output has stopped.
   if (!inspected.ok) throw inspected.status === 404 ? cliError('exec-result-lost') : responseError(inspected);
   const { ExitCode, Running } = inspected.body as { ExitCode: number; Running: boolean };
   if (Running) throw cliError('exec-session-ended');
   process.exitCode = ExitCode;
-}
-
-/** Starts an exec instance and connects it to the standard streams until its output ends. */
-async function runAttached(
-  daemon: DaemonAddress,
-  id: string,
-  start: { Tty: boolean },
-  hasInput: boolean,
-): Promise<void> {
-  const { stdin, stdout } = process;
-  const socket = await upgradeApi(daemon, `/exec/${id}/start`, start);
-  // A resize fails if the command has exited or the connection is lost, and the stream reports both.
-  const resize = () =>
-    callApi(daemon, `/exec/${id}/resize?h=${stdout.rows}&w=${stdout.columns}`, { method: 'POST' }).catch(
-      () => undefined,
-    );
-  const isRaw = start.Tty && hasInput && stdin.isTTY;
-  stdout.on('error', (error) =>
-    errorCode(error) === 'EPIPE' ? process.exit(BROKEN_PIPE_STATUS) : socket.destroy(error),
-  );
-  if (start.Tty) stdout.on('resize', resize);
-  if (isRaw) stdin.setRawMode(true);
-  // With a terminal, the daemon takes the end of the input for a disconnect.
-  if (hasInput) stdin.pipe(socket, { end: !start.Tty });
-  try {
-    for await (const { stream, bytes } of demultiplex(socket, start.Tty))
-      if (!process[stream].write(bytes)) await once(process[stream], 'drain');
-  } finally {
-    stdout.off('resize', resize);
-    if (isRaw) stdin.setRawMode(false);
-    stdin.destroy();
-  }
 }

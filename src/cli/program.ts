@@ -19,6 +19,8 @@ import { registerRebalance } from './rebalance.ts';
 import { registerRegistry } from './registry.ts';
 import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
+import { registerRun } from './run.ts';
+import { registerRotation } from './secret.ts';
 import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
@@ -46,6 +48,8 @@ function buildProgram(node: NodeCommands): Command {
   program.commandsGroup('Work with services:');
   registerDeploy(program);
   registerStack(program);
+  registerRotation(program);
+  registerRun(program);
   registerExec(program);
   registerPortForward(program);
   registerImage(program);

@@ -42,14 +42,19 @@ export function registerRollout(program: Command): void {
         const path = `${pathOf(ServiceID)}/rollout/${decision}?version=${Version}`;
         const status = await fetchApi<RolloutStatus>(daemon, path, { method: 'POST' });
         print(`${decision === 'promote' ? 'Promoted' : 'Aborted'} the canary of ${printable(status.ServiceName)}.`);
-        if (!options.detach && !(await follow(daemon, status, decision))) process.exitCode = 1;
+        if (!options.detach && !(await followRollout(daemon, status, decision === 'promote' ? 'forward' : 'back')))
+          process.exitCode = 1;
       });
 }
 
-/** Prints the progress until the rollout ends. Returns whether it ended as the user decided. */
-async function follow(daemon: DaemonAddress, decided: RolloutStatus, decision: Decision): Promise<boolean> {
+/** Prints the progress until the rollout ends. Returns whether it has completed in the given direction. */
+export async function followRollout(
+  daemon: DaemonAddress,
+  decided: RolloutStatus,
+  direction: 'forward' | 'back',
+): Promise<boolean> {
   const [inProgress, finished] =
-    decision === 'promote' ? ['updating', 'completed'] : ['rollback_started', 'rollback_completed'];
+    direction === 'forward' ? ['updating', 'completed'] : ['rollback_started', 'rollback_completed'];
   let lastLine = '';
   for (let status = decided; ; ) {
     const { Rollout, Current, Previous, Version } = status;

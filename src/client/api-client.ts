@@ -123,6 +123,18 @@ function openStream(daemon: DaemonAddress, path: string, signal: AbortSignal): P
   return read(failover, signal, open, () => false);
 }
 
+/** Posts an empty request without a deadline, and resolves when the response starts. Its body follows later. */
+export async function openPost(daemon: DaemonAddress, path: string): Promise<{ readonly body: Promise<string> }> {
+  const response = await sendWrite(daemon, { path, method: 'POST' }, (req) => void req.end());
+  if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
+  return { body: text(response) };
+}
+
+/** Returns the address of one manager that responds, for requests that must all reach the same one. */
+export async function singleManager(daemon: DaemonAddress): Promise<DaemonAddress> {
+  return (await failoverOf(daemon)?.choose()) ?? daemon;
+}
+
 /** Posts `body` as JSON and returns the raw stream that the connection switches to. Rejects like `fetchApi`. */
 export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {}): Promise<Duplex> {
   const headers = { ...postJson.headers, connection: 'Upgrade', upgrade: 'tcp' };

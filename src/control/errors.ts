@@ -209,6 +209,20 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: ({ service }: { service: string }) => `service ${service} is not being rebalanced`,
   },
+  'run-refused': {
+    kind: 'conflict',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `cannot run a one-off task of service ${service}: ${reason}`,
+  },
+  'run-not-startable': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `this task of ${name} is not waiting to be started; create another run`,
+  },
+  'run-immutable': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `service ${name} is a one-off task of "ruche run", so it cannot be updated; to stop it, remove it`,
+  },
   'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'stack-busy': {
     kind: 'conflict',

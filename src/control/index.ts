@@ -8,6 +8,7 @@
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
  * - `volumes` records which node has the local volumes of each slot.
  * - `stack` deploys the revisions of stacks, and rolls them back.
+ * - `run` creates, starts and expires the one-off tasks of `ruche run`.
  * - `reaper` prunes task history, and `members` plans Raft membership.
  *
  * `writes` is not a loop. It decides the writes that API handlers and loops have in common.
@@ -83,6 +84,7 @@ export {
   planMembers,
 } from './members/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
+export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
@@ -110,6 +112,7 @@ export {
   compareStack,
   contentOf,
   dataLeftBehind,
+  decideRotation,
   decideSubmission,
   failureLogJob,
   type LogTailReader,
@@ -117,6 +120,8 @@ export {
   manualChanges,
   matchesRevision,
   predictFit,
+  type RotationScope,
+  type RotationStep,
   removalCandidate,
   rollbackTarget,
   type ServiceChange,

@@ -12,6 +12,7 @@ import { rebalanceLoop } from './rebalance/index.ts';
 import { replicateLoop } from './replicated/index.ts';
 import { restartLoop } from './restart/index.ts';
 import { rootRotationLoop } from './root-rotation/index.ts';
+import { runExpiryLoop } from './run/index.ts';
 import type { Loop } from './runtime/loop.ts';
 import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
@@ -23,11 +24,11 @@ import { volumeLocationLoop } from './volumes/index.ts';
  * Creates the leader's control loops in execution order.
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
- * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level and the
- * deployments of stacks have separate loops.
+ * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level, the
+ * deployments of stacks and the expiry of one-off tasks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
-  return [pipeline('services', pipelineLoops), rootRotationLoop(), featureLevelLoop(), stackLoop()];
+  return [pipeline('services', pipelineLoops), rootRotationLoop(), featureLevelLoop(), stackLoop(), runExpiryLoop()];
 }
 
 /** Creates the individual loops of the service pipeline, in order. */

@@ -174,6 +174,7 @@ export {
   acceptContainerLabels,
   classifyContainerLabels,
   containerLabelValue,
+  enabledLabels,
   publishAddressesOf,
 } from './labels/container.ts';
 export { labelGroups, labelInGroup, labelValue } from './labels/lookup.ts';
@@ -325,7 +326,15 @@ export {
   parseCron,
   previousOccurrence,
 } from './schedule/cron.ts';
-export { checkOnlyLabels, type Payload, type PayloadKind, payloadOf } from './secret/payload.ts';
+export {
+  checkOnlyLabels,
+  grantableNames,
+  type Payload,
+  type PayloadKind,
+  payloadOf,
+  type Rotation,
+  rotationRequestSchema,
+} from './secret/payload.ts';
 export {
   acceptSecretSpec,
   canonicalSecretSpec,
@@ -429,6 +438,7 @@ export {
   configReferences,
   secretReferences,
 } from './service/references.ts';
+export { RUN_LEASE_MS, type Run } from './service/run.ts';
 export type { Canary, PullCredentials, Service, UpdateState, UpdateStatus } from './service/service.ts';
 export { isJob, withNextJobIteration } from './service/service.ts';
 export {

@@ -73,7 +73,7 @@ function buildTemplate(
   index: number,
 ): TaskTemplate {
   const { Spec } = service;
-  const { Credentials, Image } = service.Internal;
+  const { Credentials, Image, Run } = service.Internal;
   const EndpointSpec = old === undefined ? Spec.EndpointSpec : old.EndpointSpec;
   return {
     ServiceID: service.ID,
@@ -84,6 +84,7 @@ function buildTemplate(
     ...(EndpointSpec === undefined ? {} : { EndpointSpec }),
     ...(Credentials === undefined ? {} : { Credentials }),
     ...(Image === undefined ? {} : { Image }),
+    ...(Run === undefined ? {} : { RunOf: Run.Origin }),
     Internal: { Revision: index },
   };
 }

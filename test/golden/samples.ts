@@ -134,6 +134,11 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
       Canary: { Slots: [1], IsWaiting: true },
+      Run: {
+        Origin: { ID: 'service0' as ServiceId, Name: 'db', Labels: { a: 'b' }, Slot: 1 },
+        ExpiresAt: NOW,
+        StartedTask: taskId,
+      },
       Rebalance: {
         State: 'failed',
         Version: 1,
@@ -192,13 +197,22 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     ID: 'secret1' as SecretId,
     ...meta,
     Spec: { Name: 'password' },
-    Internal: { Revision: 1, Data: 'c2VjcmV0', VersionOf: 'password' },
+    Internal: {
+      Revision: 1,
+      Data: 'c2VjcmV0',
+      VersionOf: 'password',
+      Rotation: { Of: 'password', Replaces: ['old'], RetiredContents: ['0123456789abcdef'] },
+    },
   },
   config: {
     ID: 'config1' as ConfigId,
     ...meta,
     Spec: { Name: 'site', Data: 'Y29uZmln' },
-    Internal: { Revision: 1, VersionOf: 'site' },
+    Internal: {
+      Revision: 1,
+      VersionOf: 'site',
+      Rotation: { Of: 'site', Replaces: ['old'], RetiredContents: ['0123456789abcdef'] },
+    },
   },
   volume: {
     ID: 'volume1' as VolumeId,

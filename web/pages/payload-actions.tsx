@@ -1,21 +1,11 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { Confirm } from '../components/action.tsx';
-import { Notice } from '../components/basics.tsx';
-import { Field, labelFlags, useNaming } from '../components/fields.tsx';
+import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';
 import { post } from '../data/api.ts';
-import { useCluster } from '../data/cluster.ts';
 import { quote } from '../data/format.ts';
-import {
-  decode,
-  encode,
-  nextName,
-  type PayloadKind,
-  referencesTo,
-  replaceCommand,
-  replaceInServices,
-} from '../data/payloads.ts';
+import { decode, encode, type PayloadKind, referencesTo } from '../data/payloads.ts';
 import type { Config, NamedSummary, Service } from '../data/types.ts';
 
 function useContent(kind: PayloadKind, initial = '') {
@@ -44,17 +34,21 @@ function useContent(kind: PayloadKind, initial = '') {
       </div>
     </div>
   );
+  const data = () => encode(kind, file ?? text);
+  const fileName = quote(file?.name ?? 'FILE');
   return {
     fields,
+    data,
+    fileName,
     create: async (spec: Config['Spec']) =>
-      (await post<{ ID: string }>(`/${kind}s/create`, { ...spec, Data: await encode(kind, file ?? text) })).ID,
+      (await post<{ ID: string }>(`/${kind}s/create`, { ...spec, Data: await data() })).ID,
     command: ({ Name, Labels, Templating }: Config['Spec']) =>
       [
         `docker ${kind} create`,
         ...labelFlags(Labels),
         ...(Templating?.Name ? [`--template-driver ${quote(Templating.Name)}`] : []),
         quote(Name || 'NAME'),
-        quote(file?.name ?? 'FILE'),
+        fileName,
       ].join(' '),
   };
 }
@@ -70,11 +64,11 @@ export function CreatePayload({ kind }: { kind: PayloadKind }) {
   );
 }
 
-/** Creates the successor of a secret or config, unless it exists, and moves the services to it. */
+/** Has the cluster create the next version of a secret or config, and move the services to it. */
 export function RotatePayload({
   kind,
   old,
-  spec: { Labels = {}, Templating, Data = '' },
+  spec,
   users,
 }: {
   kind: PayloadKind;
@@ -83,52 +77,21 @@ export function RotatePayload({
   users: readonly Service[];
 }) {
   const [, navigate] = useLocation();
-  // The list is fixed while the form is open. Otherwise, someone else's new object could replace the typed content.
-  const [known, setKnown] = useState<readonly { ID: string; Name: string }[]>(useCluster().named[kind]);
-  const [Name, setName] = useState(() =>
-    nextName(
-      old.Name,
-      known.map((each) => each.Name),
-    ),
-  );
-  const content = useContent(kind, decode(Data));
-  const existing = known.find((each) => each.Name === Name);
-  const spec = { Name, Labels, ...(Templating && { Templating }) };
+  const content = useContent(kind, decode(spec.Data ?? ''));
   const run = async () => {
-    const successor = existing ?? { ID: await content.create(spec), Name };
-    await replaceInServices(kind, old, successor).catch((error: unknown) => {
-      setKnown([...known, successor]);
-      throw error;
-    });
+    await post(`/ruche/v1/${kind}s/${old.ID}/rotate`, { Data: await content.data() });
     navigate(`/${kind}s`);
   };
-  const commands = [
-    ...(existing ? [] : [content.command(spec)]),
-    ...users.map((service) => replaceCommand(kind, old, Name, service)),
-  ];
   return (
-    <Confirm verb="Rotate" isDisabled={Name === old.Name} command={commands.join('\n')} run={run}>
-      <Field
-        label="New name"
-        required
-        value={Name}
-        onChange={setName}
-        hint={`A ${kind} cannot change, so this creates another. The old one is kept for rollbacks.`}
-      />
-      {existing ? (
-        <Notice tone="warn">{Name} already exists, so the services get its current content.</Notice>
-      ) : (
-        content.fields
-      )}
+    <Confirm verb="Rotate" command={`ruche ${kind} rotate ${quote(old.Name)} ${content.fileName}`} run={run}>
+      {content.fields}
+      <small>This creates a new version. A stack keeps it until the file of the {kind} is edited.</small>
       {users.length > 0 && (
         <div className="field">
           {users.some(({ Spec }) => referencesTo(old.ID, Spec).length > 0)
             ? 'These services get a rolling update, and the file keeps its path:'
             : 'The routes of these services get the new certificate:'}
           <UsedBy services={users} />
-          <small>
-            If they come from a stack file, change the name there too. Otherwise, the next deployment undoes this.
-          </small>
         </div>
       )}
     </Confirm>

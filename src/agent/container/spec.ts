@@ -60,6 +60,8 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('WorkingDir', nonEmptyString(spec.Dir)),
     ...optionalField('Tty', spec.TTY),
     ...optionalField('OpenStdin', spec.OpenStdin),
+    // A one-off task has one client, and the end of that client's input is the end of the command's input.
+    ...(template.RunOf !== undefined && spec.OpenStdin === true && { StdinOnce: true }),
     ...optionalField('StopSignal', nonEmptyString(spec.StopSignal)),
     ...optionalField('StopTimeout', stopTimeout),
     ...optionalField('Healthcheck', spec.Healthcheck),

@@ -71,7 +71,7 @@ export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSp
   const permissions = new Permissions(Uploader.Grants);
   const stack = stackOf({ Spec: spec });
   const missing = new Set<string>();
-  for (const requirement of requirementsOf(view, spec))
+  for (const requirement of requirementsOf(view, spec, permissions))
     if (typeof requirement !== 'string') missing.add(requirement.field);
     else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
   if (missing.size === 0) return undefined;
@@ -80,8 +80,8 @@ export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSp
   return `${Uploader.Name} uploaded the image ${Name}, but lacked privileges that the service requires (${formatList([...missing])}): ${advice}`;
 }
 
-function requirementsOf(view: View, spec: ServiceSpec): Iterable<Requirement> {
-  return serviceRequirements({ view: () => view, visible: () => view }, spec, true, spec);
+function requirementsOf(view: View, spec: ServiceSpec, permissions?: Permissions): Iterable<Requirement> {
+  return serviceRequirements({ view: () => view, visible: () => view, permissions }, spec, true, spec);
 }
 
 /**

@@ -5,11 +5,13 @@
 
 import { findRouteSecret } from '../../control/index.ts';
 import {
+  type Config,
   type ContainerSpec,
   claimingStack,
   classifyContainerLabels,
   configReferences,
   DEFAULT_DATA_PATH_PORT,
+  grantableNames,
   isClusterWide,
   isPredefinedNetwork,
   LOG_ATTRIBUTE_OPTIONS,
@@ -17,8 +19,11 @@ import {
   type Mount,
   MTU_OPTION,
   type NetworkSpec,
+  type PayloadKind,
+  type Permissions,
   type Privilege,
   routeSecretNames,
+  type Secret,
   type SecretSpec,
   type ServiceSpec,
   STACK_NAME,
@@ -34,10 +39,11 @@ import { endpointOf } from './identity.ts';
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */
 export type Requirement = Privilege | { readonly field: string };
 
-/** The full state, and the part of it that the user may see. */
+/** The full state, the part of it that the user may see, and the permissions that choose among the names of a rotated secret. */
 interface Views {
   readonly view: () => View;
   readonly visible: () => View;
+  readonly permissions: Permissions | undefined;
 }
 
 const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
@@ -165,16 +171,20 @@ function* referenceRequirements(
   const attached = new Set(taskNetworks(current).map(({ Target }) => Target));
   const stack = stackOf({ Spec: spec });
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  const privilegeFor = (table: PayloadKind, name: string, object: Secret | Config | undefined): Privilege => {
+    const names = object?.Spec.Name === name ? grantableNames(object) : [];
+    return `${table}:${names.find((each) => views.permissions?.allowsIn(stack, `${table}:${each}`)) ?? name}`;
+  };
   for (const table of ['secret', 'config'] as const) {
     // The handler rejects a reference whose name does not belong to its ID.
     for (const { id, name } of (table === 'secret' ? secretReferences : configReferences)(container)) {
       const object = view.get(table, id);
-      if (object === undefined ? !isStored : stackOf(object) !== stack) yield `${table}:${name}`;
+      if (object === undefined ? !isStored : stackOf(object) !== stack) yield privilegeFor(table, name, object);
     }
   }
   for (const name of routeSecretNames(spec)) {
     const secret = findRouteSecret(view, name);
-    if (secret === undefined ? !isStored : stackOf(secret) !== stack) yield `secret:${name}`;
+    if (secret === undefined ? !isStored : stackOf(secret) !== stack) yield privilegeFor('secret', name, secret);
   }
   for (const { Target = '' } of taskNetworks(spec)) {
     const network = isPredefinedNetwork(Target)

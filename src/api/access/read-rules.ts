@@ -3,7 +3,13 @@
  * same response as if it did not exist.
  */
 import { RucheError } from '../../base/index.ts';
-import { type Permissions, SERVICE_ID_LABEL, type SecretSpec, type Service } from '../../model/index.ts';
+import {
+  grantableNames,
+  type Permissions,
+  SERVICE_ID_LABEL,
+  type SecretSpec,
+  type Service,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { parseFilters } from '../http/filters.ts';
@@ -113,11 +119,13 @@ export const taskDocument: Rule = (context) => {
 };
 
 export function payloads(table: 'secret' | 'config'): Rule {
-  return ({ permissions }) =>
-    (document: { readonly Spec: SecretSpec }) => {
+  return ({ permissions, view }) =>
+    (document: { readonly ID: string; readonly Spec: SecretSpec }) => {
       const stack = stackOf(document);
       if (permissions.operates(stack)) return document;
-      if (permissions.allows(`${table}:${document.Spec.Name}`)) return redact(document);
+      const stored = view().get(table, document.ID);
+      const names = stored === undefined ? [document.Spec.Name] : grantableNames(stored);
+      if (names.some((name) => permissions.allows(`${table}:${name}`))) return redact(document);
       return visiblePart(permissions, stack, { ...document, Spec: { ...document.Spec, Data: undefined } });
     };
 }

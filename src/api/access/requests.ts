@@ -5,7 +5,7 @@ import { readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { invalid } from './errors.ts';
 
-const MAX_BODY_BYTES = 128 * 1024;
+export const MAX_REQUEST_BYTES = 128 * 1024;
 
 /** The metadata of a new object. The store replaces it when it applies the write. */
 export const unsavedMeta: Meta = { Version: { Index: 0 }, CreatedAt: zeroTimestamp, UpdatedAt: zeroTimestamp };
@@ -14,7 +14,7 @@ export const unsavedMeta: Meta = { Version: { Index: 0 }, CreatedAt: zeroTimesta
 export async function readRequest<T extends TSchema>(
   exchange: Exchange,
   schema: T,
-  limitBytes = MAX_BODY_BYTES,
+  limitBytes = MAX_REQUEST_BYTES,
 ): Promise<Static<T>> {
   const body = readObject(await exchange.readBody(limitBytes));
   const violation = findViolation(schema, body);

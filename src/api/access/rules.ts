@@ -8,6 +8,7 @@ import { denied } from './errors.ts';
 import type { Filter } from './filters.ts';
 import * as image from './image-rules.ts';
 import * as read from './read-rules.ts';
+import { rotatePayload } from './rotation-rules.ts';
 import * as stack from './stack-rules.ts';
 import * as write from './write-rules.ts';
 
@@ -141,6 +142,11 @@ export const byEndpoint: Rules<string> = {
   'POST /ruche/v1/services/{id}/rebalance/cancel': write.operateService,
   'POST /ruche/v1/services/{id}/rollout/promote': write.decideCanary,
   'POST /ruche/v1/services/{id}/rollout/abort': write.decideCanary,
+  'POST /ruche/v1/services/{id}/run': write.runService,
+  'POST /ruche/v1/runs/{id}/start': write.operateService,
+  'POST /ruche/v1/runs/{id}/renew': write.operateService,
+  'POST /ruche/v1/secrets/{id}/rotate': rotatePayload('secret'),
+  'POST /ruche/v1/configs/{id}/rotate': rotatePayload('config'),
   'POST /networks/prune': adminOnly,
   'GET /containers/{id}/top': containersOr(read.processes),
   'POST /containers/{id}/exec': containersOr(write.createExec),

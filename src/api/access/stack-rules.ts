@@ -3,7 +3,13 @@
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
 import { type Candidate, servicesOfStack } from '../../control/index.ts';
-import { canonicalNetworkSpec, type NetworkSpec, type Permissions, type RevisionContent } from '../../model/index.ts';
+import {
+  canonicalNetworkSpec,
+  type NetworkSpec,
+  type Permissions,
+  type RevisionContent,
+  type Service,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
 import { denied } from './errors.ts';
@@ -103,6 +109,12 @@ export function authorizeRollback(
   }
 }
 
-function authorityOf(view: View, permissions: Permissions): Authority {
+/** A one-off task has the privileges of its service, so it requires what creating that service would. */
+export function authorizeRun(view: View, permissions: Permissions | undefined, { Spec }: Service): void {
+  if (permissions !== undefined && !permissions.isAdmin)
+    checkService(authorityOf(view, permissions), 'the service', Spec);
+}
+
+export function authorityOf(view: View, permissions: Permissions): Authority {
   return { permissions, view: () => view, visible: () => visibleView(view, permissions) };
 }

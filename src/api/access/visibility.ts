@@ -1,6 +1,13 @@
 /** The cluster's state as a user of some stacks may see it. Lookups, counts and errors for such a user go through it. */
 import { RucheError } from '../../base/index.ts';
-import type { Network, Permissions, Secret, Service, Task } from '../../model/index.ts';
+import {
+  grantableNames,
+  type Network,
+  type Permissions,
+  type Secret,
+  type Service,
+  type Task,
+} from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
 import { stackOf, stackOfTask } from '../swarm/stacks.ts';
 
@@ -53,7 +60,8 @@ function isObjectVisible(view: View, permissions: Permissions, table: TableName,
   }
   if (table !== 'network' && table !== 'secret' && table !== 'config') return true;
   const named = object as Network | Secret;
-  return permissions.views(stackOf(named)) || permissions.allows(`${table}:${named.Spec.Name}`);
+  const names = table === 'network' ? [named.Spec.Name] : grantableNames(object as Secret);
+  return permissions.views(stackOf(named)) || names.some((name) => permissions.allows(`${table}:${name}`));
 }
 
 /** Reports whether some containers and volumes of a node are hidden from a user. */

@@ -25,6 +25,7 @@ import { hidden } from './filters.ts';
 import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
+import { MAX_REQUEST_BYTES } from './requests.ts';
 import type { Rule, RuleContext } from './rules.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
@@ -119,7 +120,7 @@ export const updateService: Rule = async (context) => {
 };
 
 /** An update can keep the previous spec as its rollback target, and an operator can make an update fail on purpose. */
-function checkAutomaticRollback(context: RuleContext, { PreviousSpec }: Service, submitted: ServiceSpec): void {
+export function checkAutomaticRollback(context: Authority, { PreviousSpec }: Service, submitted: ServiceSpec): void {
   const hasCanary = submitted.Labels?.['ruche.update.canary'] !== undefined;
   if (PreviousSpec === undefined || (!hasCanary && updatePolicy(submitted).failureAction !== 'rollback')) return;
   const what = hasCanary
@@ -153,6 +154,14 @@ export const decideCanary: Rule = (context) => {
 /** Requires everything that creating the stored service would. */
 export const operateService: Rule = (context) =>
   checkService(context, 'the service', findStored(context, 'service').Spec);
+
+/** The handler calls `authorizeRun`, because the service can change until the run is stored. */
+export const runService: Rule = async (context) => {
+  operateService(context);
+  // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.
+  await context.exchange.readBody(MAX_REQUEST_BYTES);
+  return undefined;
+};
 
 export const createPayload: Rule = async (context) => {
   requireOperator(context);

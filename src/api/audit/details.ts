@@ -22,6 +22,7 @@ import {
 import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { RegistryLoginRequest, UploadRequest } from '../v1/image-schemas.ts';
+import type { RunRequestBody } from '../v1/runs.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;
@@ -85,6 +86,13 @@ const connection: Describe = (_body, exchange) => ({
   container: decodeForwarded(exchange, (text) => decodeJson(networkConnectSchema, text))?.Container,
 });
 
+/** Arguments often contain passwords, and so can a command line that was quoted by mistake. */
+const programOf = (word: string | undefined) => word?.replace(/[\s=].*/s, '...');
+
+const rotation: Describe = (_body, { subject }) => ({
+  services: subject?.services?.map(({ Spec }) => Spec.Name).join(','),
+});
+
 const byEndpoint: Readonly<Record<string, Describe>> = {
   'POST /services/create': service,
   // A rollback ignores the body. Its handler reports the spec that it has restored.
@@ -95,6 +103,14 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
   'POST /ruche/v1/stacks/{name}/deploy': stack,
   'POST /ruche/v1/stacks/{name}/rollback': stack,
   'DELETE /ruche/v1/stacks/{name}': stack,
+  'POST /ruche/v1/secrets/{id}/rotate': rotation,
+  'POST /ruche/v1/configs/{id}/rotate': rotation,
+  'POST /ruche/v1/services/{id}/run': ({ Command = [], Entrypoint, User, Node }: RunRequestBody, { subject }) => ({
+    run: subject?.run,
+    user: User,
+    node: Node,
+    program: programOf(Entrypoint || Command[0]),
+  }),
   'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
   'POST /swarm/update': swarm,
   'POST /networks/{id}/connect': connection,
@@ -136,8 +152,7 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
   'POST /containers/{id}/exec': ({ Cmd = [], User, Privileged }: Static<typeof execCreateSchema>) => ({
     user: User,
     privileged: Privileged || undefined,
-    // Arguments often contain passwords, and so can a command line that was quoted by mistake.
-    program: Cmd[0]?.replace(/[\s=].*/s, '...'),
+    program: programOf(Cmd[0]),
   }),
   'HEAD /containers/{id}/archive': archive,
   'GET /containers/{id}/archive': archive,

@@ -70,8 +70,8 @@ function recordOf(ports: ApiPorts, exchange: Exchange, response: ApiResponse): A
 }
 
 function isSensitive({ path, verb }: RouteInfo): boolean {
-  // These requests only accompany an exec.
-  if (verb === 'exec') return !path.endsWith('/resize') && path !== '/exec/{id}/json';
+  // These requests only accompany an exec or a one-off task.
+  if (verb === 'exec') return !path.endsWith('/resize') && !path.endsWith('/renew') && path !== '/exec/{id}/json';
   return verb !== 'list' && verb !== 'read' && verb !== 'logs' && verb !== 'unknown';
 }
 

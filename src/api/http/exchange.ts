@@ -45,6 +45,10 @@ export interface Subject {
   readonly name: string | undefined;
   /** The spec that the rollback of a service restores. */
   readonly restoredSpec?: ServiceSpec;
+  /** The services that use the result of a rotation. */
+  readonly services?: readonly { readonly Spec: ServiceSpec }[];
+  /** The name of the one-off task that the request has created. */
+  readonly run?: string;
   /** The revision that a request for a stack submits. */
   readonly revision?: {
     readonly number: number;

@@ -84,7 +84,7 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     DataWarnings: dataLeftBehind(view, candidate.stack, changes),
-    Warnings: [...submission.warnings, ...anonymousVolumeWarnings(changes)],
+    Warnings: [...candidate.warnings, ...submission.warnings, ...anonymousVolumeWarnings(changes)],
   };
 }
 

@@ -1,6 +1,6 @@
 import type { RucheError } from '../../base/index.ts';
 import { controlError } from '../../control/index.ts';
-import { kinds, nameOf, taskDisplayName } from '../../model/index.ts';
+import { type Config, kinds, nameOf, type PayloadKind, type Secret, taskDisplayName } from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -29,6 +29,15 @@ export function findSubject<T extends 'service' | 'node' | 'secret' | 'config'>(
   const { ID }: Tables['service' | 'node' | 'secret' | 'config'] = object;
   exchange.subject = { id: ID, name: nameOf(table, object) };
   return object;
+}
+
+/** Finds a version of a secret or config. The name of the first version still works after that one has been removed. */
+export function findPayloadVersion(view: View, kind: PayloadKind, reference: string): Secret | Config {
+  if (view.get(kind, reference) !== undefined || view.byName(kind, reference).length > 0)
+    return findObject(view, kind, reference);
+  const all: Iterable<Secret | Config> = view.list(kind);
+  const later = [...all].find(({ Internal }) => (Internal.VersionOf ?? Internal.Rotation?.Of) === reference);
+  return later ?? findObject(view, kind, reference);
 }
 
 function findByName<T extends TableName>(view: View, table: T, name: string): ReadonlyArray<Tables[T]> {

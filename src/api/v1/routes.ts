@@ -18,6 +18,8 @@ import { placementOperations } from './placement.ts';
 import { rebalanceOperations } from './rebalance.ts';
 import { registryOperations } from './registries.ts';
 import { rolloutOperations } from './rollout.ts';
+import { rotationOperations } from './rotation.ts';
+import { runOperations } from './runs.ts';
 import { statusOperation } from './status.ts';
 import { usageOperations } from './usage.ts';
 import { whatIfOperations } from './what-if.ts';
@@ -37,6 +39,8 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     certificateRenewalOperation(ports),
     auditOperation(ports),
     ...stackOperations(ports),
+    ...rotationOperations(ports),
+    ...runOperations(ports),
     ...imageOperations(ports),
     ...registryOperations(ports),
     ...explainOperations(ports),

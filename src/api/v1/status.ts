@@ -161,7 +161,8 @@ async function serviceStatuses(
     }
     const view = manager.view();
     const service = view.get('service', ID);
-    if (service === undefined) continue;
+    // The client of a one-off task reports its problems.
+    if (service === undefined || service.Internal.Run !== undefined) continue;
     const summary = summarizeService(view, service);
     Services.Total++;
     Services.RunningTasks += summary.RunningTasks;

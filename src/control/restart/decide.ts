@@ -160,7 +160,7 @@ function isAlreadyCompleted(view: View, service: Service, task: Task): boolean {
 }
 
 function startDelayedTask(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
-  if (task.DesiredState !== 'ready') return settled;
+  if (task.DesiredState !== 'ready' || service.Internal.Run !== undefined) return settled;
   const delayState = checkStartDelay(view, task, now);
   if (!delayState.due) return { transactions: [], recheckAt: delayState.until };
   if (isAlreadyCompleted(view, service, task)) return { transactions: stopTask(task, 'shutdown') };

@@ -3,6 +3,7 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
 import { AssertionFailed } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import { RUN_LEASE_MS } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { affinityLoop } from '../affinity/index.ts';
 import { VIOLATION_GRACE_MS } from '../affinity/loop.ts';
@@ -19,12 +20,14 @@ import { rebalanceLoop } from '../rebalance/index.ts';
 import { withPlan } from '../rebalance/writes.ts';
 import { replicateLoop } from '../replicated/index.ts';
 import { restartLoop } from '../restart/index.ts';
+import { runExpiryLoop } from '../run/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
 import { updateLoop } from '../update/index.ts';
 import { volumeLocationLoop } from '../volumes/index.ts';
 import type { Loop, QuarantineReport } from './loop.ts';
 import { runSteps } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
+import { putIfUnchanged } from './writes.ts';
 
 const DAY = 24 * 3_600_000;
 const NOW = 2 * DAY;
@@ -258,6 +261,21 @@ test('a service is still rebalanced while the tasks of another cannot be read', 
   const { reports, decided } = runPasses(loop, view, NOW);
   expect(reports).toMatchObject([{ loop: 'rebalance', key: 'bad' }]);
   expect(decided).toContain('"MoveTo":"node2"');
+});
+
+test('a one-off task still expires while another one cannot be read', () => {
+  const input = twoServices({ ReplicatedJob: {} });
+  const store = cluster(input);
+  const loop = runExpiryLoop();
+  const runs = Array.from(store.list('service'), (service) => {
+    const Run = { Origin: { ID: service.ID, Name: 'web', Labels: {} }, ExpiresAt: NOW };
+    return putIfUnchanged('service', { ...service, Internal: { ...service.Internal, Run } });
+  });
+  store.apply(store.index + 1, { version: 1, epoch: 1, storeTime: NOW, transactions: runs });
+  const view = broken(store, { loop: runExpiryLoop, input, bad: 'bad', good: 'good' });
+  runSteps(loop.start(view));
+  expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'run-expiry', key: 'bad' }]);
+  expect(runPasses(loop, view, NOW + RUN_LEASE_MS).decided).toContain('"good"');
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {

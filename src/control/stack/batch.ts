@@ -42,16 +42,25 @@ export class Batch {
     this.#characters += JSON.stringify(transaction.changes, withoutBigints).length;
   }
 
+  /** Returns the writes as one transaction. */
+  transaction(): Transaction {
+    const writes = this.#staged.transactions();
+    return {
+      preconditions: writes.flatMap(({ preconditions }) => preconditions),
+      changes: writes.flatMap(({ changes }) => changes),
+    };
+  }
+
   /** Returns the transaction that also replaces the stack `before` with `after`, or removes it. */
   commit(before: StoredStack, after: StoredStack | undefined): Transaction {
-    const writes = this.#staged.transactions();
+    const { preconditions, changes } = this.transaction();
     const change: Change =
       after === undefined
         ? { kind: 'remove', table: 'stack', id: before.ID }
         : { kind: 'put', table: 'stack', object: after };
     return {
-      preconditions: [unchanged('stack', before), ...writes.flatMap(({ preconditions }) => preconditions)],
-      changes: [change, ...writes.flatMap(({ changes }) => changes)],
+      preconditions: [unchanged('stack', before), ...preconditions],
+      changes: [change, ...changes],
     };
   }
 }

@@ -37,6 +37,7 @@ import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContex
 import { contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
+import { successorOf } from './rotated.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
 export interface Candidate {
@@ -49,6 +50,7 @@ export interface Candidate {
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
   readonly view: View;
+  readonly warnings: readonly string[];
 }
 
 export interface CandidateContext extends WriteContext {
@@ -115,7 +117,8 @@ export function candidateOfRevision(
 
 /** Returns the empty revision that removes a stack. */
 export function removalCandidate(view: View, stack: string): Candidate {
-  return { stack, origin: 'removal', content: { Services: [], Networks: [], Payloads: [] }, preparations: [], view };
+  const content = { Services: [], Networks: [], Payloads: [] };
+  return { stack, origin: 'removal', content, preparations: [], view, warnings: [] };
 }
 
 /**
@@ -162,6 +165,7 @@ class Resolver {
   readonly #context: CandidateContext;
   readonly #view: StagedView;
   readonly #preparations: Transaction[] = [];
+  readonly #warnings: string[] = [];
   readonly #networks = new Map<string, RevisionNetwork>();
   /** The keys are the kind and the name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
@@ -174,7 +178,14 @@ class Resolver {
 
   candidate(origin: Candidate['origin'], Services: readonly RevisionService[]): Candidate {
     const content = { Services, Networks: [...this.#networks.values()], Payloads: [...this.#payloads.values()] };
-    return { stack: this.#stack, origin, content, preparations: this.#preparations, view: this.#view };
+    return {
+      stack: this.#stack,
+      origin,
+      content,
+      preparations: this.#preparations,
+      view: this.#view,
+      warnings: this.#warnings,
+    };
   }
 
   addNetwork(requested: NetworkSpec): void {
@@ -195,7 +206,12 @@ class Resolver {
     const versions = versionsByName(this.#view, Kind, this.#stack);
     for (const spec of specs) {
       const { Name = '' } = spec;
-      const { object, transaction } = chooseVersion(this.#view, Kind, spec, versions.get(Name) ?? [], this.#context);
+      const chosen = chooseVersion(this.#view, Kind, spec, versions.get(Name) ?? [], this.#context);
+      const { object, transaction } = chosen;
+      if (chosen.overridesFile)
+        this.#warnings.push(
+          `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one`,
+        );
       if (transaction !== undefined) this.#prepare(transaction);
       this.#payloads.set(`${Kind} ${Name}`, { Kind, ID: object.ID, Name: object.Spec.Name ?? '' });
     }
@@ -246,8 +262,11 @@ class Resolver {
   #payload(Kind: PayloadKind, name: string): RevisionPayload {
     const known = this.#payloads.get(`${Kind} ${name}`);
     if (known !== undefined) return known;
-    const [object] = this.#context.visible(this.#view).byName(Kind, name);
-    if (object === undefined) throw missingExternal(Kind, name);
+    const visible = this.#context.visible(this.#view);
+    // The first version can have been removed after a rotation.
+    const [named] = [...visible.byName(Kind, name), ...visible.find(Kind, 'rotationOf', name)];
+    if (named === undefined) throw missingExternal(Kind, name);
+    const object = successorOf(this.#view, Kind, named.ID) ?? named;
     const external = { Kind, ID: object.ID, Name: object.Spec.Name ?? '', External: true } as const;
     this.#payloads.set(`${Kind} ${name}`, external);
     return external;

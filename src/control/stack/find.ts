@@ -9,6 +9,7 @@ import {
   stackRevisionId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { withRotations } from './rotated.ts';
 
 export const nameOfSpec = (spec: ServiceSpec): string => spec.Name ?? '';
 
@@ -16,9 +17,10 @@ export function stackOfSpec(spec: Pick<ServiceSpec, 'Labels'>): string | undefin
   return spec.Labels?.[STACK_LABEL];
 }
 
-/** Returns the services with a stack's label, by name and in the order of their names. */
+/** Returns the services with a stack's label, by name and in the order of their names. One-off tasks do not count. */
 export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, Service> {
-  const entries = Array.from(view.find('service', 'stack', stack), (each) => [nameOfSpec(each.Spec), each] as const);
+  const services = [...view.find('service', 'stack', stack)].filter(({ Internal }) => Internal.Run === undefined);
+  const entries = services.map((each) => [nameOfSpec(each.Spec), each] as const);
   return new Map(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
@@ -33,9 +35,9 @@ export function withLatestRecord(stack: StoredStack, fields: Partial<RevisionRec
   return { ...stack, History: stack.History.with(-1, { ...latestRecord(stack), ...fields }) };
 }
 
-/** Returns the content of a revision that is in the stack's history. */
+/** Returns the content of a revision that is in the stack's history, with the secrets and configs that rotations have put there. */
 export function contentOf(view: View, stack: StoredStack, number: number): RevisionContent {
   const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
   assert(revision !== undefined, 'a kept revision has its content', { id: stack.ID, number });
-  return revision.Internal.Content;
+  return withRotations(view, revision.Internal.Content);
 }

@@ -79,6 +79,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   const fallback = origin === 'removal' ? undefined : chooseFallback(view, name, stored, now);
   options.authorize(fallback?.content);
 
+  if (origin === 'removal') checkNoRuns(view, name);
+
   const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback' });
   if (stored !== undefined && !hasFailed(stored) && fallback?.number !== undefined) {
     const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
@@ -187,6 +189,14 @@ function chooseFallback(
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
   if (stored !== undefined && hasFailed(stored) && !isStackReady(view, name, now)) return current;
   return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+/** A one-off task would keep the networks and secrets of its stack from being removed. */
+function checkNoRuns(view: View, name: string): void {
+  const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
+  if (run === undefined) return;
+  const reason = `stack ${name} has a one-off task; wait for it, or stop it with "docker service rm ${run.Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
 }
 
 function hasFailed(stack: StoredStack): boolean {

@@ -73,7 +73,9 @@ export function createTask(
   context: LoopContext,
 ): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
-  const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
+  // Only its client starts a one-off task, so no replacement can run the command a second time.
+  const waits = startDelay !== undefined || service.Internal.Run !== undefined;
+  const desired: DesiredState = waits ? 'ready' : desiredStateAfterStart(service);
   const Slot = slotRef.kind === 'slot' ? slotRef.slot : 0;
   const task: Task = {
     ID: newId(context.random) as TaskId,

@@ -6,6 +6,7 @@ export {
   findDeclaredSite,
   findStartingSite,
   findVolumeSite,
+  hasRun,
   hasSlotHistory,
   hasUsedLocalVolumes,
   keepDeclaredSites,

@@ -119,6 +119,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
  * @throws {RucheError} As `serviceCreation` does, and if the spec has another name or mode than the service.
  */
 export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
+  if (service.Internal.Run !== undefined) throw controlError('run-immutable', { name: service.Spec.Name ?? '' });
   if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
   const validated = request.isAccepted ? request.spec : acceptServiceSpec(request.spec, context.apiMinor);
   if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');

@@ -1,5 +1,4 @@
 import type { Static } from 'typebox';
-import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
@@ -9,7 +8,15 @@ import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isValidDataSize, type PayloadInternal } from '../secret/payload.ts';
+import {
+  checkTemplating,
+  driverSchema,
+  isValidDataSize,
+  type PayloadIndex,
+  type PayloadInternal,
+  payloadFeatures,
+  payloadIndexes,
+} from '../secret/payload.ts';
 
 /** Swarm's size limit. The data must be strictly smaller. */
 const CONFIG_LIMIT_BYTES = 1000 * 1024;
@@ -30,11 +37,12 @@ export interface Config extends Meta {
 
 const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
 
-export const configKind: Kind<Config, 'stack'> = {
+export const configKind: Kind<Config, PayloadIndex> = {
   level: LEVEL_0_2,
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
-  indexes: { stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL] },
+  features: payloadFeatures,
+  indexes: payloadIndexes,
   present: (config, apiMinor) => toApiObject(configApiSchema, config, apiMinor),
   events: {},
   countInMetrics: true,

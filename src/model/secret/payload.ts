@@ -1,6 +1,8 @@
+import { STACK_LABEL } from '../access/grant.ts';
+import { type Feature, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { Config } from '../config/config.ts';
 import { modelError } from '../errors.ts';
-import { map, string, struct } from '../json/schema.ts';
+import { bytes, map, string, struct } from '../json/schema.ts';
 import type { InternalMeta } from '../meta.ts';
 import type { Secret } from './secret.ts';
 
@@ -14,6 +16,38 @@ export interface PayloadInternal extends InternalMeta {
    * object when no kept revision needs it.
    */
   readonly VersionOf?: string;
+  readonly Rotation?: Rotation;
+}
+
+/** Marks a version that a rotation has created. Stacks use it wherever they name a version that it replaces. */
+export interface Rotation {
+  /** The name of the first version. */
+  readonly Of: string;
+  /** The IDs of the earlier versions, including removed ones that a stack revision still names. */
+  readonly Replaces: readonly string[];
+  /** A short digest of each earlier content, by which a deployment recognizes a file from before the rotation. */
+  readonly RetiredContents: readonly string[];
+}
+
+export const rotationRequestSchema = struct('ruche.RotationRequest', { Data: bytes() });
+
+export type PayloadIndex = 'stack' | 'replaces' | 'rotationOf';
+
+/** The indexes that secrets and configs have in common. */
+export const payloadIndexes = {
+  stack: ({ Spec }: Secret | Config) => Spec.Labels?.[STACK_LABEL],
+  replaces: ({ Internal }: Secret | Config) => Internal.Rotation?.Replaces,
+  rotationOf: ({ Internal }: Secret | Config) => Internal.Rotation?.Of,
+};
+
+export function payloadFeatures({ Internal }: Secret | Config): readonly Feature[] {
+  return Internal.Rotation === undefined ? [] : [{ name: 'a rotation', level: LEVEL_0_3 }];
+}
+
+/** Returns the names under which a privilege covers a secret or config. A rotation does not take a privilege away. */
+export function grantableNames({ Spec, Internal }: Secret | Config): readonly string[] {
+  const { Name = '' } = Spec;
+  return Internal.Rotation === undefined ? [Name] : [Internal.Rotation.Of, Name];
 }
 
 /** The content of a secret or config, as it is sent to a node. The content for a given ID never changes. */

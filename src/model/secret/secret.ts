@@ -1,5 +1,4 @@
 import type { Static } from 'typebox';
-import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
@@ -9,7 +8,15 @@ import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isValidDataSize, type PayloadInternal } from './payload.ts';
+import {
+  checkTemplating,
+  driverSchema,
+  isValidDataSize,
+  type PayloadIndex,
+  type PayloadInternal,
+  payloadFeatures,
+  payloadIndexes,
+} from './payload.ts';
 
 /** Swarm's size limit. The data must be strictly smaller. */
 const SECRET_LIMIT_BYTES = 500 * 1024;
@@ -42,11 +49,12 @@ const secretApiSchema = struct('Secret', {
   ),
 });
 
-export const secretKind: Kind<Secret, 'stack'> = {
+export const secretKind: Kind<Secret, PayloadIndex> = {
   level: LEVEL_0_2,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
-  indexes: { stack: ({ Spec }) => Spec.Labels?.[STACK_LABEL] },
+  features: payloadFeatures,
+  indexes: payloadIndexes,
   present: (secret, apiMinor) => toApiObject(secretApiSchema, secret, apiMinor),
   events: {},
   countInMetrics: true,

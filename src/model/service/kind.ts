@@ -46,6 +46,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       ? [{ name: 'a pinned image', level: LEVEL_0_3 } as const]
       : []),
     ...(service.Internal.Canary === undefined ? [] : [{ name: 'a canary', level: LEVEL_0_3 } as const]),
+    ...(service.Internal.Run === undefined ? [] : [{ name: 'a one-off task', level: LEVEL_0_3 } as const]),
     ...(service.Internal.Rebalance === undefined ? [] : [{ name: 'rebalancing', level: LEVEL_0_3 } as const]),
   ],
   nameOf: (service) => service.Spec.Name,
@@ -78,6 +79,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (Internal.Rebalance ?? Spec.Labels?.['ruche.rebalance']) === undefined ? undefined : 'rebalance',
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
+        Internal.Run && 'run',
       ]),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),

@@ -3,6 +3,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
+import type { Run } from './run.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 
 export type UpdateState =
@@ -59,6 +60,7 @@ export interface ServiceInternal extends InternalMeta {
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;
   readonly Canary?: Canary;
+  readonly Run?: Run;
 }
 
 /** Limits the current spec to a few slots until it is promoted. All other slots run `PreviousSpec`. */

@@ -4,6 +4,7 @@ import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta } from '../meta.ts';
 import { joinsIngress } from '../network/rules.ts';
 import { imageRequestOf, type ServiceImage } from '../service/image.ts';
+import type { RunOrigin } from '../service/run.ts';
 import type { PullCredentials } from '../service/service.ts';
 import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
 
@@ -22,6 +23,8 @@ export interface TaskTemplate {
   readonly Credentials?: PullCredentials;
   /** A copy of the service's `Internal.Image`. A pin never changes once the template has one. */
   readonly Image?: ServiceImage;
+  /** Set for a one-off task. */
+  readonly RunOf?: RunOrigin;
   readonly Internal: InternalMeta;
 }
 

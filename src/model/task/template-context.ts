@@ -7,7 +7,7 @@ import type { Task } from './task.ts';
 
 /**
  * Returns the values that the templates in a task's spec can refer to. `HasSlot` distinguishes slot 0 of a replicated job
- * from a global task, whose slot is its node's ID.
+ * from a global task, whose slot is its node's ID. A one-off task gets the service and the slot of the replica that it stands in for.
  */
 export function taskTemplateContext(
   {
@@ -17,16 +17,18 @@ export function taskTemplateContext(
     NodeID,
     HasSlot,
   }: Pick<Task, 'ID' | 'ServiceID' | 'Slot'> & { readonly NodeID: NodeId; readonly HasSlot?: boolean | undefined },
-  { ServiceName, ServiceLabels = {} }: TaskTemplate,
+  { ServiceName, ServiceLabels = {}, RunOf }: TaskTemplate,
   { Hostname = '', Platform }: NodeDescription,
 ): TemplateContext {
+  const ownSlot = Slot === 0 && !HasSlot ? undefined : Slot;
+  const replica = RunOf ?? { ID: ServiceID, Name: ServiceName, Labels: ServiceLabels, Slot: ownSlot };
   return {
-    Service: { ID: ServiceID, Name: ServiceName, Labels: ServiceLabels },
+    Service: { ID: replica.ID, Name: replica.Name, Labels: replica.Labels },
     Node: { ID: NodeID, Hostname, Platform: { Architecture: Platform?.Architecture ?? '', OS: Platform?.OS ?? '' } },
     Task: {
       ID,
       Name: taskDisplayName({ ID, Slot, NodeID, ServiceName }),
-      Slot: Slot === 0 && !HasSlot ? NodeID : String(Slot),
+      Slot: String(replica.Slot ?? NodeID),
     },
   };
 }

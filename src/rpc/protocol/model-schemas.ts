@@ -203,6 +203,7 @@ export const taskTemplate = typed<TaskTemplate>(
       EndpointSpec: plainObject<EndpointSpec>(),
       Credentials: object({ RegistryAuth: text }),
       Image: plainObject<ServiceImage>(),
+      RunOf: plainObject<NonNullable<TaskTemplate['RunOf']>>(),
     },
   ),
 );

@@ -102,12 +102,12 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await expectAccessible(admin);
     await admin.keyboard.press('Enter');
     await admin.locator('textarea').fill('sécond');
-    await see('--secret-add source=shop_secret-2,target=password,mode=0400 shop_web');
+    await see('ruche secret rotate shop_secret FILE');
     await expectAccessible(admin);
     await submit();
     await visit('/services/shop_web/logs');
     await see('sécond');
-    await visit('/secrets/shop_secret-2');
+    await visit('/secrets/shop_secret.v2');
     await row(/shop_web .*\/run\/secrets\/password 0:0 0400/).waitFor();
     expect(await admin.content()).not.toContain('sécond');
     await visit('/secrets/shop_secret');
@@ -117,7 +117,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await see(/^1 secret$/);
   });
 
-  test('continue a rotation that has failed halfway', async () => {
+  test('rotate a config with an uploaded file', async () => {
     await visit('/configs/shop_config');
     await see(HOSTILE);
     await button('Rotate shop_config').click();
@@ -126,9 +126,6 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
       mimeType: 'text/plain',
       buffer: Buffer.from('uploaded'),
     });
-    await admin.route(/\/update\?/, (route) => route.abort(), { times: 1 });
-    await button('Rotate').click();
-    await see('These services do not use shop_config-2 yet: shop_web');
     await submit();
     await visit('/services/shop_web/logs');
     await see('sécond uploaded');
@@ -206,8 +203,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
   test('show the rotation, the new user and her login in the audit log', async () => {
     await visit('/audit');
     for (const record of [
-      /lab secret.create shop_secret-2 .*Success/,
-      /lab service.update shop_web .*Success/,
+      /lab secret.update shop_secret.v2 .*shop_web.*Success/,
       /lab user.create olga\S+ .*operator:shop.*Success/,
       /olga\S+ login .*Success/,
     ])

@@ -1,0 +1,72 @@
+import { readFile } from 'node:fs/promises';
+import { buffer } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import type { RolloutStatus, RotationResult } from '../api/index.ts';
+import { formatList, RucheError } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { PayloadKind } from '../model/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { paint, printable } from './output.ts';
+import { retryDuringOutage } from './polling.ts';
+import { followRollout } from './rollout.ts';
+import { detachOnInterrupt } from './stack/wait.ts';
+
+interface RotateFlags extends ConnectionOptions {
+  readonly detach?: true;
+}
+
+const print = (line: string) => process.stdout.write(`${line}\n`);
+
+/** Registers `ruche secret rotate` and `ruche config rotate`. */
+export function registerRotation(program: Command): void {
+  for (const kind of ['secret', 'config'] as const) {
+    const parent = program.command(kind).description(`Rotate a ${kind}`);
+    withConnection(parent.command('rotate'))
+      .description(
+        `Give a ${kind} new content, and update its services. Exits with 1 unless all of them then run with it`,
+      )
+      .argument(`<${kind}>`, `Name of the ${kind}, or of one of its versions`)
+      .argument('<file>', 'File with the new content, or - for standard input')
+      .option('-d, --detach', 'Do not wait until the tasks have been replaced')
+      .action((name: string, file: string, flags: RotateFlags) => rotate(kind, name, file, flags));
+  }
+}
+
+async function rotate(kind: PayloadKind, name: string, file: string, flags: RotateFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  if (file === '-' && process.stdin.isTTY) process.stderr.write('Enter the new content, and end it with Ctrl-D.\n');
+  const content = await (file === '-' ? buffer(process.stdin) : readFile(file));
+  const path = `/ruche/v1/${kind}s/${encodeURIComponent(name)}/rotate`;
+  const result = await fetchApi<RotationResult>(daemon, path, { body: { Data: content.toString('base64') } }).catch(
+    (cause: unknown) => {
+      const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
+      throw isUnanswered ? cliError('rotation-unknown', { cause }) : cause;
+    },
+  );
+  print(printable(`The ${kind} ${result.Name} has the new content.`));
+  for (const warning of result.Warnings) process.stderr.write(`Warning: ${printable(warning)}\n`);
+  if (result.Services.length === 0) print('No service uses it.');
+
+  const stopListening = detachOnInterrupt(() => 'Detached. The cluster continues the updates.');
+  const failed: string[] = [];
+  for (const { ID, Name, IsJob } of result.Services) {
+    print(printable(IsJob ? `The job ${Name} gets it with its next run.` : `Updating ${Name}.`));
+    if (!IsJob && !flags.detach && !(await waitForUpdate(daemon, ID))) failed.push(Name);
+  }
+  stopListening();
+  if (failed.length === 0) return;
+  print(paint('red', printable(`Not all tasks of ${formatList(failed)} run with the new content.`)));
+  print(printable(`To investigate, run: ruche explain ${failed[0]}`));
+  process.exitCode = 1;
+}
+
+/** Prints the progress of a service's update, and returns whether all its tasks run with the new spec in the end. */
+async function waitForUpdate(daemon: DaemonAddress, id: string): Promise<boolean> {
+  const read = () =>
+    retryDuringOutage('update', () => fetchApi<RolloutStatus>(daemon, `/ruche/v1/services/${id}/rollout`));
+  if (!(await followRollout(daemon, await read(), 'forward'))) return false;
+  // With the failure action `continue`, an update completes although its tasks fail.
+  const { Current } = await read();
+  return Current.Failures === 0 || Current.Ready === Current.Tasks;
+}

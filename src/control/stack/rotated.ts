@@ -1,0 +1,98 @@
+/** Follows rotations. Stored revisions are never rewritten, so everything that reads one passes it through this file. */
+import {
+  type Config,
+  type PayloadKind,
+  type RevisionContent,
+  routeSecretNames,
+  type Secret,
+  type ServiceSpec,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+
+export type Payload = Secret | Config;
+
+/** Identifies one version of a secret or config. */
+export interface PayloadReference {
+  readonly ID: string;
+  readonly Name: string;
+}
+
+export const referenceTo = ({ ID, Spec }: Payload): PayloadReference => ({ ID, Name: Spec.Name ?? '' });
+
+/** Returns the newest version that a rotation has put in the place of `id`. The object `id` need not exist anymore. */
+export function successorOf(view: View, kind: PayloadKind, id: string): Payload | undefined {
+  const successors: Iterable<Payload> = view.find(kind, 'replaces', id);
+  return [...successors].find(({ ID }) => !isReplaced(view, kind, ID));
+}
+
+export function isReplaced(view: View, kind: PayloadKind, id: string): boolean {
+  return Array.from(view.find(kind, 'replaces', id)).length > 0;
+}
+
+/**
+ * Identifies a content among the few that one secret or config has had. This is 64-bit FNV-1a. It need not resist attacks,
+ * because it never leaves the managers, and because whoever could craft a collision can rotate the secret anyway.
+ */
+export function contentDigest(data: string, isTemplate: boolean): string {
+  const text = `${isTemplate} ${data}`;
+  let [high, low] = [0xcbf29ce4, 0x84222325];
+  for (let at = 0; at < text.length; at++) {
+    // The prime is 2^40 + 0x1b3, and both halves are unsigned 32-bit integers.
+    const mixed = (low ^ text.charCodeAt(at)) >>> 0;
+    const product = mixed * 0x1b3;
+    high = (high * 0x1b3 + (mixed << 8) + Math.floor(product / 2 ** 32)) >>> 0;
+    low = product >>> 0;
+  }
+  return [high, low].map((half) => half.toString(16).padStart(8, '0')).join('');
+}
+
+/** Returns a revision with the successors of the secrets and configs that have been rotated since it was stored. */
+export function withRotations(view: View, content: RevisionContent): RevisionContent {
+  let { Services, Payloads } = content;
+  for (const payload of content.Payloads) {
+    const found = successorOf(view, payload.Kind, payload.ID);
+    if (found === undefined) continue;
+    const successor = referenceTo(found);
+    Payloads = Payloads.map((each) => (each === payload ? { ...payload, ...successor } : each));
+    Services = Services.map((service) => ({
+      ...service,
+      Spec: replacePayload(service.Spec, payload.Kind, [payload], successor),
+    }));
+  }
+  return Payloads === content.Payloads ? content : { ...content, Services, Payloads };
+}
+
+/**
+ * Makes a spec use `successor` wherever it uses one of `replaced`, as a file or as the certificate of a route. The files
+ * keep their paths, owners and modes. Returns `spec` itself if it uses none of them.
+ */
+export function replacePayload(
+  spec: ServiceSpec,
+  kind: PayloadKind,
+  replaced: readonly PayloadReference[],
+  { ID, Name }: PayloadReference,
+): ServiceSpec {
+  const isOld = (id: string | undefined) => replaced.some((old) => old.ID === id);
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  const withContainer = (fields: typeof container) => ({
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, ...fields } },
+  });
+  const { Secrets = [], Configs = [] } = container;
+  if (kind === 'config') {
+    if (!Configs.some(({ ConfigID }) => isOld(ConfigID))) return spec;
+    const renamed = { ConfigID: ID, ConfigName: Name };
+    return withContainer({ Configs: Configs.map((each) => (isOld(each.ConfigID) ? { ...each, ...renamed } : each)) });
+  }
+  const renamed = { SecretID: ID, SecretName: Name };
+  const mounted = Secrets.some(({ SecretID }) => isOld(SecretID))
+    ? withContainer({ Secrets: Secrets.map((each) => (isOld(each.SecretID) ? { ...each, ...renamed } : each)) })
+    : spec;
+  const certificates = routeSecretNames(spec).filter((name) => replaced.some((old) => old.Name === name));
+  if (certificates.length === 0) return mounted;
+  const labels = Object.entries(spec.Labels ?? {}).map(([label, value]) => {
+    const isCertificate = label.startsWith('ruche.http.') && certificates.some((name) => value === `secret:${name}`);
+    return [label, isCertificate ? `secret:${Name}` : value];
+  });
+  return { ...mounted, Labels: Object.fromEntries(labels) };
+}
