@@ -54,6 +54,8 @@ const packages = {
     ['golang-cfssl', 'runs as an external CA in tests', ['/usr/bin/cfssl']],
     ['pebble', 'runs as an ACME server in tests', ['/usr/bin/pebble']],
     ['rclone', 'runs as a volume plugin in tests', ['/usr/bin/rclone']],
+    ['restic', 'stores the backups of volumes', ['/usr/bin/restic']],
+    ['attr', 'sets extended attributes in tests', ['/usr/bin/setfattr']],
     ['fuse3', 'mounts the volumes of rclone', ['/usr/bin/fusermount3', '/bin/fusermount3']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
     ['lintian', 'checks the Debian package', ['/usr/bin/lintian']],

@@ -104,6 +104,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The backups of {{ $labels.instance }} are failing. Its log has the reason.'
+      - alert: VolumeBackupFailing
+        expr: max by (service) (ruche_volume_backup_failing + ruche_volume_backup_overdue) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The backup of {{ or $labels.service "the cluster state" }} has failed or is overdue. "ruche status" has the reason.'
       - alert: LogShippingFailing
         expr: increase(ruche_log_shipping_failures_total[5m]) > 0
         for: 10m

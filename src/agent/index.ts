@@ -14,6 +14,7 @@
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
+export { checkStackVolume } from './container/volume-config.ts';
 export type { ContainerWithDevices } from './dependencies.ts';
 export {
   type AgentLog,

@@ -4,7 +4,7 @@
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
- * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks.
+ * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks, and `volumes/` backs up and restores data.
  * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
@@ -96,3 +96,14 @@ export type {
   WorkloadUsage,
 } from './v1/schemas.ts';
 export { summarizeService } from './v1/summaries.ts';
+export { type RepositoryAccess, repositoryAccess, VOLUME_TRANSFER_PATH, type VolumesPort } from './volumes/port.ts';
+export type {
+  BackupStatus,
+  ClusterVolumes,
+  RepositoryInfo,
+  RepositoryRequest,
+  RestoreInfo,
+  RestorePlanInfo,
+  RestoreRequest,
+} from './volumes/schemas.ts';
+export { backupStatuses } from './volumes/status.ts';

@@ -24,6 +24,7 @@ import type { AuditLog } from './audit/log.ts';
 import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
 import type { Middleware } from './http/pipeline.ts';
 import type { RouteHandlers } from './http/route.ts';
+import type { VolumesPort } from './volumes/port.ts';
 
 /** Read and write access to the cluster state. It is available only while this node is a running manager. */
 export interface ManagerPort {
@@ -321,6 +322,7 @@ export interface ApiPorts {
   /** Returns undefined outside a swarm. */
   readonly imageCopies?: () => ImagesPort | undefined;
   readonly registries?: RegistriesPort;
+  readonly volumes?: VolumesPort;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;

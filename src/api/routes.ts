@@ -18,6 +18,7 @@ import { serviceRoutes } from './swarm/services/routes.ts';
 import { systemRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
 import { v1Routes } from './v1/routes.ts';
+import { volumeTransferRoute } from './volumes/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
@@ -35,6 +36,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...networkRoutes(ports),
     ...pluginRoutes,
     portForwardRoute(ports),
+    volumeTransferRoute(ports),
     ...dashboardRoutes,
     terminalRoute(engine),
     ...engine,

@@ -10,6 +10,7 @@ import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { version } from './version.ts';
+import { registerRepository } from './volume/repository.ts';
 
 interface PassphraseOption {
   readonly passphraseFile?: string;
@@ -19,7 +20,7 @@ const passphraseFile = '--passphrase-file <file>';
 
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
-  const backup = program.command('backup').description('Create and verify backups of the swarm state');
+  const backup = program.command('backup').description('Back up the swarm state, and set the repository for volumes');
   withConnection(backup.command('create <file>', { isDefault: true }))
     .description('Write an encrypted backup of the swarm state while the managers keep running')
     .option(
@@ -43,6 +44,7 @@ export function registerBackup(program: Command): void {
       const summary = await readBackup(file, await readPassphrase(options));
       process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);
     });
+  registerRepository(backup);
 }
 
 export function registerRestore(program: Command): void {

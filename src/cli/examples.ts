@@ -94,6 +94,16 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche backup create': ['ruche backup create swarm.backup --passphrase-file passphrase'],
   'ruche backup verify': ['ruche backup verify swarm.backup --passphrase-file passphrase'],
+  'ruche backup repository set': [
+    'ruche backup repository set /mnt/backups --password-file password --keep-daily 14',
+    'ruche backup repository set s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret',
+  ],
+  'ruche volume backup': ['ruche volume backup shop_db'],
+  'ruche volume restore': [
+    'ruche volume restore shop_data',
+    'ruche volume restore shop_data --snapshot 4f2a9c1e --node node3',
+    'ruche volume restore shop_db --snapshot latest --output dump.sql',
+  ],
   'ruche restore': ['ruche restore swarm.backup --passphrase-file passphrase --advertise-addr eth0'],
   'ruche migrate check': ['ruche migrate check -H ssh://root@manager1'],
   'ruche migrate export': ['ruche migrate export swarm.export --passphrase-file passphrase'],

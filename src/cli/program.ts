@@ -25,6 +25,7 @@ import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
 import { version } from './version.ts';
+import { registerVolume } from './volume/command.ts';
 import { registerWhatIf } from './what-if.ts';
 
 /** Builds the `ruche` command. docs/reference/cli.md is generated from it. */
@@ -75,6 +76,7 @@ function buildProgram(node: NodeCommands): Command {
   registerAudit(program);
 
   program.commandsGroup('Back up and migrate:');
+  registerVolume(program);
   registerBackup(program);
   node.registerRestore(program);
   node.registerMigrate(program);

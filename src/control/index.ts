@@ -7,6 +7,7 @@
  * - `enforcer` evicts tasks that no longer fit their node, and `rebalance` moves tasks to restore their spread.
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
  * - `volumes` records which node has the local volumes of each slot.
+ * - `holds` keeps tasks stopped while their volumes change, and `backups` has the leader jobs for backups and restores.
  * - `stack` deploys the revisions of stacks, and rolls them back.
  * - `run` creates, starts and expires the one-off tasks of `ruche run`.
  * - `reaper` prunes task history, and `members` plans Raft membership.
@@ -32,6 +33,30 @@ export {
   tasksInNetwork,
   WAITING_MESSAGE,
 } from './allocator/index.ts';
+export {
+  type BackupIo,
+  type BackupResult,
+  type BackupState,
+  type BackupTarget,
+  backupCancellation,
+  backupJob,
+  backupProgress,
+  backupRequest,
+  backupStateOf,
+  backupSubjects,
+  findRepository,
+  maintenanceJob,
+  planBackup,
+  planRestore,
+  type RestoreIo,
+  type RestorePlan,
+  repositoryUpdate,
+  requireRepository,
+  restoreCancellation,
+  restoreCreation,
+  restoreJob,
+  restoreProgress,
+} from './backups/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
 export {
@@ -140,6 +165,7 @@ export {
   toleratedConditions,
 } from './tasks/index.ts';
 export { canaryPromotion, isDirty, promotionTime, requireCanary, updateSpec } from './update/index.ts';
+export { replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

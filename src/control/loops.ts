@@ -5,6 +5,7 @@ import { enforceLoop } from './enforcer/index.ts';
 import { evictionPauseLoop } from './eviction-pause/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
 import { globalLoop } from './global/index.ts';
+import { holdLoop } from './holds/index.ts';
 import { globalJobLoop, replicatedJobLoop } from './jobs/index.ts';
 import { orphanLoop } from './orphan/index.ts';
 import { reapLoop } from './reaper/index.ts';
@@ -48,6 +49,7 @@ export function serviceLoops(): readonly Loop[] {
     globalJobLoop(),
     updateLoop(),
     rebalanceLoop(),
+    holdLoop(),
     allocateLoop(),
     scheduleLoop(),
     reapLoop(),

@@ -22,6 +22,7 @@ import {
   type NodeEngine,
   openDocker,
   openEmbedded,
+  openNodeVolumes,
   ownerName,
   requireSameEngine,
   requireSupportedLevel,
@@ -106,13 +107,18 @@ async function start(
   await viewerSocket.open(node.socketUsers);
   shutdown.add('read-only API socket', () => viewerSocket.close());
 
+  const volumes = await openNodeVolumes(context, node);
+  shutdown.add('volume operations', () => volumes.close());
+
   const swarm = await SwarmNode.open({
     ...context,
     node,
+    jobs: volumes.jobs,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });
   shutdown.add('swarm node', () => swarm.stop());
+  volumes.attach(swarm);
 
   const { clock, wall, random } = context;
   const audit = new AuditLog({ directory: join(configuration.stateDirectory, 'audit'), clock, log });
@@ -134,6 +140,7 @@ async function start(
     engine: node.apiBackend,
     containers: localContainers(node.engine),
     tunnels: swarm,
+    volumes: volumes.port,
     nodeAttachments: node.network.status.nodeEndpoints,
     timeRequest: collector.timeRequest,
   });

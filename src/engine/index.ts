@@ -30,7 +30,7 @@ export type {
   PullOptions,
   ResolveBindSource,
 } from './interface/engine.ts';
-export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
+export type { ExecCreate, ExecId, ExecStream, OutputFrame, ProcessStream } from './interface/exec.ts';
 export { type ImageLookup, type TaggedImage, toTaggedImage } from './interface/image-lookup.ts';
 export type { CommitRequest, ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
 export type {
@@ -40,4 +40,4 @@ export type {
   SandboxEndpoint,
   SandboxRequest,
 } from './interface/networking.ts';
-export type { LocalVolumes } from './interface/volumes.ts';
+export type { LocalVolume, LocalVolumes } from './interface/volumes.ts';

@@ -9,6 +9,11 @@
 export {
   type AcmeOrder,
   availableManagers,
+  type BackupIo,
+  type BackupResult,
+  type BackupTarget,
+  backupJob,
+  backupProgress,
   type CertificateIssuer,
   type CopyReport,
   certificateJobs,
@@ -25,7 +30,13 @@ export {
   isReplicationSettled,
   type LeaderJob,
   type LogTailReader,
+  maintenanceJob,
+  planBackup,
+  type RestoreIo,
   recordCopy,
+  requireRepository,
+  restoreJob,
+  restoreProgress,
   uploadExpiry,
 } from '../control/index.ts';
 export { Attachments } from './attachments.ts';

@@ -201,6 +201,10 @@ export const modelError = defineErrors({
     () =>
       'label ruche.network.forwarding requires the NET_ADMIN capability: add it with --cap-add, or under cap_add in a stack file',
   ),
+  'backup-without-data': invalidArgument(
+    () =>
+      'the label ruche.backup.schedule has nothing to back up: mount a named, writable local volume, or set the label ruche.backup.command',
+  ),
   'affinity-global': invalidArgument(
     () =>
       'a global service runs on every node, so it cannot have ruche.placement.with or ruche.placement.apart: use a constraint, or set the label on the other service',

@@ -28,6 +28,23 @@ export { Permissions } from './access/permissions.ts';
 export { isConfined, narrowGrants, type TokenScope, tokenScopeSchema } from './access/token-scope.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export {
+  BACKUP_REPOSITORY_ID,
+  type BackupRecord,
+  type BackupRepository,
+  type BackupSnapshot,
+  backupRecordId,
+  CLUSTER_BACKUP,
+  DEFAULT_RETENTION,
+  isRestoreFinished,
+  type RepositoryCredentials,
+  type RestorePhase,
+  type Retention,
+  type SavedSnapshot,
+  type SnapshotKind,
+  type VolumeRestore,
+} from './backup/kinds.ts';
+export { type BackupLocation, parseBackupLocation } from './backup/location.ts';
+export {
   backupRequestSchema,
   type Cluster,
   type ClusterInternal,
@@ -551,4 +568,6 @@ export {
   type Volume,
   volumeCreateSchema,
 } from './volume/volume.ts';
+export type { VolumeHold } from './volume/volume-hold.ts';
 export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';
+export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';

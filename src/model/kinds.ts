@@ -1,5 +1,6 @@
 import { assert } from '../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from './access/kinds.ts';
+import { backupRecordKind, backupRepositoryKind, volumeRestoreKind } from './backup/kinds.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
 import { imageUploadKind, registryLoginKind, replicatedImageKind } from './image-catalog/kinds.ts';
@@ -15,6 +16,7 @@ import { stackKind } from './stack/stack.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/task-template.ts';
 import { volumeKind } from './volume/volume.ts';
+import { volumeHoldKind } from './volume/volume-hold.ts';
 import { volumeLocationKind } from './volume/volume-location.ts';
 
 /**
@@ -46,6 +48,10 @@ const registry = {
   replicatedImage: replicatedImageKind,
   imageUpload: imageUploadKind,
   registryLogin: registryLoginKind,
+  backupRepository: backupRepositoryKind,
+  backupRecord: backupRecordKind,
+  volumeRestore: volumeRestoreKind,
+  volumeHold: volumeHoldKind,
 };
 
 type Registry = typeof registry;

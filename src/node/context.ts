@@ -1,4 +1,5 @@
 import type { Clock, Random, Stopwatch } from '../base/index.ts';
+import type { LeaderJob } from '../manager/index.ts';
 import type { LogDriver } from '../model/index.ts';
 import type { AddressPool } from '../network/index.ts';
 import type { Schedule } from '../rpc/index.ts';
@@ -87,6 +88,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
     /** Shared memory in which the Raft thread records its fsync latency. */
     readonly syncs: { readonly memory: SharedArrayBuffer };
   };
+  /** The leader jobs that the daemon adds to those of `leader-jobs.ts`. */
+  readonly jobs?: readonly LeaderJob[];
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

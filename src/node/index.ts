@@ -35,3 +35,4 @@ export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ensureDirectory, lockState } from './state-lock.ts';
 export type { TaskReading, UsageReading } from './usage/sampler.ts';
+export { openNodeVolumes } from './volumes/node-volumes.ts';

@@ -39,7 +39,9 @@ export async function importPostgres(socket: string, name: string): Promise<void
 }
 
 async function createRootfs(root: string): Promise<void> {
-  const programs = ['postgres', 'initdb', 'psql', 'pg_dump', 'pg_isready'].map((program) => join(BIN, program));
+  const programs = ['postgres', 'initdb', 'psql', 'pg_dump', 'pg_dumpall', 'pg_isready', 'pgbench'].map((program) =>
+    join(BIN, program),
+  );
   const modules = ['plpgsql.so', 'dict_snowball.so'].map((module) => join(LIB, module));
   const libraries = (await succeed('ldd', programs)).match(/\/\S+(?= \(0x)/g) ?? [];
   for (const path of new Set([...programs, ...modules, ...libraries, SHARE, '/bin/busybox'])) {

@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/react-query';
 import { Action, Confirm } from '../components/action.tsx';
+import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
 import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
@@ -85,6 +86,7 @@ function mounts({ ID, Spec }: Service, task: TaskSummary, { Name, node }: Row): 
 export function Volumes() {
   const { nodes, nodeById, tasksByNode } = useCluster();
   const specs = useSpecs();
+  const backups = useBackups().data ?? [];
   const matches = useMatcher();
   const [nodeId, setNodeId] = useParam('node');
   const only = nodeById.get(nodeId) ?? (nodes.length > MAX_NODES ? nodes[0] : undefined);
@@ -118,6 +120,7 @@ export function Volumes() {
         </>
       }
     >
+      <BackupProblems />
       {data?.missing[0] && (
         <Notice tone="warn">
           The volumes of these nodes are missing: {data.missing.map(({ Name }) => Name).join(', ')}.{' '}
@@ -155,11 +158,16 @@ export function Volumes() {
               ),
               Driver: ({ Driver }) => Driver,
               Created: ({ CreatedAt }) => CreatedAt && <Ago time={CreatedAt} />,
+              'Last backup': ({ Name, node }) => {
+                const time = lastBackupOf(backups, node.ID, Name);
+                return time === undefined ? '–' : <Ago time={time} />;
+              },
               Actions: (volume) => <RemoveVolume volume={volume} />,
             }}
           />
         </Card>
       )}
+      {(backups.length > 0 || rows.length > 0) && <Backups />}
     </Page>
   );
 }

@@ -4,6 +4,7 @@ import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { Resource, RouteInfo, Verb } from '../http/route.ts';
 import type { ContainerLocator } from '../remote/locator.ts';
+import * as backup from './backup-rules.ts';
 import { denied } from './errors.ts';
 import type { Filter } from './filters.ts';
 import * as image from './image-rules.ts';
@@ -62,7 +63,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   audit: { list: adminOnly },
   event: { list: allStacks },
   cluster: { read: allStacks, create: adminOnly, update: adminOnly, export: adminOnly },
-  node: { list: anyUser, read: anyUser, update: nodes, delete: nodes },
+  node: { list: anyUser, read: anyUser, update: nodes, delete: nodes, export: adminOnly },
   service: { list: read.services, read: read.service, logs: read.service, delete: write.operateService },
   task: { list: read.tasks, read: read.task, logs: read.task },
   stack: { list: stack.list, read: stack.read, update: stack.change, delete: stack.change },
@@ -104,6 +105,12 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   // The handlers of these lists filter their own responses.
   imageUpload: { list: anyUser, create: image.uploadImage, update: image.changeUpload, delete: image.changeUpload },
   registryLogin: { list: anyUser, create: image.loginToRegistry, delete: image.logoutFromRegistry },
+  backupRepository: { read: adminOnly, update: adminOnly, delete: adminOnly },
+  // These handlers filter their own responses, and they call the functions of `backup-rules.ts`.
+  volumeLocation: { list: anyUser },
+  backupRecord: { list: anyUser },
+  snapshot: { list: anyOperator, export: anyOperator },
+  volumeRestore: { create: backup.startRestore, read: anyOperator, update: anyOperator },
   plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
   endpoint: { read: adminOnly, update: adminOnly },
   user: { list: adminOnly, read: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },
@@ -147,6 +154,8 @@ export const byEndpoint: Rules<string> = {
   'POST /ruche/v1/runs/{id}/renew': write.operateService,
   'POST /ruche/v1/secrets/{id}/rotate': rotatePayload('secret'),
   'POST /ruche/v1/configs/{id}/rotate': rotatePayload('config'),
+  'POST /ruche/v1/services/{id}/backup': backup.startBackup,
+  'POST /ruche/v1/services/{id}/backup/cancel': write.operateService,
   'POST /networks/prune': adminOnly,
   'GET /containers/{id}/top': containersOr(read.processes),
   'POST /containers/{id}/exec': containersOr(write.createExec),

@@ -23,6 +23,7 @@ import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { RegistryLoginRequest, UploadRequest } from '../v1/image-schemas.ts';
 import type { RunRequestBody } from '../v1/runs.ts';
+import type { RepositoryRequest, RestoreRequest } from '../volumes/schemas.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;
@@ -138,6 +139,23 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     helper: Helper,
   }),
   'DELETE /ruche/v1/registries/{id}': parameters('stack'),
+  'POST /ruche/v1/backup-repository': ({ Password, Retention, ClusterSchedule }: RepositoryRequest) => ({
+    password: Password && 'set',
+    retention:
+      Retention &&
+      Object.entries(Retention)
+        .map((entry) => entry.join('='))
+        .join(','),
+    clusterSchedule: ClusterSchedule,
+  }),
+  'POST /ruche/v1/services/{id}/backup': ({ CopiesFiles }: { CopiesFiles?: boolean }) => ({
+    files: CopiesFiles || undefined,
+  }),
+  'POST /ruche/v1/restores': ({ Snapshots, DryRun }: Partial<RestoreRequest>) => ({
+    snapshots: Snapshots?.join(','),
+    dryRun: DryRun || undefined,
+  }),
+  'POST /ruche/v1/restores/{id}/cancel': parameters('force'),
   'POST /containers/create': (_body, exchange) => {
     const body = decodeForwarded(exchange, (text) => decodeJson(containerCreateSchema, text));
     const { Binds = [], Mounts, VolumesFrom = [], Privileged } = body?.HostConfig ?? {};

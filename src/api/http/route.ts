@@ -9,6 +9,8 @@ export type Resource =
   | 'image'
   | 'plugin'
   | 'registry'
+  /** A snapshot in the backup repository. */
+  | 'snapshot'
   | 'event'
   | 'audit'
   /** The caller's own login. */

@@ -9,6 +9,7 @@ import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { stackOperations } from '../stacks/routes.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
+import { volumeOperations } from '../volumes/routes.ts';
 import { explainOperations } from './explain.ts';
 import { feedOperation } from './feed.ts';
 import { imageOperations } from './images.ts';
@@ -43,6 +44,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...runOperations(ports),
     ...imageOperations(ports),
     ...registryOperations(ports),
+    ...volumeOperations(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
     ...whatIfOperations(ports),

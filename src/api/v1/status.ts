@@ -26,6 +26,7 @@ import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
+import { backupWarnings } from '../volumes/status.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { imageProblems } from './image-problems.ts';
 import { imageWarnings } from './images.ts';
@@ -78,7 +79,9 @@ export async function clusterStatus(
   const stacks = stackProblems(view, permissions);
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
+  const backups = backupWarnings(view, manager.storeNow(), permissions);
   const isDegraded =
+    backups.problems.length > 0 ||
     stacks.length > 0 ||
     brokenPaths.length > 0 ||
     ingress.length > 0 ||
@@ -105,6 +108,8 @@ export async function clusterStatus(
       ...ingress,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...stacks,
+      ...backups.problems,
+      ...backups.notes,
       ...imageFailures,
       ...images.warnings,
       ...ignoredUploads(view, permissions),

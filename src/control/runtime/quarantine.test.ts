@@ -12,6 +12,7 @@ import { isolationLoop, stuckTaskLoop } from '../conditions/index.ts';
 import { STUCK_TASK_MS } from '../conditions/stuck-tasks.ts';
 import { enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';
+import { holdCreation, holdLoop } from '../holds/index.ts';
 import { globalJobLoop, replicatedJobLoop } from '../jobs/index.ts';
 import { serviceLoops } from '../loops.ts';
 import { orphanLoop } from '../orphan/index.ts';
@@ -164,7 +165,7 @@ test('the cases cover every service loop', () => {
       // The eviction pause loop has no per-object decisions.
       .filter((name) => name !== 'eviction-pause')
       // These loops do not act in their first pass, so they have their own tests below.
-      .filter((name) => !['stuck-tasks', 'isolation', 'affinity', 'rebalance'].includes(name))
+      .filter((name) => !['stuck-tasks', 'isolation', 'affinity', 'rebalance', 'holds'].includes(name))
       .sort(),
   );
 });
@@ -276,6 +277,25 @@ test('a one-off task still expires while another one cannot be read', () => {
   runSteps(loop.start(view));
   expect(runPasses(loop, view, NOW).reports).toMatchObject([{ loop: 'run-expiry', key: 'bad' }]);
   expect(runPasses(loop, view, NOW + RUN_LEASE_MS).decided).toContain('"good"');
+});
+
+test('a held slot is still stopped while the service of another cannot be read', () => {
+  const tasks = ['bad', 'good'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' }) as const);
+  const input = { ...twoServices(), tasks };
+  const store = cluster(input);
+  const hold = holdCreation(store, 'test', { Slots: ['bad#1', 'good#1'], Reason: 'a test' }, NOW);
+  store.apply(store.index + 1, {
+    version: 1,
+    epoch: 1,
+    storeTime: NOW,
+    transactions: [{ preconditions: [], changes: [hold] }],
+  });
+  const view = broken(store, { loop: holdLoop, input, bad: 'bad', good: 'good' });
+  const loop = holdLoop();
+  runSteps(loop.start(view));
+  const { reports, decided } = runPasses(loop, view, NOW);
+  expect(reports).toMatchObject([{ loop: 'holds', key: 'bad#1' }]);
+  expect(decided).toContain('"shutdown"');
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {

@@ -1,6 +1,7 @@
 import type { ConditionType, NodeId, ServiceId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
+import { findHold } from '../holds/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
@@ -42,6 +43,10 @@ class Scheduler implements Loop {
   readonly #withVolumes = new Map<TaskId, Group>();
   /** These groups go first, so that no other task takes the capacity that their predecessors release. */
   readonly #volumeQueue = new GroupQueue('schedule');
+  /** Pending tasks that are in no group, because their slots are held. */
+  readonly #held = new Set<TaskId>();
+  /** Whether this leader has seen a hold. Until then, no task needs the lookup. */
+  #mayHaveHolds = false;
   /** Groups that could not be scheduled and may go to any node. */
   readonly #blocked = new Set<Group>();
   /** Single tasks that wait for a particular node, by the keys of the changes that may end the wait. */
@@ -67,6 +72,8 @@ class Scheduler implements Loop {
     this.#preassigned.clear();
     this.#withVolumes.clear();
     this.#volumeQueue.clear();
+    this.#held.clear();
+    this.#mayHaveHolds = view.count('volumeHold') > 0;
     this.#blocked.clear();
     this.#waiting.clear();
     this.#awaitingPeers.clear();
@@ -90,6 +97,7 @@ class Scheduler implements Loop {
         this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
       // The cluster object holds the eviction pause, which extends the wait for a down node.
       if (changed.table === 'cluster') for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
+      if (changed.table === 'volumeHold') this.#markHeld();
       if (changed.table === 'template') {
         const template = changed.after ?? changed.before;
         if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
@@ -141,6 +149,13 @@ class Scheduler implements Loop {
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
+  }
+
+  /** Examines the held tasks again. Those that are still held return to the set. */
+  #markHeld(): void {
+    this.#mayHaveHolds = true;
+    for (const id of this.#held) this.#dirtyTasks.add(id);
+    this.#held.clear();
   }
 
   /** Most changes to assigned or running tasks do not affect the scheduler. */
@@ -279,6 +294,7 @@ class Scheduler implements Loop {
   /** `mayBeQueued` is true if the task may already be in its group. */
   #enqueue(view: View, task: Task, mayBeQueued: boolean): void {
     if (task.Status.State !== 'pending' || !isLive(task)) return;
+    if (this.#mayHaveHolds && findHold(view, slotKeyOf(task)) !== undefined) return void this.#held.add(task.ID);
     const request = this.#nodeSet.services.requestForTask(view, task);
     if (request === undefined) return;
     if (request.requirements.hasLocalVolumes && this.#enqueueWithVolumes(view, task, request)) return;

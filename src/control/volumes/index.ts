@@ -12,3 +12,11 @@ export {
   keepDeclaredSites,
 } from './locate.ts';
 export { volumeLocationLoop } from './loop.ts';
+export {
+  dataMountsOn,
+  type Replica,
+  replicasOf,
+  replicasWithVolumes,
+  slotRelocation,
+  volumeMountsOn,
+} from './replicas.ts';

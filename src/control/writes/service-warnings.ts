@@ -1,4 +1,4 @@
-import { formatBytes } from '../../base/index.ts';
+import { formatBytes, formatList } from '../../base/index.ts';
 import {
   classifyContainerLabels,
   describeVolumes,
@@ -36,6 +36,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     ...warnings,
     ...volumeWarnings(spec),
     ...volumeAffinityWarnings(spec),
+    ...backupWarnings(spec),
     ...attachmentWarnings(spec),
     ...logWarnings(spec),
   ];
@@ -102,6 +103,19 @@ function volumeAffinityWarnings(spec: ServiceSpec): readonly string[] {
   if (serviceModeKind(spec).startsWith('global')) return [];
   return [
     'ruche.volume.affinity=require has no effect, because the service has no writable, named local volume: use a constraint to keep a task with the data of a bind mount',
+  ];
+}
+
+/** Names the writable mounts that a scheduled copy of the files leaves out. */
+function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly string[] {
+  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return [];
+  const copied = localVolumeMounts(TaskTemplate);
+  const omitted = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => mount.Type !== 'tmpfs' && mount.ReadOnly !== true && !copied.includes(mount))
+    .map(({ Target = '' }) => Target);
+  if (omitted.length === 0) return [];
+  return [
+    `backups do not include ${formatList(omitted)}, because they copy only named local volumes: use ruche.backup.command for other data`,
   ];
 }
 

@@ -1,4 +1,8 @@
+import { type BackupStatus, backupStatuses } from '../../api/index.ts';
+import type { Instant } from '../../base/index.ts';
+import { findRepository } from '../../control/index.ts';
 import type { BackupReport } from '../../node/index.ts';
+import type { View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
@@ -9,5 +13,43 @@ export function backupMetrics(report: BackupReport | undefined): Metric[] {
     gauge('ruche_backup_age_seconds', 'Age of the last verified backup of this manager', report.ageMs / 1000),
     gauge('ruche_backup_interval_seconds', 'Configured time between backups', report.intervalMs / 1000),
     counter('ruche_backup_failures_total', 'Number of scheduled backups that failed', report.failures),
+  ];
+}
+
+/** Returns the metrics of the backups in the restic repository. The backups of the cluster state have no service. */
+export function volumeBackupMetrics(view: View, now: Instant): Metric[] {
+  const scheduled = backupStatuses(view, now).filter(({ Schedule }) => Schedule !== undefined);
+  const samples = (measure: (status: BackupStatus) => number | boolean) =>
+    scheduled.map((status) => ({
+      labels: { service: status.ServiceID === undefined ? '' : status.Name, stack: status.Stack ?? '' },
+      value: Number(measure(status)),
+    }));
+  const repository = findRepository(view);
+  return [
+    gauge(
+      'ruche_volume_backup_last_success_timestamp_seconds',
+      'Start time of the last complete backup, or 0',
+      samples(({ SucceededAt }) => (SucceededAt === undefined ? 0 : Date.parse(SucceededAt) / 1000)),
+    ),
+    gauge(
+      'ruche_volume_backup_failing',
+      'Whether the last scheduled backup has failed, or cannot run without a repository',
+      samples(({ State }) => State === 'failed' || State === 'no-repository'),
+    ),
+    gauge(
+      'ruche_volume_backup_overdue',
+      'Whether a scheduled backup is overdue',
+      samples(({ State }) => State === 'overdue'),
+    ),
+    gauge(
+      'ruche_volume_backup_size_bytes',
+      'Size of the newest snapshots before compression',
+      samples(({ Snapshots }) => Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0)),
+    ),
+    gauge(
+      'ruche_backup_repository_failing',
+      'Whether the last attempt to prune and check the backup repository has failed',
+      repository && repository.Internal.Maintenance?.Error !== undefined,
+    ),
   ];
 }

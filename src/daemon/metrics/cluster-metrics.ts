@@ -2,6 +2,7 @@ import { addressUsage } from '../../control/index.ts';
 import type { ManagerStats } from '../../manager/index.ts';
 import { conditionsOf, nameOf, unreachablePeersOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { volumeBackupMetrics } from './backup-metrics.ts';
 import { imageMetrics } from './image-metrics.ts';
 import { certificateMetrics } from './ingress-metrics.ts';
 import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
@@ -31,6 +32,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     ...addressMetrics(manager.view()),
     ...certificateMetrics(manager.view()),
     ...imageMetrics(manager.view()),
+    ...volumeBackupMetrics(manager.view(), manager.storeNow()),
     gauge('ruche_agent_sessions', 'Number of agent sessions on this manager', sessions),
     durations(
       'ruche_task_scheduling_seconds',

@@ -74,6 +74,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'Docker Engine',
     'WireGuard',
     'haproxy',
+    'restic',
     'netfilter',
     'cgroups',
     'disk',

@@ -117,6 +117,15 @@ const haproxy: Program = {
   isOptional: true,
 };
 
+/** Only managers run restic, but any node may be promoted. */
+const restic: Program = {
+  name: 'restic',
+  files: binaryPaths('restic'),
+  packageName: 'restic',
+  purpose: 'without it, this node cannot back up or restore volumes as a manager',
+  isOptional: true,
+};
+
 const root: Check = async ({ engine }) => {
   if (process.getuid?.() === 0) return { name: 'root', state: 'ok', detail: 'running as root' };
   const fix = 'sudo ruche daemon';
@@ -260,7 +269,7 @@ export function checkHost(configuration: HostSettings): Promise<Finding[]> {
       ? [dockerEngine, wireguard]
       : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
-    [root, group, program(flock), ...engine, program(haproxy), netfilter, cgroups, disk].map((check) =>
+    [root, group, program(flock), ...engine, program(haproxy), program(restic), netfilter, cgroups, disk].map((check) =>
       runCheck(check, configuration),
     ),
   );

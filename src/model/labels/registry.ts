@@ -1,4 +1,5 @@
 import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
+import { backupLabels } from '../backup/labels.ts';
 import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
@@ -60,6 +61,7 @@ export const labelRegistry = {
     description:
       'Gives the tasks a read-only API socket for service discovery at /var/run/docker.sock, on managers and workers. Adding or removing this label replaces the tasks.',
   },
+  ...backupLabels,
   'ruche.dns.publish-unhealthy': {
     scope: 'service',
     type: booleanType,

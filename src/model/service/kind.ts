@@ -80,6 +80,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
         Internal.Run && 'run',
+        Spec.Labels?.['ruche.backup.schedule'] && 'backup',
       ]),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),

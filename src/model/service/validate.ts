@@ -11,6 +11,7 @@ import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
 import { checkFeasible } from './feasibility.ts';
+import { localVolumeMounts } from './local-volumes.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -55,6 +56,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkLabels(spec.Labels, 'service');
   checkHttpRoutes(spec);
   checkCanaryLabels(spec);
+  checkBackupLabels(spec);
   const isGlobal = spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined;
   if (isGlobal && affinityRules(spec).length > 0) throw modelError('affinity-global');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))
@@ -167,4 +169,9 @@ function withDefaultRegistry(text: string): string {
   const first = text.slice(0, slash);
   const isDomain = /[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase();
   return isDomain ? text : `docker.io/${text}`;
+}
+
+function checkBackupLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
+  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return;
+  if (localVolumeMounts(TaskTemplate).length === 0) throw modelError('backup-without-data');
 }

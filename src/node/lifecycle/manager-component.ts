@@ -204,7 +204,7 @@ function startThread(
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, metrics, version }: MemberContext,
+  { clock, wall, random, log, fatal, metrics, version, jobs = [] }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs }: ManagerComponentOptions,
   thread: RaftThread,
   onRestored: () => void,
@@ -232,7 +232,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
-    jobs: createLeaderJobs(wall, taskLogs, imageResolver),
+    jobs: [...createLeaderJobs(wall, taskLogs, imageResolver), ...jobs],
   });
 }
 

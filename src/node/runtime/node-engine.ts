@@ -4,6 +4,7 @@ import type { LogShippingCounters } from '../../engine/embedded/index.ts';
 import type { Engine, ImageArchives, ImageLayers, ImageLookup } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
+import type { VolumeEngine } from '../volumes/host/volume-engine.ts';
 import type { SocketUsers } from './api-socket/api-socket.ts';
 
 /** A container engine, together with everything that the rest of the daemon needs from it. */
@@ -48,6 +49,7 @@ export interface ImageStorage {
 /** An engine that runs containers on this host, where they can mount the API socket. */
 export interface HostEngine extends NodeEngine {
   readonly socketUsers: SocketUsers;
+  readonly volumes: VolumeEngine;
 }
 
 /** Sends network attachment requests to the cluster on behalf of standalone containers. */

@@ -55,7 +55,7 @@ export const startDelaysHonored: Invariant = {
 };
 
 function isDown(object: Commit['changes'][number]['before']): boolean {
-  return object !== undefined && 'Status' in object && object.Status.State === 'down';
+  return object !== undefined && 'Status' in object && 'State' in object.Status && object.Status.State === 'down';
 }
 
 /** Returns the earliest store time at which the task could have started. */

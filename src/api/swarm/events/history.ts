@@ -2,6 +2,7 @@ import { NO_SERVICE, nameOf, type Task } from '../../../model/index.ts';
 import { type Changed, type Commit, templateKey, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { ApiEvent } from '../../ports.ts';
+import { backupEvent } from '../../volumes/events.ts';
 import { stackOf, stackOfTask } from '../stacks.ts';
 import { certificateEvent } from './certificate-events.ts';
 import { type EventSubject, stampEvent, swarmEventOf } from './swarm-events.ts';
@@ -163,7 +164,7 @@ function recordsOf({ changes }: Commit, view: View): ChangeRecord[] {
 
   for (const changed of changes) {
     const { table: kind, id, before, after } = changed;
-    const event = swarmEventOf(changed) ?? certificateEvent(changed, view);
+    const event = swarmEventOf(changed) ?? certificateEvent(changed, view) ?? backupEvent(changed, view);
     if (kind === 'task') {
       const task = after ?? before;
       if (task === undefined || task.ServiceID === NO_SERVICE) continue;

@@ -12,6 +12,7 @@ import {
 import { Launcher } from '../../../engine/embedded/index.ts';
 import type { ResolveBindSource } from '../../../engine/index.ts';
 import type { EngineContext } from '../../context.ts';
+import { dockerVolumeEngine } from '../../volumes/host/volume-engine.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
 import { ownerName } from '../embedded/embedded.ts';
 import type { HostEngine } from '../node-engine.ts';
@@ -104,6 +105,7 @@ export async function openDocker(
     components: [{ Name: 'Docker Engine', Version: String(initialInfo.ServerVersion ?? '') }],
     network: networks.network,
     socketUsers: dockerSocketUsers(engine, daemonConnection),
+    volumes: dockerVolumeEngine(daemonConnection),
     useAttachments: networks.useAttachments,
     onNoSwarm: networks.onNoSwarm,
     close: async () => {

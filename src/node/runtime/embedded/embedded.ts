@@ -18,6 +18,7 @@ import {
 import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { toBuffers } from '../../images/byte-streams.ts';
+import { embeddedVolumeEngine } from '../../volumes/host/volume-engine.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { embeddedInfo } from './engine-info.ts';
@@ -111,6 +112,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     logCounters: engine.logCounters,
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
+    volumes: embeddedVolumeEngine(engine),
     network,
     checkRuntime: (timeoutMs) => engine.checkRuntime(timeoutMs),
     useAttachments: (port) => containers.useAttachments(port),

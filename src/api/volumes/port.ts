@@ -1,0 +1,44 @@
+import type { Duplex } from 'node:stream';
+import { requireRepository } from '../../control/index.ts';
+import type { BackupSnapshot, NodeId, RepositoryCredentials } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
+
+/** Managers upgrade a tunnel with this request in order to run an operation on a node's volumes. */
+export const VOLUME_TRANSFER_PATH = '/ruche/volume-transfer';
+
+export interface RepositoryAccess {
+  readonly Location: string;
+  readonly Credentials: RepositoryCredentials;
+}
+
+/** A volume as its node reports it. */
+export interface ReportedVolume {
+  readonly Name: string;
+  readonly Driver: string;
+  readonly Stack?: string;
+  readonly SizeBytes?: number;
+}
+
+/** Access to the data of volumes and to the backup repository. The methods reject with user-facing errors. */
+export interface VolumesPort {
+  /** Runs the operation that a manager sends on this connection. It never rejects. */
+  serveTransfer(connection: Duplex): Promise<void>;
+  listVolumes(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<readonly ReportedVolume[]>;
+  /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
+  openRepository(access: RepositoryAccess, signal: AbortSignal): Promise<boolean>;
+  /** Returns the snapshots of all clusters that use the repository, oldest first. */
+  listSnapshots(access: RepositoryAccess, signal: AbortSignal): Promise<readonly BackupSnapshot[]>;
+  readSnapshot(access: RepositoryAccess, snapshot: BackupSnapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
+}
+
+export function requireVolumes({ volumes }: { readonly volumes?: VolumesPort }): VolumesPort {
+  if (volumes === undefined) throw apiError('manager-not-ready');
+  return volumes;
+}
+
+/** @throws {RucheError} `backup-repository-missing` */
+export function repositoryAccess(view: View): RepositoryAccess {
+  const { Spec, Internal } = requireRepository(view);
+  return { Location: Spec.Location, Credentials: Internal.Credentials };
+}

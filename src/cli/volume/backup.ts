@@ -1,0 +1,79 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { BackupStatus } from '../../api/index.ts';
+import { formatBytes } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { describeVolumes } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { printable } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { printJson } from '../stack/wait.ts';
+import { usageError, volumeCliError } from './errors.ts';
+import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter, shortId } from './output.ts';
+
+interface BackupFlags extends ConnectionOptions {
+  readonly files?: true;
+  readonly cancel?: true;
+  readonly json?: true;
+}
+
+const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/backup`;
+
+export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  if (service === undefined) {
+    if (flags.files || flags.cancel) throw usageError('name the service to back up');
+    return await listBackups(daemon, flags);
+  }
+  const cancel = async () => {
+    await fetchApi(daemon, `${pathOf(service)}/cancel`, { body: {} });
+    return `The backup of ${service} is canceled.`;
+  };
+  if (flags.cancel) return print(await cancel());
+
+  const started = await fetchApi<BackupStatus>(daemon, pathOf(service), {
+    body: { CopiesFiles: flags.files === true },
+  });
+  const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
+  if (flags.json) printJson(flags, status);
+  if (status.State === 'failed')
+    throw volumeCliError('volume-backup-failed', { service, reason: printable(status.Problem ?? '') });
+  if (flags.json) return;
+  for (const { ID, Kind, Volumes, Hostname, SizeBytes } of status.Snapshots) {
+    const what = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
+    print(`Saved ${what} from ${Hostname} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
+  }
+}
+
+/** Returns the status once the request in `started` has been served. */
+async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<BackupStatus> {
+  const { ServiceID = '', Name } = started;
+  // A backup that fails at once may have ended before the response.
+  const request = started.PendingRequest ?? started.ServedRequest;
+  const report = progressPrinter();
+  let status = started;
+  while (status.PendingRequest !== undefined && status.PendingRequest === request) {
+    report(status.ProgressBytes ? `Read ${formatBytes(status.ProgressBytes)}` : `Backing up ${Name}`);
+    await sleep(POLL_MS);
+    status = await retryDuringOutage('backup', () => fetchApi<BackupStatus>(daemon, pathOf(ServiceID)));
+  }
+  if (request === undefined || status.ServedRequest !== request)
+    throw volumeCliError('volume-backup-failed', {
+      service: Name,
+      reason: 'it was canceled, or the repository was changed',
+    });
+  return status;
+}
+
+async function listBackups(daemon: DaemonAddress, flags: BackupFlags): Promise<void> {
+  const statuses = await fetchApi<BackupStatus[]>(daemon, '/ruche/v1/backups', { since: '0.3' });
+  if (flags.json) return printJson(flags, statuses);
+  const rows = statuses.map(({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt }) => [
+    ServiceID === undefined ? '(cluster state)' : Name,
+    Schedule,
+    PendingRequest === undefined ? State : 'requested',
+    formatTime(SucceededAt),
+    formatTime(NextAt),
+  ]);
+  printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS (UTC)', 'NEXT (UTC)'], rows);
+  print(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
+}

@@ -1,0 +1,50 @@
+import { type Command, Option } from 'commander';
+import { withConnection } from '../connection.ts';
+import { collect } from '../options.ts';
+import { backUp } from './backup.ts';
+import { listVolumes } from './list.ts';
+import { restore } from './restore.ts';
+
+export function registerVolume(program: Command): void {
+  const volume = program.command('volume').description('List, back up and restore the volumes of all nodes');
+  withConnection(volume.command('ls'))
+    .description('List the volumes of all nodes, with their size, services and last backup')
+    .option('--no-size', 'Do not measure the volumes, which visits every file')
+    .option('--json', 'Print JSON')
+    .action(listVolumes);
+  withConnection(volume.command('backup [service]'))
+    .description('Back up a service now, or show the state of all backups')
+    .option('--files', 'Copy the files, even if the service has a backup command')
+    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts('files'))
+    .option('--json', 'Print JSON')
+    .action(backUp);
+  withConnection(volume.command('restore [volume-or-service]'))
+    .description('List snapshots, restore them to volumes, or save one to a file')
+    .option(
+      '--snapshot <id>',
+      'Snapshot to restore, or "latest". Repeat it to restore several volumes together',
+      collect,
+    )
+    .option('--node <name>', 'Node to restore to; the service follows its data (default: where the volume is)')
+    .option('--as <name>', 'Restore to a volume with another name')
+    .addOption(
+      new Option('-o, --output <file>', 'Save the dump or the tar archive to a file').conflicts([
+        'node',
+        'as',
+        'dryRun',
+      ]),
+    )
+    .option('--dry-run', 'Only show what the restore would do')
+    .option('-y, --yes', 'Do not ask before replacing data')
+    .addOption(
+      new Option('--cancel <restore>', 'Cancel the restore with this ID').conflicts([
+        'snapshot',
+        'node',
+        'as',
+        'output',
+        'dryRun',
+      ]),
+    )
+    .addOption(new Option('--json', 'Print the snapshots as JSON').conflicts(['snapshot', 'cancel']))
+    .action(restore);
+}

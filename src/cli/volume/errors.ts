@@ -1,0 +1,27 @@
+import { type CodeOf, defineErrors } from '../../base/index.ts';
+
+export const volumeCliError = defineErrors({
+  'volume-usage': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'volume-backup-failed': {
+    kind: 'internal',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `the backup of ${service} has failed: ${reason}`,
+  },
+  'volume-restore-failed': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string }) => `the restore has failed: ${reason}`,
+  },
+  'volume-list-incomplete': {
+    kind: 'unavailable',
+    message: ({ lines }: { lines: readonly string[] }) =>
+      `the volumes of these nodes are missing:\n  ${lines.join('\n  ')}`,
+  },
+});
+
+export const usageError = (reason: string) => volumeCliError('volume-usage', { reason });
+
+declare module '../../base/index.ts' {
+  interface ErrorCodes {
+    volumeCli: CodeOf<typeof volumeCliError>;
+  }
+}

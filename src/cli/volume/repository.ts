@@ -1,0 +1,124 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { RepositoryInfo, RepositoryRequest } from '../../api/index.ts';
+import { fetchApi } from '../../client/index.ts';
+import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
+import { readSecret } from '../access/prompt.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { printJson } from '../stack/wait.ts';
+import { usageError } from './errors.ts';
+import { formatTime, print } from './output.ts';
+
+const PATH = '/ruche/v1/backup-repository';
+const PERIODS = Object.keys(DEFAULT_RETENTION) as ReadonlyArray<keyof Retention>;
+
+type SetFlags = ConnectionOptions & { readonly [Period in keyof Retention as `keep${Period}`]?: number } & {
+  readonly passwordFile?: string;
+  readonly accessKeyId?: string;
+  readonly secretKeyFile?: string;
+  readonly region?: string;
+  readonly cacert?: string;
+  readonly sshKey?: string;
+  readonly knownHosts?: string;
+  readonly clusterSchedule?: string;
+};
+
+/** Adds `repository` to the command `ruche backup`. Secrets come from files, because other users can see process arguments. */
+export function registerRepository(backup: Command): void {
+  const repository = backup
+    .command('repository')
+    .description('Manage the restic repository for the backups of volumes');
+  const set = withConnection(repository.command('set <location>'))
+    .description(
+      'Open or create a repository: s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH or /PATH. With the same location, omitted options keep their values',
+    )
+    .option('--password-file <file>', "File with the repository's password, or - for stdin")
+    .option('--access-key-id <id>', 'S3: access key ID')
+    .option('--secret-key-file <file>', 'S3: file with the secret access key, or - for stdin')
+    .option('--region <name>', 'S3: region')
+    .option('--cacert <file>', "S3: root certificates for the server (default: the system's)")
+    .option('--ssh-key <file>', 'SFTP: private key without a passphrase')
+    .option('--known-hosts <file>', "SFTP: the server's host keys, as ssh-keyscan prints them")
+    .option('--cluster-schedule <cron>', 'Also back up the cluster state at these times, or "" to stop that');
+  for (const period of PERIODS) {
+    const which = period === 'Last' ? 'newest' : period.toLowerCase();
+    const description = `Number of ${which} snapshots to keep for each volume and node (default: ${DEFAULT_RETENTION[period]})`;
+    set.option(`--keep-${period.toLowerCase()} <count>`, description, parseCount);
+  }
+  set.action(setRepository);
+  withConnection(repository.command('show'))
+    .description('Show the location and the retention')
+    .option('--json', 'Print JSON')
+    .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
+      const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { since: '0.3' });
+      if (flags.json) return printJson(flags, info);
+      const maintenance = `Last pruned and checked (UTC): ${formatTime(info.MaintainedAt)}`;
+      const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
+      print(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
+    });
+  withConnection(repository.command('rm'))
+    .description('Forget the repository and its credentials. Its snapshots remain')
+    .action(async (flags: ConnectionOptions) => {
+      await fetchApi(await resolveDaemon(flags), PATH, { method: 'DELETE', since: '0.3' });
+      print('The cluster has no backup repository now. The snapshots were not deleted.');
+    });
+}
+
+function parseCount(text: string): number {
+  if (!/^\d{1,5}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
+  return Number(text);
+}
+
+async function setRepository(Location: string, flags: SetFlags): Promise<void> {
+  const { passwordFile, clusterSchedule } = flags;
+  if (
+    [passwordFile, flags.secretKeyFile, flags.sshKey, flags.knownHosts, flags.cacert].filter((file) => file === '-')
+      .length > 1
+  )
+    throw usageError('only one option can read the standard input');
+  const body: RepositoryRequest = {
+    Location,
+    // restic trims a password file too, so the same file opens the repository without Ruche.
+    ...(passwordFile !== undefined && { Password: (await readSecret(passwordFile)).trim() }),
+    ...(await readS3(flags)),
+    ...(await readSftp(flags)),
+    Retention: Object.fromEntries(PERIODS.map((period) => [period, flags[`keep${period}`]])),
+    ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
+  };
+  const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { body, since: '0.3', timeoutMs: 0 });
+  print(`${info.IsNew ? 'Created a new' : 'Opened the'} repository at ${info.Location}.`, ...describeSettings(info));
+  if (info.IsNew) print('Keep its password outside the cluster. Nothing can be restored without it.');
+  if (Location.startsWith('/'))
+    print('Any manager can become the leader, so each must mount the same storage on this directory.');
+}
+
+async function readS3({
+  accessKeyId,
+  secretKeyFile,
+  region,
+  cacert,
+}: SetFlags): Promise<Pick<RepositoryRequest, 'S3'>> {
+  if ((accessKeyId ?? secretKeyFile ?? region ?? cacert) === undefined) return {};
+  if (accessKeyId === undefined || secretKeyFile === undefined)
+    throw usageError('the options for S3 need both --access-key-id and --secret-key-file');
+  const optional = {
+    ...(region !== undefined && { Region: region }),
+    ...(cacert !== undefined && { CACert: await readSecret(cacert) }),
+  };
+  return { S3: { AccessKeyID: accessKeyId, SecretAccessKey: (await readSecret(secretKeyFile)).trim(), ...optional } };
+}
+
+async function readSftp({ sshKey, knownHosts }: SetFlags): Promise<Pick<RepositoryRequest, 'Sftp'>> {
+  if ((sshKey ?? knownHosts) === undefined) return {};
+  if (sshKey === undefined || knownHosts === undefined) throw usageError('SFTP needs both --ssh-key and --known-hosts');
+  return { Sftp: { PrivateKey: await readSecret(sshKey), KnownHosts: await readSecret(knownHosts) } };
+}
+
+function describeSettings({ Retention, ClusterSchedule }: RepositoryInfo): string[] {
+  const kept = PERIODS.filter((period) => Retention[period] > 0).map(
+    (period) => `${Retention[period]} ${period === 'Last' ? 'newest' : period.toLowerCase()}`,
+  );
+  return [
+    `Snapshots kept for each volume and node: ${kept.join(', ')}`,
+    `Backups of the cluster state: ${ClusterSchedule ?? 'none'}`,
+  ];
+}

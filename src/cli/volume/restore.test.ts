@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import type { BackupSnapshot } from '../../model/index.ts';
+import { selectSnapshots } from './restore.ts';
+
+const snapshot = (ID: string, Time: string, Volume: string, NodeID = 'node1'): BackupSnapshot => ({
+  ...{ ID, Time, Volume, NodeID, Path: `/${Volume}.tar` },
+  ...{ Kind: 'files', ClusterID: 'cluster', Hostname: 'host', Service: 'db', Slot: 1, SizeBytes: 1 },
+});
+const series = [
+  snapshot('a1', '1', 'data'),
+  snapshot('a2', '1', 'wal'),
+  snapshot('b1', '2', 'data'),
+  snapshot('b2', '2', 'wal'),
+];
+
+test('"latest" selects all volumes of the newest backup', () => {
+  expect(selectSnapshots(series, 'latest', 'db').map(({ ID }) => ID)).toEqual(['b1', 'b2']);
+});
+
+test('"latest" never chooses between nodes, even if they have the same hostname', () => {
+  const withReplacement = [...series, snapshot('c1', '3', 'data', 'node2')];
+  expect(() => selectSnapshots(withReplacement, 'latest', 'db')).toThrow('choose one by its ID');
+});
+
+test('a prefix must match exactly one snapshot', () => {
+  expect(selectSnapshots(series, 'a2', undefined)).toEqual([series[1]]);
+  expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');
+  expect(() => selectSnapshots(series, 'c', 'db')).toThrow('there is no snapshot c of db');
+});

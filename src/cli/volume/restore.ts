@@ -1,0 +1,165 @@
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../api/index.ts';
+import { formatBytes, formatList } from '../../base/index.ts';
+import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
+import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { cliError } from '../errors.ts';
+import { printable } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { confirm } from '../stack/submit.ts';
+import { printJson } from '../stack/wait.ts';
+import { usageError, volumeCliError } from './errors.ts';
+import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter, shortId } from './output.ts';
+
+const RESTORES = '/ruche/v1/restores';
+
+interface RestoreFlags extends ConnectionOptions {
+  readonly snapshot?: readonly string[];
+  readonly node?: string;
+  readonly as?: string;
+  readonly output?: string;
+  readonly dryRun?: true;
+  readonly yes?: true;
+  readonly cancel?: string;
+  readonly json?: true;
+}
+
+export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  if (flags.cancel !== undefined) return print(await cancel(daemon, flags.cancel, flags.yes === true));
+  if (
+    flags.snapshot === undefined &&
+    (flags.node ?? flags.as ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined
+  )
+    throw usageError('choose what to restore with --snapshot; without any option, this command lists the snapshots');
+  if (flags.output !== undefined && existsSync(flags.output))
+    throw cliError('output-file-exists', { file: flags.output });
+
+  const all = await fetchApi<BackupSnapshot[]>(daemon, '/ruche/v1/snapshots', { since: '0.3', timeoutMs: 0 });
+  const matching = all.filter(({ Volume, Service }) => name === undefined || Volume === name || Service === name);
+  if (flags.snapshot === undefined) return flags.json ? printJson(flags, matching) : printSnapshots(matching);
+  const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
+  if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
+
+  const [snapshot, other] = snapshots;
+  if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
+  process.stderr.write(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
+  await downloadTo(flags.output, daemon, `/ruche/v1/snapshots/${snapshot.ID}/export`, {});
+  print(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
+}
+
+/**
+ * Returns the snapshot with an ID prefix, or those of the newest backup for `latest`.
+ *
+ * @param snapshots The snapshots of `name`, oldest first.
+ */
+export function selectSnapshots(
+  snapshots: readonly BackupSnapshot[],
+  id: string,
+  name: string | undefined,
+): BackupSnapshot[] {
+  const scope = name === undefined ? '' : ` of ${name}`;
+  if (id !== 'latest') {
+    const found = snapshots.filter(({ ID }) => ID.startsWith(id));
+    if (found.length === 1 && id !== '') return found;
+    throw usageError(found.length === 0 ? `there is no snapshot ${id}${scope}` : `several snapshots start with ${id}`);
+  }
+  if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');
+  const newest = snapshots.at(-1);
+  if (newest === undefined) throw usageError(`there is no snapshot${scope}`);
+  // After the loss of a node, the newest snapshot is often that of an empty replacement.
+  if (snapshots.some(({ NodeID, Slot }) => NodeID !== newest.NodeID || Slot !== newest.Slot))
+    throw usageError(
+      `the snapshots${scope} come from several nodes or replicas, so choose one by its ID: ruche volume restore ${name}`,
+    );
+  const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
+  return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
+}
+
+function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
+  const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
+  const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID }) => [
+    shortId(ID),
+    formatTime(Time),
+    Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
+    Volume ?? (Kind === 'dump' ? '(dump)' : '(cluster state)'),
+    Hostname || '-',
+    formatBytes(SizeBytes),
+    ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
+  ]);
+  printTable(
+    ['SNAPSHOT', 'TIME (UTC)', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
+    rows,
+  );
+}
+
+function describeSnapshot({ ID, Time, Hostname, SizeBytes }: BackupSnapshot): string {
+  const details = [`${formatTime(Time)} UTC`, ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
+  return `snapshot ${shortId(ID)} (${details.join(', ')})`;
+}
+
+async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
+  const submit = (options: Omit<RestoreRequest, 'Snapshots'>) => {
+    const body = {
+      Snapshots: snapshots.map(({ ID }) => ID),
+      ...(flags.as !== undefined && { Name: flags.as }),
+      ...options,
+    };
+    return fetchApi<RestorePlanInfo>(daemon, RESTORES, { body, timeoutMs: 0 });
+  };
+  const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
+  print(...describePlan(plan, snapshots));
+  if (flags.dryRun) return;
+  if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
+
+  const { ID = '', Services } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
+  const result = await cancelOnInterrupt(
+    () => cancel(daemon, ID, false),
+    () => follow(daemon, ID),
+  );
+  if (result.Phase === 'failed')
+    throw volumeCliError('volume-restore-failed', { reason: printable(result.Error ?? '') });
+  print(`Restored ${describeVolumes(result.Volumes)} on ${result.Hostname}.`);
+  if (result.KeptVolumes.length > 0)
+    print(`The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you remove it there.`);
+  if (Services.length > 0) print(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
+}
+
+function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {
+  const { Hostname, Volumes, Restarted, Moved, Services, Warnings } = plan;
+  const volumes = snapshots.map((snapshot, at) => {
+    const { Name, Exists } = Volumes[at] ?? {};
+    return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot)}.`;
+  });
+  return [
+    ...volumes,
+    ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []),
+    ...(Moved.length > 0 ? [`Move ${formatList(Moved)} to ${Hostname}.`] : []),
+    ...(Services.length === 0 ? [`No service uses the data on ${Hostname}.`] : []),
+    ...Warnings.map((warning) => `Warning: ${warning}.`),
+  ];
+}
+
+async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
+  const report = progressPrinter();
+  report(`Started restore ${id}`);
+  for (;;) {
+    const status = await retryDuringOutage('restore', () => fetchApi<RestoreInfo>(daemon, `${RESTORES}/${id}`));
+    const { Phase, ProgressBytes, TotalBytes, Error: problem } = status;
+    if (Phase === 'complete' || Phase === 'failed') return status;
+    const steps = {
+      staging: `Unpacking and verifying: ${Math.floor((100 * ProgressBytes) / Math.max(1, TotalBytes))}%`,
+      stopping: 'Stopping the tasks',
+      swapping: 'Replacing the data',
+    };
+    report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
+    await sleep(POLL_MS);
+  }
+}
+
+async function cancel(daemon: DaemonAddress, id: string, isForced: boolean): Promise<string> {
+  const path = `${RESTORES}/${encodeURIComponent(id)}/cancel?force=${isForced}`;
+  return `Restore ${id} has ended: ${(await fetchApi<RestoreInfo>(daemon, path, { body: {} })).Error}.`;
+}

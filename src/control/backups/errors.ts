@@ -1,0 +1,49 @@
+import { type CodeOf, defineErrors, messageOf, sanitizeLine } from '../../base/index.ts';
+
+export const backupError = defineErrors({
+  'backup-repository-missing': {
+    kind: 'conflict',
+    message: () =>
+      'the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
+  },
+  'backup-repository-busy': {
+    kind: 'conflict',
+    message: ({ id }: { id: string }) => `restore ${id} is reading from the repository; wait for it, or cancel it`,
+  },
+  'backup-already-requested': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) =>
+      `a backup of ${service} is already in progress; wait for it, or run: ruche volume backup --cancel ${service}`,
+  },
+  'backup-not-requested': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) => `no requested backup of ${service} is in progress`,
+  },
+  'restore-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'restore-conflict': {
+    kind: 'conflict',
+    message: ({ id }: { id: string }) =>
+      `restore ${id} is changing the same volume or service; wait for it, or run: ruche volume restore --cancel ${id}`,
+  },
+  'restore-too-many': {
+    kind: 'conflict',
+    message: ({ limit }: { limit: number }) => `${limit} restores are already in progress; wait for one of them`,
+  },
+  'restore-not-cancelable': {
+    kind: 'conflict',
+    message: ({ id, reason }: { id: string; reason: string }) => `restore ${id} cannot be canceled, because ${reason}`,
+  },
+});
+
+const MAX_ERROR_CHARACTERS = 800;
+
+/** Returns the text of a failure as it is stored. It can quote a node, a container or restic. */
+export function storedError(error: unknown): string {
+  return sanitizeLine(messageOf(error)).slice(0, MAX_ERROR_CHARACTERS);
+}
+
+declare module '../../base/index.ts' {
+  interface ErrorCodes {
+    backup: CodeOf<typeof backupError>;
+  }
+}

@@ -1,0 +1,155 @@
+import { type Instant, isRetryable, unreachable } from '../../base/index.ts';
+import { describeVolumes, isRestoreFinished, type VolumeRestore } from '../../model/index.ts';
+import type { Commit, Transaction, View } from '../../store/index.ts';
+import { holdCreation, holdRelease, holdStatus } from '../holds/index.ts';
+import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
+import { slotRelocation } from '../volumes/index.ts';
+import { storedError } from './errors.ts';
+import { restoreFailure, restoreUpdate } from './writes.ts';
+
+const HOUR_MS = 3_600_000;
+export const RESTORE_HISTORY_MS = 24 * HOUR_MS;
+/** Staging is repeated after a lost connection, but each attempt reads the snapshots again. */
+const MAX_STAGING_ATTEMPTS = 3;
+
+type Restore = Pick<VolumeRestore, 'ID' | 'Spec'>;
+
+/** A node refuses a swap only if it has changed nothing. */
+export type SwapResult = { readonly keptVolumes: readonly string[] } | { readonly refusal: string };
+
+/** The I/O of restores. Each method is safe to repeat. */
+export interface RestoreIo {
+  /** Unpacks and verifies the snapshots on the node. Returns a receipt for each volume. */
+  stage(restore: Restore, signal: AbortSignal): Promise<readonly string[]>;
+  /** If it rejects, the outcome is unknown. */
+  swap(restore: Restore, receipts: readonly string[], signal: AbortSignal): Promise<SwapResult>;
+  discard(restore: Restore, signal: AbortSignal): Promise<void>;
+}
+
+type Step = 'stage' | 'await-stop' | 'swap' | 'abandon' | 'discard' | 'expire';
+
+interface RestoreInput {
+  readonly step: Step;
+  readonly restore: Restore;
+  readonly receipts: readonly string[];
+}
+
+interface StepResult {
+  readonly receipts?: readonly string[];
+  readonly swap?: SwapResult;
+}
+
+/**
+ * Drives each restore through its phases. Storing the outcome of a step changes the input, which starts the next step without delay.
+ *
+ * The tasks stay held until the node has confirmed or refused the swap, however long that takes. Otherwise, a task could start with
+ * half of its volumes replaced, or away from data that is already in place.
+ */
+export function restoreJob(io: RestoreIo): LeaderJob<RestoreInput, StepResult> {
+  const keys = (view: View) => Array.from(view.list('volumeRestore'), ({ ID }) => ID);
+  return {
+    name: 'volume-restores',
+    timeoutMs: 24 * HOUR_MS,
+    backoff: { initialMs: 2_000, maxMs: 60_000 },
+    // Each stack can have only a few restores.
+    concurrency: Number.POSITIVE_INFINITY,
+    keys,
+    changedKeys: (commit, view) => (view.count('volumeRestore') === 0 ? [] : changedRestores(commit, view)),
+    input(view, id) {
+      const restore = view.get('volumeRestore', id);
+      if (restore === undefined) return undefined;
+      const { ID, Spec, Status } = restore;
+      return { step: stepOf(view, restore), restore: { ID, Spec }, receipts: Status.Receipts ?? [] };
+    },
+    dueAt(view, id) {
+      const restore = view.get('volumeRestore', id);
+      const step = restore && stepOf(view, restore);
+      if (step === 'expire') return (restore?.Status.FinishedAt ?? 0) + RESTORE_HISTORY_MS;
+      if (step === 'discard' && view.get('node', restore?.Spec.NodeID ?? '')?.Status.State === 'down') return undefined;
+      return step === 'await-stop' && holdStatus(view, id)?.stopping.length ? undefined : 0;
+    },
+    async perform({ step, restore, receipts }, signal) {
+      if (step === 'stage') return { receipts: await io.stage(restore, signal) };
+      if (step === 'swap') return { swap: await io.swap(restore, receipts, signal) };
+      if (step === 'discard') await io.discard(restore, signal);
+      return {};
+    },
+    record(view, id, outcome, { now }) {
+      const restore = view.get('volumeRestore', id);
+      return restore && recordStep(view, restore, outcome, now);
+    },
+  };
+}
+
+function changedRestores({ changes }: Commit, view: View): string[] {
+  const changed = changes.filter(({ table }) => table === 'volumeRestore').map(({ id }) => id);
+  if (!changes.some(({ table }) => table === 'task' || table === 'node')) return changed;
+  const waiting = [...view.list('volumeRestore')].filter((one) => !isRestoreFinished(one) || one.Status.NeedsCleanup);
+  return [...changed, ...waiting.map(({ ID }) => ID)];
+}
+
+function stepOf(view: View, restore: VolumeRestore): Step {
+  const { Phase, NeedsCleanup } = restore.Status;
+  const hasNode = view.get('node', restore.Spec.NodeID) !== undefined;
+  if (Phase === 'complete' || Phase === 'failed') return NeedsCleanup && hasNode ? 'discard' : 'expire';
+  if (!hasNode) return 'abandon';
+  if (Phase === 'staging') return 'stage';
+  return Phase === 'stopping' ? 'await-stop' : 'swap';
+}
+
+function recordStep(
+  view: View,
+  restore: VolumeRestore,
+  outcome: JobOutcome<StepResult>,
+  now: Instant,
+): Transaction | undefined {
+  const { ID, Spec, Status } = restore;
+  const step = stepOf(view, restore);
+  const failUnchanged = (reason: string) =>
+    restoreFailure(view, restore, { Error: `${reason}; no data was changed`, NeedsCleanup: true }, now);
+  if (outcome.kind === 'failed') {
+    const reason = storedError(outcome.error);
+    const isFinal = !isRetryable(outcome.error) || outcome.failures >= MAX_STAGING_ATTEMPTS;
+    if (step === 'stage' && isFinal) return failUnchanged(reason);
+    if (isRestoreFinished(restore) || Status.Error === reason) return undefined;
+    return restoreUpdate(restore, { ...Status, Error: reason });
+  }
+  const { receipts = Status.Receipts ?? [], swap } = outcome.result;
+  switch (step) {
+    case 'stage': {
+      const volumes = describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name));
+      const Reason = `restore ${ID} to replace the data in ${volumes} on ${Spec.Hostname}`;
+      const hold = holdCreation(view, ID, { Slots: Spec.HeldSlots, Reason }, now);
+      return restoreUpdate(restore, { Phase: 'stopping', Receipts: receipts }, [hold]);
+    }
+    case 'await-stop':
+      return restoreUpdate(restore, { Phase: 'swapping', Receipts: receipts });
+    case 'swap':
+      if (swap === undefined) return undefined;
+      if ('refusal' in swap) return failUnchanged(storedError(swap.refusal));
+      return completion(view, restore, swap.keptVolumes, now);
+    case 'abandon':
+      return restoreFailure(view, restore, { Error: `${Spec.Hostname} was removed`, NeedsCleanup: false }, now);
+    case 'discard':
+      return restoreUpdate(restore, { ...Status, NeedsCleanup: false });
+    case 'expire':
+      return { preconditions: [], changes: [{ kind: 'remove', table: 'volumeRestore', id: ID }] };
+    default:
+      return unreachable(step);
+  }
+}
+
+/** Releases the tasks and ties them to the node in one transaction, so that none starts anywhere else. */
+function completion(view: View, restore: VolumeRestore, KeptVolumes: readonly string[], now: Instant): Transaction {
+  const node = view.get('node', restore.Spec.NodeID);
+  const relocations = restore.Spec.MovedSlots.flatMap(({ ServiceID, Slot }) => {
+    const service = view.get('service', ServiceID);
+    return service === undefined || node === undefined ? [] : [slotRelocation(view, service, Slot, node, now)];
+  });
+  const Status = { Phase: 'complete', KeptVolumes, FinishedAt: now } as const;
+  const parts = [restoreUpdate(restore, Status, holdRelease(view, restore.ID)), ...relocations];
+  return {
+    preconditions: parts.flatMap(({ preconditions }) => preconditions),
+    changes: parts.flatMap(({ changes }) => changes),
+  };
+}

@@ -1,0 +1,172 @@
+import {
+  type BackupSnapshot,
+  describeVolumes,
+  isJob,
+  type Mount,
+  matchesConstraints,
+  type Node,
+  nameOf,
+  type Service,
+  STACK_LABEL,
+  VOLUME_NAME,
+  type VolumeRestore,
+  volumeAffinityOf,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { constraintsOf } from '../tasks/index.ts';
+import { dataMountsOn, type Replica, replicasWithVolumes, volumeMountsOn } from '../volumes/index.ts';
+import { backupError } from './errors.ts';
+
+/** Each moved slot is one change in the last transaction of a restore. */
+const MAX_HELD_SLOTS = 100;
+
+export interface RestoreRequest {
+  readonly snapshots: readonly BackupSnapshot[];
+  /** By default, the node on which the snapshot's replica has its data now, or else the one that the snapshot came from. */
+  readonly node: Node | undefined;
+  /** Another name for the volume of a single snapshot. */
+  readonly name: string | undefined;
+}
+
+export interface RestorePlan {
+  readonly spec: VolumeRestore['Spec'];
+  readonly node: Node;
+  /** The services that use the volumes, now or afterward. */
+  readonly services: readonly Service[];
+  /** The names of the replicas that restart where they are, and of those that come from another node. */
+  readonly restarted: readonly string[];
+  readonly moved: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const impossible = (reason: string) => backupError('restore-impossible', { reason });
+const nameOfReplica = ({ service, slot, nodeId }: Replica) => `${nameOf('service', service)}.${slot ?? nodeId}`;
+const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
+
+/**
+ * Decides where snapshots are restored, and which tasks that affects. It does not authorize.
+ *
+ * Every task that mounts a volume on the node stops for the swap. The replica that a snapshot came from follows its data to the node,
+ * if it mounts the restored volume, and so do the replicas that share the volume with it.
+ *
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planRestore(view: View, request: RestoreRequest): RestorePlan {
+  const { snapshots } = request;
+  const names = targetNames(request);
+  const [first] = snapshots;
+  if (first === undefined) throw impossible('name at least one snapshot');
+  if (
+    snapshots.some(
+      ({ Stack, Service, Slot }) => Stack !== first.Stack || Service !== first.Service || Slot !== first.Slot,
+    )
+  )
+    throw impossible('the snapshots must come from the same replica of one service');
+
+  const replicas = replicasWithVolumes(view);
+  const origin = replicas.find(
+    ({ service: { Spec }, slot }) =>
+      Spec.Name === first.Service && Spec.Labels?.[STACK_LABEL] === first.Stack && slot === first.Slot,
+  );
+  const node = request.node ?? defaultNode(view, origin, first);
+  if (node.Status.State !== 'ready')
+    throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
+
+  const isRestored = ({ Source = '' }: Mount) => names.includes(Source);
+  const local = replicas.filter(
+    (replica) => replica.nodeId === node.ID && volumeMountsOn(replica, node).some(isRestored),
+  );
+  const writes = (replica: Replica) => replica.slot !== undefined && dataMountsOn(replica, node).some(isRestored);
+  const sharesData = (replica: Replica) => replica.nodeId !== undefined && replica.nodeId === origin?.nodeId;
+  const mustMove = origin !== undefined && origin.nodeId !== node.ID && writes(origin);
+  const moved = mustMove
+    ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))
+    : [];
+  for (const replica of moved) checkMove(replica, node, local);
+
+  const users = [...local, ...moved];
+  if (users.length > MAX_HELD_SLOTS)
+    throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
+  const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
+  const Volumes = snapshots.map(({ ID, Path, SizeBytes }, at) => ({
+    Volume: referenceOf(names[at] ?? '', first.Stack, mounts),
+    Snapshot: { ID, Path, SizeBytes },
+  }));
+  const spec = {
+    NodeID: node.ID,
+    Hostname: nameOf('node', node),
+    ...(first.Stack !== undefined && { Stack: first.Stack }),
+    Volumes,
+    HeldSlots: users.filter(({ service }) => !isJob(service.Spec)).map(({ key }) => key),
+    // A replica that has not run yet has no record, so even one that stays needs it in order to start with the data.
+    MovedSlots: users.filter(writes).map(({ service, slot = 0 }) => ({ ServiceID: service.ID, Slot: slot })),
+  };
+  return {
+    spec,
+    node,
+    services: [...new Set(users.map(({ service }) => service))],
+    restarted: local.filter(({ service }) => !isJob(service.Spec)).map(nameOfReplica),
+    moved: moved.map(nameOfReplica),
+    warnings: users.filter(writes).flatMap((replica) => warningsFor(replica, node, names)),
+  };
+}
+
+function targetNames({ snapshots, name }: RestoreRequest): string[] {
+  const other = snapshots.find(({ Kind }) => Kind !== 'files');
+  if (other !== undefined)
+    throw impossible(
+      `snapshot ${other.ID.slice(0, 8)} is not the archive of a volume; save it to a file with --output`,
+    );
+  if (name !== undefined && snapshots.length > 1) throw impossible('--as needs exactly one snapshot');
+  const names = snapshots.map(({ Volume = '' }) => name ?? Volume);
+  if (!names.every((target) => VOLUME_NAME.test(target)))
+    throw impossible('a volume name must match [a-zA-Z0-9][a-zA-Z0-9_.-]+');
+  if (new Set(names).size < names.length) throw impossible('two of the snapshots are of the same volume');
+  return names;
+}
+
+function defaultNode(view: View, origin: Replica | undefined, { NodeID, Hostname }: BackupSnapshot): Node {
+  const node = view.get('node', origin?.nodeId ?? NodeID);
+  if (node !== undefined) return node;
+  const which = origin?.nodeId === undefined ? Hostname : 'the node that had the data';
+  throw impossible(`${which} is not in this swarm; choose a node with --node`);
+}
+
+/** Throws if the scheduler would not start the replica with its data. */
+function checkMove(replica: Replica, node: Node, local: readonly Replica[]): void {
+  const { service } = replica;
+  const refuse = (reason: string) =>
+    impossible(`${nameOfReplica(replica)} cannot follow its data to ${nameOf('node', node)}, because ${reason}`);
+  const { Availability = 'active' } = node.Spec;
+  if (Availability !== 'active') throw refuse(`the node's availability is ${Availability}`);
+  if (!matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node))
+    throw refuse('the node does not satisfy its constraints');
+  if (volumeAffinityOf(service.Spec) === 'none') throw refuse('it has the label ruche.volume.affinity=none');
+  const sibling = local.find((other) => other.service === service);
+  if (sibling !== undefined) throw refuse(`${nameOfReplica(sibling)} has its own data in that volume`);
+}
+
+/** A new volume gets the labels that a task would have given it. */
+function referenceOf(Name: string, stack: string | undefined, mounts: readonly Mount[]) {
+  const own = mounts.filter(({ Source }) => Source === Name);
+  const hasDriver = ({ VolumeOptions: { DriverConfig: driver = {} } = {} }: Mount) =>
+    (driver.Name || 'local') !== 'local' || Object.keys(driver.Options ?? {}).length > 0;
+  if (own.some(hasDriver))
+    throw impossible(`volume ${Name} has a driver or driver options; restore it under another name with --as`);
+  const ofStack = own.find(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack);
+  const byName = stack !== undefined && Name.startsWith(`${stack}_`) ? { [STACK_LABEL]: stack } : {};
+  return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };
+}
+
+function warningsFor(replica: Replica, node: Node, names: readonly string[]): string[] {
+  const name = nameOfReplica(replica);
+  const others = sourcesOf(dataMountsOn(replica, node)).filter((source) => !names.includes(source));
+  const warnings: string[] = [];
+  if (others.length > 0) {
+    const effect = replica.nodeId === node.ID ? 'keeps the current data in' : 'moves without the data in';
+    warnings.push(`${name} ${effect} ${describeVolumes(others)}`);
+  }
+  if (volumeAffinityOf(replica.service.Spec) === 'none')
+    warnings.push(`${name} has the label ruche.volume.affinity=none, so it may restart on another node`);
+  return warnings;
+}

@@ -1,0 +1,159 @@
+import type { Instant } from '../../base/index.ts';
+import {
+  BACKUP_REPOSITORY_ID,
+  type BackupRecord,
+  type BackupRepository,
+  backupRecordId,
+  isRestoreFinished,
+  nameOf,
+  type RepositoryCredentials,
+  type Service,
+  type VolumeRestore,
+} from '../../model/index.ts';
+import type { Change, Transaction, View } from '../../store/index.ts';
+import { holdRelease } from '../holds/index.ts';
+import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
+import { initialMeta } from '../writes/write.ts';
+import { backupError } from './errors.ts';
+import { backupStateOf, findRepository, requireRepository } from './state.ts';
+
+/** The limit for one stack, so that its operators cannot keep others from restoring. */
+export const MAX_ACTIVE_RESTORES = 4;
+
+/**
+ * Returns the transaction that sets the repository, or that removes it if `settings` is undefined.
+ *
+ * @throws {RucheError} `backup-repository-busy` if a restore still needs the current one.
+ */
+export function repositoryUpdate(
+  view: View,
+  settings: { readonly Spec: BackupRepository['Spec']; readonly Credentials: RepositoryCredentials } | undefined,
+  now: Instant,
+): Transaction {
+  const ID = BACKUP_REPOSITORY_ID;
+  const stored = settings === undefined ? requireRepository(view) : findRepository(view);
+  const reader = [...view.list('volumeRestore')].find(({ Status }) => Status.Phase === 'staging');
+  if (reader !== undefined && stored?.Spec.Location !== settings?.Spec.Location)
+    throw backupError('backup-repository-busy', { id: reader.ID });
+  const preconditions = stored === undefined ? [] : [unchanged('backupRepository', stored)];
+  if (settings === undefined)
+    return { preconditions, changes: [{ kind: 'remove', table: 'backupRepository', id: ID }] };
+  const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now };
+  const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };
+  return { preconditions, changes: [{ kind: 'put', table: 'backupRepository', object, newVersion: true }] };
+}
+
+/** Returns the transaction that creates or replaces the record of a subject. */
+export function recordUpdate(view: View, Spec: BackupRecord['Spec'], now: Instant): Transaction {
+  const ID = backupRecordId(Spec.Subject);
+  const stored = view.get('backupRecord', ID);
+  if (stored !== undefined) return putIfUnchanged('backupRecord', { ...stored, Spec });
+  const object = { ID, ...initialMeta(view, now), Spec, Internal: { Revision: 0 } };
+  return {
+    preconditions: [{ kind: 'absent', table: 'backupRecord', id: ID }],
+    changes: [{ kind: 'put', table: 'backupRecord', object }],
+  };
+}
+
+/**
+ * Returns the transaction that asks the leader to back up a service now. It takes the place of a scheduled backup that is running.
+ *
+ * @throws {RucheError} `backup-repository-missing` or `backup-already-requested`
+ */
+export function backupRequest(
+  view: View,
+  service: Service,
+  Request: NonNullable<BackupRecord['Spec']['Request']>,
+  now: Instant,
+): Transaction {
+  const { Location } = requireRepository(view).Spec;
+  const state = backupStateOf(view, service.ID);
+  if (state?.pendingRequest !== undefined)
+    throw backupError('backup-already-requested', { service: nameOf('service', service) });
+  return recordUpdate(view, { Subject: service.ID, Location, Snapshots: [], ...state?.record, Request }, now);
+}
+
+/** @throws {RucheError} `backup-not-requested` */
+export function backupCancellation(view: View, service: Service, now: Instant): Transaction {
+  const { record, pendingRequest } = backupStateOf(view, service.ID) ?? {};
+  if (record === undefined || pendingRequest === undefined)
+    throw backupError('backup-not-requested', { service: nameOf('service', service) });
+  const { Request: _request, ProgressBytes: _progress, ...rest } = record;
+  return recordUpdate(view, rest, now);
+}
+
+/** Returns the transaction that stores the progress of a backup, if a user is waiting for it. */
+export function backupProgress(view: View, subject: string, bytes: number, now: Instant): Transaction | undefined {
+  const { record, pendingRequest } = backupStateOf(view, subject) ?? {};
+  return record && pendingRequest && recordUpdate(view, { ...record, ProgressBytes: bytes }, now);
+}
+
+/** @throws {RucheError} `backup-repository-missing`, `restore-conflict` or `restore-too-many` */
+export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spec'], now: Instant): Transaction {
+  const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
+  const conflicting = active.find((other) => overlap(other.Spec, Spec));
+  if (conflicting !== undefined) throw backupError('restore-conflict', { id: conflicting.ID });
+  if (active.filter((other) => other.Spec.Stack === Spec.Stack).length >= MAX_ACTIVE_RESTORES)
+    throw backupError('restore-too-many', { limit: MAX_ACTIVE_RESTORES });
+  const Status = { Phase: 'staging' } as const;
+  const object = { ID, ...initialMeta(view, now), Spec, Status, Internal: { Revision: 0 } };
+  // Rewriting the repository makes concurrent creations conflict, so that each sees the other.
+  const { preconditions, changes } = putIfUnchanged('backupRepository', requireRepository(view));
+  return { preconditions, changes: [...changes, { kind: 'put', table: 'volumeRestore', object }] };
+}
+
+function overlap(a: VolumeRestore['Spec'], b: VolumeRestore['Spec']): boolean {
+  const names = new Set(a.Volumes.map(({ Volume }) => Volume.Name));
+  if (a.NodeID === b.NodeID && b.Volumes.some(({ Volume }) => names.has(Volume.Name))) return true;
+  return a.HeldSlots.some((key) => b.HeldSlots.includes(key));
+}
+
+/** Returns the transaction that replaces the status of a restore, together with other changes. */
+export function restoreUpdate(
+  restore: VolumeRestore,
+  Status: VolumeRestore['Status'],
+  others: readonly Change[] = [],
+): Transaction {
+  const { preconditions, changes } = putIfUnchanged('volumeRestore', { ...restore, Status });
+  return { preconditions, changes: [...changes, ...others] };
+}
+
+/** Returns the transaction that ends a restore with an error, and lets its tasks start again. */
+export function restoreFailure(
+  view: View,
+  restore: VolumeRestore,
+  failure: { readonly Error: string; readonly NeedsCleanup: boolean },
+  now: Instant,
+): Transaction {
+  return restoreUpdate(restore, { Phase: 'failed', ...failure, FinishedAt: now }, holdRelease(view, restore.ID));
+}
+
+/**
+ * Returns the transaction that cancels a restore. A swap can be abandoned only after it has failed, and only by force, because
+ * its node may have replaced some of the data.
+ *
+ * @throws {RucheError} `restore-not-cancelable`
+ */
+export function restoreCancellation(view: View, restore: VolumeRestore, isForced: boolean, now: Instant): Transaction {
+  const { ID: id, Status, Spec } = restore;
+  const refuse = (reason: string) => backupError('restore-not-cancelable', { id, reason });
+  if (isRestoreFinished(restore)) throw refuse('it has ended');
+  if (Status.Phase !== 'swapping')
+    return restoreFailure(
+      view,
+      restore,
+      { Error: 'it was canceled, and no data was changed', NeedsCleanup: true },
+      now,
+    );
+  if (Status.Error === undefined) throw refuse('it is already replacing the data');
+  if (!isForced) throw refuse(`${Spec.Hostname} may have replaced some of the data; add --yes to abandon it anyway`);
+  const reason = `it was abandoned while it replaced the data, so check the volumes on ${Spec.Hostname}`;
+  return restoreFailure(view, restore, { Error: reason, NeedsCleanup: false }, now);
+}
+
+/** Returns the transaction that stores the progress of a restore, if it is still staging. */
+export function restoreProgress(view: View, id: string, bytes: number): Transaction | undefined {
+  const restore = view.get('volumeRestore', id);
+  if (restore?.Status.Phase !== 'staging') return undefined;
+  return restoreUpdate(restore, { ...restore.Status, ProgressBytes: bytes });
+}

@@ -1,0 +1,62 @@
+import type { Instant } from '../../base/index.ts';
+import { isTerminal, type Task, type VolumeHold } from '../../model/index.ts';
+import type { Change, View } from '../../store/index.ts';
+import { isAssigned, isLive, mayStillRun, parseSlotKey, type SlotKey, tasksInSlot } from '../tasks/index.ts';
+import { initialMeta } from '../writes/write.ts';
+
+const holdId = (owner: string) => `hold:${owner}`;
+
+/**
+ * Returns the change that holds the slots.
+ *
+ * @param owner The ID of the operation. It has at most one hold.
+ */
+export function holdCreation(view: View, owner: string, Spec: VolumeHold['Spec'], now: Instant): Change {
+  const object = { ID: holdId(owner), ...initialMeta(view, now), Spec, Internal: { Revision: 0 } };
+  return { kind: 'put', table: 'volumeHold', object, newVersion: true };
+}
+
+/** Returns the changes that release an operation's hold. There are none if it has no hold. */
+export function holdRelease(view: View, owner: string): Change[] {
+  const id = holdId(owner);
+  return view.get('volumeHold', id) === undefined ? [] : [{ kind: 'remove', table: 'volumeHold', id }];
+}
+
+/** Returns one of the holds on a slot. */
+export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
+  const [hold] = view.find('volumeHold', 'slot', slot);
+  return hold;
+}
+
+export interface HoldStatus {
+  /** The tasks that may still run or start, and whose nodes will report when they have stopped. */
+  readonly stopping: readonly Task[];
+  /** The tasks that may still run on a node that is down. Nothing can confirm that they have stopped. */
+  readonly unreachable: readonly Task[];
+}
+
+/** Describes the tasks that an operation's hold has not stopped yet. Returns `undefined` if it has no hold. */
+export function holdStatus(view: View, owner: string): HoldStatus | undefined {
+  const hold = view.get('volumeHold', holdId(owner));
+  if (hold === undefined) return undefined;
+  const stopping: Task[] = [];
+  const unreachable: Task[] = [];
+  // `holdCreation` takes only the keys of slots.
+  for (const { serviceId, slotRef } of hold.Spec.Slots.map((key) => parseSlotKey(key as SlotKey))) {
+    for (const task of tasksInSlot(view, serviceId, slotRef)) {
+      if (isTerminal(task.Status.State) || isWaiting(task, hold)) continue;
+      if (mayStillRun(view, task) || isLive(task)) stopping.push(task);
+      else if (isAssigned(task)) unreachable.push(task);
+    }
+  }
+  return { stopping, unreachable };
+}
+
+/**
+ * Reports whether the scheduler keeps a task pending for a hold. It may have queued a task that is older than the hold, so such a task
+ * must be replaced even if it is unassigned. An object without a version is uncommitted, and therefore the newest.
+ */
+export function isWaiting(task: Task, hold: VolumeHold): boolean {
+  if (isAssigned(task)) return false;
+  return task.Version.Index === 0 || (hold.Version.Index !== 0 && task.Version.Index > hold.Version.Index);
+}

@@ -1,0 +1,162 @@
+/** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
+import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import type { NodeId, ServiceId } from '../ids.ts';
+import type { Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { VolumeReference } from '../volume/volume-reference.ts';
+
+export const BACKUP_REPOSITORY_ID = 'backup-repository';
+
+/** The options `--keep-last`, `--keep-hourly` and so on of `restic forget`. */
+export type Retention = Readonly<Record<'Last' | 'Hourly' | 'Daily' | 'Weekly' | 'Monthly' | 'Yearly', number>>;
+
+export const DEFAULT_RETENTION: Retention = { Last: 5, Hourly: 0, Daily: 7, Weekly: 4, Monthly: 6, Yearly: 0 };
+
+/** What restic needs in order to open a repository. It never leaves the managers. */
+export interface RepositoryCredentials {
+  readonly Password: string;
+  readonly S3?: {
+    readonly AccessKeyID: string;
+    readonly SecretAccessKey: string;
+    readonly Region?: string;
+    /** The roots for the server's certificate, in PEM format. By default, those of the system are used. */
+    readonly CACert?: string;
+  };
+  readonly Sftp?: { readonly PrivateKey: string; readonly KnownHosts: string };
+}
+
+/** The cluster's one restic repository. */
+export interface BackupRepository extends Meta {
+  readonly ID: string;
+  readonly Spec: {
+    /** `parseBackupLocation` accepts it. */
+    readonly Location: string;
+    readonly Retention: Retention;
+    /** A cron expression for backups of the cluster state. */
+    readonly ClusterSchedule?: string;
+  };
+  readonly Internal: InternalMeta & {
+    readonly Credentials: RepositoryCredentials;
+    readonly SetAt: Instant;
+    /** The last attempt to expire snapshots and to check the repository. */
+    readonly Maintenance?: { readonly At: Instant; readonly Error?: string };
+  };
+}
+
+export const backupRepositoryKind: Kind<BackupRepository> = { level: LEVEL_0_3, indexes: {} };
+
+/** The subject of the backups of the cluster state. All other subjects are service IDs. */
+export const CLUSTER_BACKUP = 'cluster';
+
+export const backupRecordId = (subject: string): string => `backup:${subject}`;
+
+/** An archive of a volume, the output of a service's command, or a backup of the cluster state. */
+export type SnapshotKind = 'files' | 'dump' | 'cluster';
+
+/** A snapshot that a backup has added. */
+export interface SavedSnapshot {
+  /** The ID, or the prefix of it that restic has reported. */
+  readonly ID: string;
+  readonly Kind: SnapshotKind;
+  readonly NodeID: NodeId;
+  /** The archived volume, or the volumes of the task that wrote a dump. */
+  readonly Volumes: readonly string[];
+  readonly SizeBytes: number;
+  readonly At: Instant;
+}
+
+/** The state of the backups of one subject. The repository, and not this record, says which snapshots exist. */
+export interface BackupRecord extends Meta {
+  /** See `backupRecordId`. */
+  readonly ID: string;
+  readonly Spec: {
+    readonly Subject: string;
+    /** The repository that the record describes. */
+    readonly Location: string;
+    /** The last backup that a user asked for. It is pending until an attempt has its ID. */
+    readonly Request?: { readonly ID: string; readonly CopiesFiles: boolean };
+    /** How much the pending request has read. */
+    readonly ProgressBytes?: number;
+    /** The last attempt that ended. */
+    readonly Attempt?: {
+      readonly RequestID?: string;
+      readonly StartedAt: Instant;
+      readonly FinishedAt: Instant;
+      readonly Error?: string;
+      /** The number of consecutive attempts that failed. */
+      readonly Failures: number;
+    };
+    /** When the last attempt without an error started. */
+    readonly SucceededAt?: Instant;
+    /** The snapshots of the last successful attempt, and of the failed ones since, newest first. */
+    readonly Snapshots: readonly SavedSnapshot[];
+  };
+  readonly Internal: InternalMeta;
+}
+
+export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_3, indexes: {} };
+
+/** A snapshot in the repository, as its tags describe it. It may come from another cluster. */
+export interface BackupSnapshot {
+  readonly ID: string;
+  /** The time of day at which the backup started, in RFC 3339 format. The snapshots of one backup have the same time. */
+  readonly Time: string;
+  readonly Kind: SnapshotKind;
+  readonly ClusterID: string;
+  readonly NodeID: string;
+  readonly Hostname: string;
+  readonly Stack?: string;
+  readonly Service?: string;
+  /** It is 0 for a global service. */
+  readonly Slot?: number;
+  readonly Volume?: string;
+  /** The snapshot's only file. */
+  readonly Path: string;
+  readonly SizeBytes: number;
+}
+
+/**
+ * `staging` unpacks and verifies the snapshots beside the volumes while the tasks still run. `stopping` waits for the held tasks.
+ * `swapping` puts the new data in place. Nothing that a task can see changes before that phase.
+ */
+export type RestorePhase = 'staging' | 'stopping' | 'swapping' | 'complete' | 'failed';
+
+/** A restore of one or more volumes on one node. The leader deletes it a day after it has ended. */
+export interface VolumeRestore extends Meta {
+  readonly ID: string;
+  readonly Spec: {
+    readonly NodeID: NodeId;
+    readonly Hostname: string;
+    readonly Stack?: string;
+    readonly Volumes: ReadonlyArray<{
+      readonly Volume: VolumeReference;
+      readonly Snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+    }>;
+    /** The keys of the slots whose tasks stop for the swap. */
+    readonly HeldSlots: readonly string[];
+    /** The slots that start on the node afterward, wherever they ran before. */
+    readonly MovedSlots: ReadonlyArray<{ readonly ServiceID: ServiceId; readonly Slot: number }>;
+  };
+  readonly Status: {
+    readonly Phase: RestorePhase;
+    /** Why the restore has failed, or why its current phase is being repeated. */
+    readonly Error?: string;
+    /** The bytes that the node has received. It receives each snapshot twice: to unpack it, and to verify the result. */
+    readonly ProgressBytes?: number;
+    /** What the node has returned for each volume, to recognize its staged data. */
+    readonly Receipts?: readonly string[];
+    /** The volumes that have the replaced data. */
+    readonly KeptVolumes?: readonly string[];
+    /** Whether staged data may remain on the node. */
+    readonly NeedsCleanup?: boolean;
+    readonly FinishedAt?: Instant;
+  };
+  readonly Internal: InternalMeta;
+}
+
+export const volumeRestoreKind: Kind<VolumeRestore> = { level: LEVEL_0_3, indexes: {} };
+
+export function isRestoreFinished({ Status: { Phase } }: VolumeRestore): boolean {
+  return Phase === 'complete' || Phase === 'failed';
+}

@@ -1,0 +1,33 @@
+import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import type { LabelRule } from '../labels/registry.ts';
+import type { LabelType } from '../labels/value-types.ts';
+import { cronType } from '../schedule/cron.ts';
+
+const MAX_COMMAND_LENGTH = 4_096;
+
+/** Only a shell inside the service's own container interprets the command. */
+const commandType: LabelType<string> = {
+  name: 'shell command',
+  expected: `a shell command of at most ${MAX_COMMAND_LENGTH} characters`,
+  parse: (text) => (text.trim() === '' || text.length > MAX_COMMAND_LENGTH || text.includes('\0') ? undefined : text),
+};
+
+export const backupLabels = {
+  'ruche.backup.command': {
+    scope: 'service',
+    type: commandType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    defaultText: 'the files of the volumes',
+    description:
+      'Backs up the output of this command, such as pg_dumpall, instead of the files. It runs with /bin/sh in each task. The snapshot is stored only if the command exits with 0.',
+  },
+  'ruche.backup.schedule': {
+    scope: 'service',
+    type: cronType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.backup.command, the task is paused during the copy.",
+  },
+} as const satisfies Readonly<Record<string, LabelRule>>;

@@ -1,0 +1,172 @@
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { pack } from 'tar-stream';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { skipUnless } from '../../../../test/support/skip.ts';
+import type { ContainerInspect } from '../../../engine/index.ts';
+import { type ContainerId, STACK_LABEL, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
+import { resultOf } from '../streams.ts';
+import { PAUSE_LEASE_MS, type VolumeRequest } from '../transport/operations.ts';
+import type { HostEngines } from './directories.ts';
+import { VolumeHost } from './volume-host.ts';
+
+const volume = { Name: 'shop_data', Labels: {} };
+const staging = { operationId: 'op', volume };
+const never = new AbortController().signal;
+
+/** Opens a host over real directories. Its engine has the volume `shop_data`, and one container that mounts it. */
+async function open() {
+  const root = await mkdtemp(join(tmpdir(), 'ruche-volumes-'));
+  onTestFinished(() => rm(root, { recursive: true }));
+  const pathOf = (name: string) => join(root, name, '_data');
+  const State = { Running: false, Paused: false, Status: 'exited', StartedAt: 'first' };
+  const Id = 'c' as ContainerId;
+  const unused = () => expect.unreachable();
+  const engines: HostEngines = {
+    engine: {
+      findVolume: async (name) => (existsSync(join(root, name)) ? { driver: 'local', options: {} } : undefined),
+      inspectContainer: async () => ({ Id, Name: '/db', State: { ...State } }) as ContainerInspect,
+    },
+    volumes: {
+      ...{ list: unused, usage: unused, exec: unused },
+      mountPoint: async (name) => pathOf(name),
+      create: async (name) => void (await mkdir(pathOf(name), { recursive: true })),
+      remove: (name) => rm(join(root, name), { recursive: true, force: true }),
+      containersOf: async () => [{ Id, Mounts: [{ Name: volume.Name, RW: true }] }],
+      pause: async () => void Object.assign(State, { Paused: true }),
+      unpause: async () => void Object.assign(State, { Paused: false }),
+    },
+  };
+  await engines.volumes.create(volume.Name, {});
+  await writeFile(join(pathOf(volume.Name), 'old'), 'old');
+  const clock = new ManualClock();
+  const log = { debug: unused, info: unused, warn: unused, error: unused };
+  const reopen = () => VolumeHost.open(engines, root, clock, log);
+  const host = await reopen();
+  const run = (request: VolumeRequest, input: AsyncIterable<Uint8Array> = Readable.from([])) =>
+    resultOf(host.run(request, input, never));
+  const stage = async (archive: () => AsyncIterable<Uint8Array>) => {
+    await run({ operation: 'stage', sizeBytes: 1, ...staging }, archive());
+    const receipt = String(await run({ operation: 'verify', ...staging }, archive()));
+    return () => run({ operation: 'swap', operationId: 'op', volumes: [{ volume, receipt }] });
+  };
+  return { root, pathOf, State, clock, engines, host, reopen, run, stage };
+}
+
+const archiveOf =
+  (...entries: ReadonlyArray<{ name: string; type?: 'symlink' | 'link'; linkname?: string; text?: string }>) =>
+  () => {
+    const archive = pack();
+    for (const { text = '', ...header } of entries) archive.entry({ ...header, mtime: new Date(1_000_000) }, text);
+    archive.finalize();
+    return archive as AsyncIterable<Uint8Array>;
+  };
+const newData = archiveOf({ name: 'new', text: 'new' });
+
+describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail requires root'), () => {
+  test('finishes a swap that a crash has interrupted, and accepts a repeated one', async () => {
+    const { pathOf, engines, stage, State } = await open();
+    const swap = await stage(newData);
+    await engines.volumes.create('shop_data-before-op', {});
+    await rename(pathOf('shop_data'), pathOf('shop_data-before-op'));
+    // A refusal would promise that nothing has changed.
+    State.Running = true;
+    await expect(swap()).rejects.toThrow('still uses');
+    State.Running = false;
+    for (const _attempt of [1, 2]) {
+      expect(await swap()).toEqual({ keptVolumes: ['shop_data-before-op'] });
+      expect([await readdir(pathOf('shop_data')), await readdir(pathOf('shop_data-before-op'))]).toEqual([
+        ['new'],
+        ['old'],
+      ]);
+    }
+  });
+
+  test('refuses a swap if the staged volume was pruned and created again', async () => {
+    const { pathOf, engines, stage } = await open();
+    const swap = await stage(newData);
+    await engines.volumes.remove('shop_data-staged-op');
+    await engines.volumes.create('shop_data-staged-op', {});
+    expect(await swap()).toEqual({ refusal: expect.stringContaining('was removed') });
+    expect(await readdir(pathOf('shop_data'))).toEqual(['old']);
+  });
+
+  test('notices staged files that differ from the archive', async () => {
+    const { pathOf, run } = await open();
+    await run({ operation: 'stage', sizeBytes: 1, ...staging }, newData());
+    const other = archiveOf({ name: 'new', text: 'NEW' });
+    await expect(run({ operation: 'verify', ...staging }, other())).rejects.toThrow('Contents differ');
+    expect(await readdir(pathOf('shop_data'))).toEqual(['old']);
+  });
+
+  test('refuses an archive that does not fit', async () => {
+    const { run } = await open();
+    await expect(run({ operation: 'stage', sizeBytes: 2 ** 52, ...staging }, newData())).rejects.toThrow('are free');
+  });
+
+  test('keeps a hostile archive from reaching the host', async () => {
+    const { root, stage } = await open();
+    const marker = join(root, 'marker');
+    await writeFile(marker, 'untouched');
+    const attacks = [
+      archiveOf({ name: marker, text: 'changed' }),
+      archiveOf({ name: '../../marker', text: 'changed' }),
+      archiveOf({ name: 'link', type: 'symlink', linkname: root }, { name: 'link/marker', text: 'changed' }),
+      archiveOf({ name: 'hard', type: 'link', linkname: marker }, { name: 'hard', text: 'changed' }),
+    ];
+    for (const attack of attacks) await expect(stage(attack)).rejects.toThrow('unpacking the archive failed');
+    expect(await readFile(marker, 'utf8')).toBe('untouched');
+  });
+
+  test("refuses an operator's claim on a volume that belongs to no stack", async () => {
+    const { run } = await open();
+    const claimed = { Name: 'shop_data', Labels: { [STACK_LABEL]: 'shop', [VOLUME_CLAIM_LABEL]: 'true' } };
+    await expect(run({ operation: 'read', volume: claimed })).rejects.toThrow('belongs to no stack');
+    const request = { operation: 'stage', sizeBytes: 1, operationId: 'op', volume: claimed } as const;
+    await expect(run(request, newData())).rejects.toThrow('belongs to no stack');
+  });
+
+  test.each([
+    ['is resumed', { Running: true, Paused: true }, { Paused: false }],
+    ['starts and exits', {}, { StartedAt: 'second' }],
+  ])('fails a copy during which a writer %s', async (_what, before, during) => {
+    const { host, State } = await open();
+    Object.assign(State, before);
+    const copy = host.run({ operation: 'read', volume }, Readable.from([]), never);
+    await copy.next();
+    Object.assign(State, during);
+    await expect(resultOf(copy)).rejects.toThrow('ran while volume shop_data was copied');
+  });
+
+  async function pause() {
+    const context = await open();
+    context.State.Running = true;
+    const silence = new Readable({ read: () => undefined });
+    const lease = context.host.run({ operation: 'pause', volumes: [volume] }, silence, never);
+    await lease.next();
+    expect(context.State.Paused).toBe(true);
+    return { ...context, lease };
+  }
+
+  test('resumes a container when the manager falls silent', async () => {
+    const { State, clock, lease } = await pause();
+    const ended = expect(resultOf(lease)).rejects.toThrow('no data was transferred');
+    await new Promise(setImmediate);
+    clock.advance(PAUSE_LEASE_MS);
+    await ended;
+    expect(State.Paused).toBe(false);
+  });
+
+  test('resumes a container that an earlier daemon has paused', async () => {
+    const { State, root, reopen } = await pause();
+    await reopen();
+    await vi.waitFor(
+      () => expect([State.Paused, existsSync(join(root, 'paused-for-backup'))]).toEqual([false, false]),
+      20_000,
+    );
+  });
+});

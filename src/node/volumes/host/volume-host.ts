@@ -1,0 +1,197 @@
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { type Clock, unreachable } from '../../../base/index.ts';
+import type { ContainerInspect } from '../../../engine/index.ts';
+import { type ContainerId, STACK_LABEL, type VolumeReference } from '../../../model/index.ts';
+import type { Log } from '../../context.ts';
+import { failed, refused } from '../errors.ts';
+import { withStallTimeout } from '../streams.ts';
+import { type NodeVolume, type OperationStream, PAUSE_LEASE_MS, type VolumeRequest } from '../transport/operations.ts';
+import { pack } from './archive.ts';
+import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { Pauses } from './pauses.ts';
+import { discard, stage, swap, verify } from './staging.ts';
+
+/** Any viewer can ask for sizes, and measuring them visits every file. */
+const SIZE_CACHE_MS = 10_000;
+const SIZE_TIMEOUT_MS = 10 * 60_000;
+const MAX_STDERR_CHARACTERS = 400;
+
+type Input = AsyncIterable<Uint8Array>;
+
+/** Runs the operations that managers request on this node's volumes. They are documented in `transport/transport.ts`. */
+export class VolumeHost {
+  readonly #engines: HostEngines;
+  readonly #clock: Clock;
+  readonly #pauses: Pauses;
+  /** The running step of each staging operation. */
+  readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
+  #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
+
+  private constructor(engines: HostEngines, clock: Clock, pauses: Pauses) {
+    this.#engines = engines;
+    this.#clock = clock;
+    this.#pauses = pauses;
+  }
+
+  static async open(engines: HostEngines, stateDirectory: string, clock: Clock, log: Log): Promise<VolumeHost> {
+    const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
+    await pauses.recover();
+    return new VolumeHost(engines, clock, pauses);
+  }
+
+  close(): Promise<void> {
+    return this.#pauses.close();
+  }
+
+  async *run(request: VolumeRequest, input: Input, signal: AbortSignal): OperationStream {
+    const engines = this.#engines;
+    switch (request.operation) {
+      case 'list':
+        return await this.#list(request.withSizes, signal);
+      case 'pause':
+        return yield* this.#pause(request.volumes, input, signal);
+      case 'read':
+        return yield* this.#read(request.volume, signal);
+      case 'dump':
+        return yield* this.#dump(request.containerId, request.command, signal);
+      case 'stage':
+        return await this.#step(request.operationId, signal, (inner) => stage(engines, request, input, inner));
+      case 'verify':
+        return await this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
+      case 'swap':
+        return await this.#step(request.operationId, signal, (inner) => swap(engines, request, inner));
+      case 'discard':
+        return await this.#step(request.operationId, signal, () => discard(engines, request));
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */
+  async #step<T>(operationId: string, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const previous = this.#steps.get(operationId);
+    previous?.superseded.abort(failed('a newer request has taken over'));
+    const superseded = new AbortController();
+    const combined = AbortSignal.any([signal, superseded.signal]);
+    const result = Promise.resolve(previous?.ended).then(() => {
+      combined.throwIfAborted();
+      return work(combined);
+    });
+    const step = { superseded, ended: Promise.allSettled([result]) };
+    this.#steps.set(operationId, step);
+    try {
+      return await result;
+    } finally {
+      if (this.#steps.get(operationId) === step) this.#steps.delete(operationId);
+    }
+  }
+
+  async #list(withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
+    const volumes = await this.#engines.volumes.list(signal);
+    const sizes = withSizes && volumes.length > 0 ? await this.#measure() : undefined;
+    return volumes.map(({ Name, Driver, Labels }) => {
+      const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
+      return { Name, Driver, ...(Stack !== undefined && { Stack }), ...(SizeBytes >= 0 && { SizeBytes }) };
+    });
+  }
+
+  #measure(): Promise<ReadonlyMap<string, number>> {
+    if (this.#sizes !== undefined && this.#clock.now() < this.#sizes.expiresAt) return this.#sizes.result;
+    const result = this.#engines.volumes
+      .usage(AbortSignal.timeout(SIZE_TIMEOUT_MS))
+      .then((volumes) => new Map(volumes.map(({ Name, UsageData }) => [Name, Number(UsageData?.Size ?? -1)])))
+      .finally(() => {
+        sizes.expiresAt = this.#clock.now() + SIZE_CACHE_MS;
+      });
+    const sizes = { result, expiresAt: Number.POSITIVE_INFINITY };
+    this.#sizes = sizes;
+    return result;
+  }
+
+  /** Yields once when the writers are paused. They stay paused until the input ends, fails or is silent for too long. */
+  async *#pause(
+    volumes: readonly VolumeReference[],
+    heartbeats: Input,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, void> {
+    const writers: ContainerId[] = [];
+    for (const volume of volumes) {
+      await requireDirectory(this.#engines, volume, signal);
+      writers.push(...(await inspectUsers(this.#engines, volume.Name, 'writers', signal)).map(({ Id }) => Id));
+    }
+    const holder = {};
+    try {
+      await this.#pauses.pause(holder, writers);
+      yield new Uint8Array(1);
+      await withStallTimeout(this.#clock, { timeoutMs: PAUSE_LEASE_MS, signal }, async (_signal, onProgress) => {
+        for await (const _heartbeat of heartbeats) onProgress();
+      });
+    } finally {
+      await this.#pauses.release(holder);
+    }
+  }
+
+  async *#read(volume: VolumeReference, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const directory = await requireDirectory(this.#engines, volume, signal);
+    const before = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
+    const running = before.find(({ State }) => State.Running && !State.Paused);
+    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} is writing to volume ${volume.Name}`);
+    yield* pack(directory, signal);
+    // tar notices a file that changes while it reads that file, but not one that changes before or afterward.
+    const writer = findWriter(before, await inspectUsers(this.#engines, volume.Name, 'writers', signal));
+    if (writer !== undefined)
+      throw failed(`container ${writer.Name.slice(1)} ran while volume ${volume.Name} was copied`);
+  }
+
+  /**
+   * A Docker Engine drops the end of the output if its reader is slow when the process exits, and still reports success. The shell
+   * therefore appends a marker after a successful command, and the output counts only if it ends with that marker.
+   */
+  async *#dump(containerId: string, command: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const container = await this.#engines.engine.inspectContainer(containerId, signal);
+    if (!container?.State.Running) throw refused("the task's container is not running");
+    const marker = Buffer.from(randomUUID());
+    const script = ['/bin/sh', '-c', '/bin/sh -c "$1" && printf %s "$2"', 'sh', command, marker.toString()];
+    const frames = this.#engines.volumes.exec(container.Id, script, signal);
+    let tail = Buffer.alloc(0);
+    let stderr = '';
+    let isEmpty = true;
+    try {
+      for (let next = await frames.next(); ; next = await frames.next()) {
+        if (next.done) {
+          if (next.value === 0) break;
+          throw failed(`the backup command exited with code ${next.value}${stderr.trim() && `: ${stderr.trim()}`}`);
+        }
+        if (next.value.stream === 'stderr') {
+          stderr = (stderr + Buffer.from(next.value.bytes)).slice(-MAX_STDERR_CHARACTERS);
+          continue;
+        }
+        const bytes = Buffer.concat([tail, next.value.bytes]);
+        tail = bytes.subarray(-marker.length);
+        if (bytes.length <= marker.length) continue;
+        isEmpty = false;
+        yield bytes.subarray(0, -marker.length);
+      }
+    } finally {
+      await frames.return(0);
+    }
+    if (!tail.equals(marker)) throw failed('the output of the backup command is incomplete');
+    if (isEmpty) throw failed('the backup command has written nothing to its standard output');
+  }
+}
+
+/** Returns a container that may have written between two inspections. At the first one, all were paused or stopped. */
+function findWriter(
+  before: readonly ContainerInspect[],
+  after: readonly ContainerInspect[],
+): ContainerInspect | undefined {
+  const resumed = before.find(
+    ({ Id, State }) => State.Paused && !after.some((now) => now.Id === Id && now.State.Paused),
+  );
+  const started = after.find(({ Id, State }) => {
+    const earlier = before.find((container) => container.Id === Id);
+    return State.Status !== 'created' && State.StartedAt !== earlier?.State.StartedAt;
+  });
+  return resumed ?? started;
+}

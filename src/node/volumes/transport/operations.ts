@@ -1,0 +1,62 @@
+/** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
+import * as Type from 'typebox';
+import { VOLUME_NAME, type VolumeReference } from '../../../model/index.ts';
+
+/** A node resumes paused containers if it receives no heartbeat for this long. */
+export const PAUSE_LEASE_MS = 30_000;
+
+/** Names the data that one operation, such as a restore, prepares for a volume. */
+export interface Staging {
+  /** An object ID. */
+  readonly operationId: string;
+  readonly volume: VolumeReference;
+}
+
+export interface SwapRequest {
+  readonly operationId: string;
+  readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
+}
+
+export type VolumeRequest =
+  | { readonly operation: 'list'; readonly withSizes: boolean }
+  | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
+  | { readonly operation: 'read'; readonly volume: VolumeReference }
+  | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
+  | ({ readonly operation: 'stage'; readonly sizeBytes: number } & Staging)
+  | ({ readonly operation: 'verify' | 'discard' } & Staging)
+  | ({ readonly operation: 'swap' } & SwapRequest);
+
+/** An operation yields bytes, and then returns a JSON value. The bytes are complete only if it returns. */
+export type OperationStream = AsyncGenerator<Uint8Array, unknown>;
+
+export type RunOperation = (
+  request: VolumeRequest,
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+) => OperationStream;
+
+const MAX_LISTED_VOLUMES = 20_000;
+const MAX_SWAPPED_VOLUMES = 32;
+
+/** Plugins have their own rules for names, so this is free text. */
+const text = Type.String({ maxLength: 1_024 });
+
+const nodeVolume = Type.Object({
+  Name: text,
+  Driver: text,
+  Stack: Type.Optional(text),
+  SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),
+});
+export type NodeVolume = Type.Static<typeof nodeVolume>;
+export const listResponseSchema = Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES });
+
+export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
+
+export const swapResponseSchema = Type.Union([
+  Type.Object(
+    { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },
+    { additionalProperties: false },
+  ),
+  Type.Object({ refusal: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
+]);
+export type SwapResponse = Type.Static<typeof swapResponseSchema>;

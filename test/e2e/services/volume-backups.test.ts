@@ -1,0 +1,243 @@
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { BackupStatus } from '../../../src/api/index.ts';
+import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { importBusybox } from '../../support/busybox.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+/** Fills a directory with everything that a copy could lose, and with names and links that aim at the host. */
+const FILL = `cd "$1"; mkdir -p dir/empty; echo one > dir/file; head -c 3000000 /dev/urandom > random
+chown 1234:5678 dir/file; chmod 4751 dir/file; ln dir/file hard; ln -s "$2" link; ln -s ../../../.. up; mkfifo fifo
+truncate -s 32M sparse; echo end >> sparse; touch -d 2001-02-03 random; chown 70:71 .; chmod 750 .
+touch -- '--checkpoint-action=exec=touch x' "$(printf 'new\\nline\\377')"
+setfattr -n user.note -v 0x610062 dir/file; setfattr -n security.capability -v 0x0100000200040000000000000000000000000000 random`;
+const DESCRIBE = `cd "$1"; find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort | cat -v; cksum dir/file random; stat -c %s sparse
+test $(stat -c %b sparse) -lt 1000
+getfattr -e hex -n user.note dir/file; getfattr -e hex -n security.capability random`;
+
+describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400_000 }, () => {
+  let swarm: LabSwarm;
+  let directory: string;
+  /** A manager that the tests do not kill. */
+  let client = 'node1';
+  const { ruche, tryRuche, docker, snapshots, runningTask } = commandsOn(() => swarm.socketOf(client));
+  const dockerOn = (node: string) => commandsOn(() => swarm.socketOf(node)).docker;
+  const pathOf = (node: string, volume: string) => dockerOn(node)(`volume inspect -f {{.Mountpoint}} ${volume}`);
+  const volumesOn = async (node: string) => (await dockerOn(node)('volume ls -q')).split('\n');
+  const shell = (script: string, ...args: string[]) => succeed('sh', ['-ec', script, 'sh', ...args]);
+  const setRepository = (...options: (string | string[])[]) =>
+    ruche(`backup repository set ${directory}/repository`, ...options);
+  const statusOf = async (name: string) =>
+    (JSON.parse(await ruche('volume backup --json')) as BackupStatus[]).find(({ Name }) => Name === name);
+  const pausedOn = (node: string) => dockerOn(node)('ps -q --filter status=paused');
+  const setCommand = (name: string, command: string) =>
+    docker(`service update --detach ${name} --label-add`, [`ruche.backup.command=${command}`]);
+
+  async function createService(name: string, node: string, ...options: (string | string[])[]) {
+    await docker(
+      `service create --detach --no-resolve-image --name ${name} --stop-grace-period 0s --mount src=${name},dst=/data`,
+      `--label ruche.volume.nodes=${node} --label ruche.volume.affinity=require`,
+      ...options,
+      'busybox sleep 86400',
+    );
+    return await runningTask(name);
+  }
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-backup-'));
+    await writeFile(join(directory, 'password'), 'password\n');
+    swarm = await LabSwarm.up('backups', { managers: 3, workers: 2 });
+    await swarm.switchToDockerEngine('node5');
+    await importBusybox({ socket: swarm.socketOf('node5') });
+  }, 400_000);
+  afterAll(async () => {
+    await swarm?.down();
+    await rm(directory, { recursive: true, force: true });
+  }, 120_000);
+
+  test('reports a schedule without a repository, and runs it once there is one', async () => {
+    await createService('timed', 'node1', '--label', ['ruche.backup.schedule=*/5 * * * * *']);
+    expect((await tryRuche('status')).stdout).toContain('the backup of timed cannot run');
+    await setRepository(`--password-file ${directory}/password --cluster-schedule`, ['*/5 * * * * *']);
+    for (const name of ['timed', 'the cluster state'])
+      await waitFor(`${name} is backed up`, async () => (await statusOf(name))?.State === 'complete', 90_000);
+    await docker('service rm timed');
+    await setRepository('--cluster-schedule=');
+
+    const [cluster] = JSON.parse(await ruche('volume restore --json')).filter(
+      ({ Kind }: { Kind: string }) => Kind === 'cluster',
+    );
+    await ruche(`volume restore --snapshot ${cluster.ID} --output ${directory}/swarm.backup`);
+    expect(await ruche(`backup verify ${directory}/swarm.backup --passphrase-file ${directory}/password`)).toContain(
+      '5 nodes',
+    );
+    await writeFile(join(directory, 'wrong'), 'wrong');
+    const wrong = await tryRuche(`backup repository set ${directory}/repository --password-file ${directory}/wrong`);
+    expect(wrong.stderr).toContain('wrong password');
+  });
+
+  describe.each([
+    { engine: 'the embedded engine', node: 'node4', other: 'node5', name: 'embedded' },
+    { engine: 'a Docker Engine', node: 'node5', other: 'node1', name: 'docker' },
+  ])('on $engine', ({ node, other, name }) => {
+    test('restores every attribute in place, under a new name and on another node', async () => {
+      const first = await createService(name, node, '--health-cmd true --health-interval 200ms');
+      const marker = join(directory, 'marker');
+      await shell(FILL, await pathOf(node, name), marker);
+      const original = await shell(DESCRIBE, await pathOf(node, name));
+      await ruche(`volume backup ${name}`);
+      expect(await pausedOn(node)).toBe('');
+      expect(await runningTask(name)).toEqual(first);
+      const restore = `volume restore ${name} --snapshot latest`;
+
+      await ruche(restore, `--as ${name}-copy`);
+      expect(await shell(DESCRIBE, await pathOf(node, `${name}-copy`))).toBe(original);
+      expect(await runningTask(name)).toEqual(first);
+
+      await ruche(`exec -n ${name} sh -c`, ['rm /data/random; touch /data/newer']);
+      const kept = /is in volume (\S+)/.exec(await ruche(restore, '--yes'))?.[1] ?? '';
+      const second = await runningTask(name, first.id);
+      expect(await shell(DESCRIBE, await pathOf(node, name))).toBe(original);
+      expect(await ruche(`exec -n ${name} ls /data`)).not.toContain('newer');
+      expect(existsSync(join(await pathOf(node, kept), 'newer'))).toBe(true);
+
+      await ruche(restore, `--yes --node ${other}`);
+      expect((await runningTask(name, second.id)).node).toBe(other);
+      expect(await shell(DESCRIBE, await pathOf(other, name))).toBe(original);
+      expect([...(await volumesOn(node)), ...(await volumesOn(other))].join()).not.toContain('-staged-');
+      expect(existsSync(marker)).toBe(false);
+    });
+
+    test('stores the output of a command only if the command succeeds', async () => {
+      const service = `${name}-dump`;
+      await createService(service, node, '--label ruche.backup.schedule=@yearly');
+      await setCommand(service, 'head -c 5000000 /dev/urandom; echo broken >&2; exit 3');
+      const failed = await tryRuche(`volume backup ${service}`);
+      expect(failed).toMatchObject({ status: 1, stderr: expect.stringContaining('exited with code 3: broken') });
+      expect((await tryRuche('status')).stdout).toContain(`the backup of ${service} has failed`);
+      await setCommand(service, 'true');
+      expect((await tryRuche(`volume backup ${service}`)).stderr).toContain('has written nothing');
+      expect(await snapshots(service)).toEqual([]);
+
+      await setCommand(service, 'head -c 30000000 /dev/urandom | tee /data/dump');
+      await ruche(`volume backup ${service}`);
+      await ruche(`volume restore ${service} --snapshot latest --output ${directory}/${service}`);
+      await succeed('cmp', [join(directory, service), join(await pathOf(node, service), 'dump')]);
+      expect((await tryRuche('status')).stdout).not.toContain(service);
+    });
+
+    test('changes nothing while a container outside the swarm uses the volume', async () => {
+      const service = `${name}-busy`;
+      const first = await createService(service, node);
+      await ruche(`volume backup ${service}`);
+      await ruche(`exec -n ${service} touch /data/newer`);
+      await dockerOn(node)(`run -d --name ${service} --network none -v ${service}:/data busybox sleep 86400`);
+      const { stderr } = await tryRuche(`volume restore ${service} --snapshot latest --yes`);
+      expect(stderr).toContain(`container ${service} still uses volume ${service}; no data was changed`);
+      await runningTask(service, first.id);
+      expect(await ruche(`exec -n ${service} ls /data`)).toBe('newer');
+      await waitFor('the staged data is deleted', async () => !(await volumesOn(node)).join().includes('-staged-'));
+    });
+  });
+
+  test('refuses a volume with driver options, whose directory may be empty', async () => {
+    await dockerOn('node4')(`volume create -o type=none -o o=bind -o device=${directory} device`);
+    await createService('device', 'node4');
+    expect((await tryRuche('volume backup device')).stderr).toContain('only plain local volumes can be copied');
+  });
+
+  test('never lets an empty replacement expire the snapshots of another node', async () => {
+    await ruche('volume backup embedded');
+    await ruche('exec -n embedded sh -c', ['rm -r /data/*']);
+    await ruche('volume backup embedded');
+    await setRepository('--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0');
+    await waitFor(
+      'the repository is pruned',
+      async () => /checked \(UTC\): \d/.test(await ruche('backup repository show')),
+      120_000,
+    );
+    const remaining = await snapshots('embedded');
+    expect(remaining.map(({ Hostname, SizeBytes }) => [Hostname, SizeBytes > 3_000_000])).toEqual([
+      ['node4', true],
+      ['node5', false],
+    ]);
+    expect((await tryRuche('volume restore embedded --snapshot latest --yes')).stderr).toContain(
+      'choose one by its ID',
+    );
+  });
+
+  test('pauses no task while the repository is unavailable', async () => {
+    await rename(`${directory}/repository`, `${directory}/away`);
+    const { stderr } = await tryRuche('volume backup embedded');
+    expect(existsSync(`${directory}/repository`)).toBe(false);
+    await rename(`${directory}/away`, `${directory}/repository`);
+    expect(stderr).toContain('restic unlock failed');
+  });
+
+  describe('with faults', () => {
+    let checksum: string;
+    const readChecksum = async () => shell('cksum < "$1/file"', await pathOf('node4', 'large'));
+    const waitForPause = () => waitFor('the task is paused', async () => (await pausedOn('node4')) !== '', 60_000);
+
+    async function killLeader(when: () => Promise<unknown>, command: string) {
+      const leader = await swarm.leader();
+      client = swarm.managers.find((name) => name !== leader) ?? client;
+      const result = tryRuche(command);
+      await when();
+      await swarm.kill(leader);
+      const { status, stderr } = await result;
+      await swarm.start(leader);
+      expect(status, stderr).toBe(0);
+    }
+
+    beforeAll(async () => {
+      await createService('large', 'node4');
+      await ruche('exec -n large sh -c', ['head -c 60000000 /dev/urandom > /data/file']);
+      checksum = await readChecksum();
+      // A copy then takes long enough to be interrupted.
+      await swarm.limitBandwidth(60);
+    }, 120_000);
+
+    test("resumes the task when its node's daemon is killed, and stores no partial snapshot", async () => {
+      const backup = tryRuche('volume backup large');
+      await waitForPause();
+      await swarm.kill('node4');
+      expect((await backup).stderr).toContain('the connection to node4 failed');
+      await swarm.start('node4');
+      await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
+      expect(await snapshots('large')).toEqual([]);
+    });
+
+    test('resumes the task when the backup is canceled', async () => {
+      const backup = tryRuche('volume backup large');
+      await waitForPause();
+      await ruche('volume backup --cancel large');
+      expect((await backup).stderr).toContain('it was canceled');
+      await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
+      expect(await snapshots('large')).toEqual([]);
+    });
+
+    test('repeats a backup whose leader is killed, and stores no partial snapshot', async () => {
+      await killLeader(waitForPause, 'volume backup large');
+      expect((await snapshots('large')).map(({ SizeBytes }) => SizeBytes > 60_000_000)).toEqual([true]);
+      await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '', 60_000);
+    });
+
+    test('finishes a restore whose leader is killed', async () => {
+      const before = await runningTask('large');
+      await ruche('exec -n large rm /data/file');
+      const isStaging = async () => (await volumesOn('node4')).join().includes('large-staged-');
+      await killLeader(
+        () => waitFor('the restore is staging', isStaging, 60_000),
+        'volume restore large --snapshot latest --yes',
+      );
+      await runningTask('large', before.id);
+      expect(await readChecksum()).toBe(checksum);
+    });
+  });
+});

@@ -1,0 +1,67 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { BackupSnapshot } from '../../src/model/index.ts';
+import { run, succeed, waitFor } from './command.ts';
+import { installFromConda } from './conda.ts';
+import type { LabSwarm } from './lab-swarm.ts';
+import { skipUnless } from './skip.ts';
+
+export const hasRestic = existsSync('/usr/bin/restic');
+export const requiresRestic = skipUnless(hasRestic, "requires Debian's restic package");
+
+const COMMAND_TIMEOUT_MS = 240_000;
+
+/** Returns functions that run the ruche and docker commands against a host. A string is split at spaces, and an array is not. */
+export function commandsOn(socket: () => string) {
+  type Words = ReadonlyArray<string | readonly string[]>;
+  const split = (words: Words) => words.flatMap((part) => (typeof part === 'string' ? part.split(' ') : part));
+  const options = (input?: string) => ({
+    env: { DOCKER_HOST: `unix://${socket()}` },
+    timeoutMs: COMMAND_TIMEOUT_MS,
+    ...(input !== undefined && { input }),
+  });
+  const rucheWithInput = (input: string | undefined, ...words: Words) =>
+    succeed(process.execPath, ['dist/ruche.mjs', ...split(words)], options(input));
+  const ruche = (...words: Words) => rucheWithInput(undefined, ...words);
+  const docker = (...words: Words) => succeed('docker', split(words), options());
+  return {
+    ruche,
+    rucheWithInput,
+    docker,
+    tryRuche: (...words: Words) => run(process.execPath, ['dist/ruche.mjs', ...split(words)], options()),
+    snapshots: async (name: string) => JSON.parse(await ruche(`volume restore ${name} --json`)) as BackupSnapshot[],
+    /** Waits until a service's one task runs, and is not `previous`. */
+    runningTask: (service: string, previous?: string) =>
+      waitFor(
+        `${service} is running`,
+        async () => {
+          const format = ['{{.ID}} {{.Node}} {{.CurrentState}}'];
+          const line = await docker(`service ps ${service} --no-trunc --filter desired-state=running --format`, format);
+          const [id = '', node = '', state] = line.split(' ');
+          return state === 'Running' && id !== previous ? { id, node } : undefined;
+        },
+        COMMAND_TIMEOUT_MS,
+      ),
+  };
+}
+
+export const S3 = { endpoint: 'http://127.0.0.1:9000', accessKey: 'ruche', secretKey: 's3-secret-key' };
+
+/** Serves a directory with rclone's S3 server, on the loopback interface of a host. The other hosts cannot reach it. */
+export async function serveS3(swarm: LabSwarm, host: string, directory: string): Promise<() => Promise<void>> {
+  // The rclone of Debian 12 has no S3 server.
+  const rclone = join(await installFromConda('rclone'), 'bin/rclone');
+  const options = ['--config=', '--addr=127.0.0.1:9000', `--auth-key=${S3.accessKey},${S3.secretKey}`];
+  const command = [...swarm.nsenterPrefix(host), rclone, 'serve', 's3', ...options, directory];
+  const child = spawn('setpriv', ['--pdeathsig=KILL', ...command], { stdio: ['ignore', 'ignore', 'pipe'] });
+  const closed = once(child, 'close');
+  let log = '';
+  child.stderr.on('data', (chunk) => (log += chunk));
+  await waitFor('the S3 server listens', async () => log.includes('127.0.0.1:9000'), 60_000);
+  return async () => {
+    child.kill('SIGKILL');
+    await closed;
+  };
+}
