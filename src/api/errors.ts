@@ -358,6 +358,10 @@ export const apiError = defineErrors({
       `image ${image} was built or loaded in the cluster, so it is not looked up in a registry: push or pull the name to use the registry`,
   },
   'registry-auth-from': { kind: 'internal', message: () => 'unsupported registryAuthFrom value' },
+  'autoscale-absent': {
+    kind: 'invalid',
+    message: ({ service }: { service: string }) => `service ${service} is not autoscaled`,
+  },
   'rollback-option': {
     kind: 'internal',
     message: ({ value }: { value: string }) => `unrecognized rollback option ${value}`,

@@ -65,6 +65,7 @@ export {
   shortenDigests,
 } from './stacks/wording.ts';
 export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
+export type { Autoscaling, RunInfo, ScheduledJobInfo, StartedRun } from './v1/cron-schemas.ts';
 export type {
   CatalogImage,
   RegistryLoginInfo,

@@ -102,6 +102,14 @@ export const cliError = defineErrors({
   'ssh-setup-on-windows': {
     kind: 'invalid',
     message: () => "this command shares SSH connections, which Windows' ssh cannot do; run it in WSL",
+  'run-unknown': {
+    kind: 'invalid',
+    message: ({ service }: { service: string }) => `no such run is kept; see "ruche cron ls ${service}"`,
+  },
+  'run-without-tasks': {
+    kind: 'invalid',
+    message: ({ number }: { number: number }) =>
+      `run ${number} has no tasks, or they were removed with their logs; to keep more, use "docker swarm update --task-history-limit"`,
   },
   'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
   'login-ca-file-outdated': {

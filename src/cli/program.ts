@@ -6,6 +6,7 @@ import { registerAudit } from './audit.ts';
 import { registerBackup } from './backup.ts';
 import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
+import { registerCron } from './cron.ts';
 import { registerDeploy } from './deploy.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
@@ -57,6 +58,7 @@ function buildProgram(node: NodeCommands): Command {
   registerRegistry(program);
   registerIngress(program);
   registerRollout(program);
+  registerCron(program);
   registerRebalance(program);
 
   program.commandsGroup('Monitor and troubleshoot:');

@@ -200,6 +200,24 @@ export const controlError = defineErrors({
     message: ({ reason }: { reason: string }) =>
       `this update cannot have a canary, because ${reason}; make it without the label ruche.update.canary`,
   },
+  'schedule-absent': {
+    kind: 'invalid',
+    message: ({ service }: { service: string }) => `service ${service} is not a job with the label ruche.cron.schedule`,
+  },
+  'run-refused': {
+    kind: 'conflict',
+    message: ({ service, reason }: { service: string; reason: string }) =>
+      `cannot start a run of ${service}, because ${reason}`,
+  },
+  'run-absent': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) => `service ${service} has no active run`,
+  },
+  'replicas-outside-bounds': {
+    kind: 'invalid',
+    message: ({ service, min, max }: { service: string; min: number; max: number }) =>
+      `${service} is autoscaled between ${min} and ${max} replicas; change or remove the labels ruche.autoscale.min and ruche.autoscale.max first`,
+  },
   'rebalance-refused': {
     kind: 'conflict',
     message: ({ service, reason }: { service: string; reason: string }) =>

@@ -33,6 +33,7 @@ export {
   tasksInNetwork,
   WAITING_MESSAGE,
 } from './allocator/index.ts';
+export { autoscaleJob, type TaskUsage, type UsageReader } from './autoscale/index.ts';
 export {
   type BackupIo,
   type BackupResult,
@@ -57,6 +58,7 @@ export {
   restoreJob,
   restoreProgress,
 } from './backups/index.ts';
+export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
 export {

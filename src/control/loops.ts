@@ -1,6 +1,7 @@
 import { affinityLoop } from './affinity/index.ts';
 import { allocateLoop } from './allocator/index.ts';
 import { isolationLoop, stuckTaskLoop } from './conditions/index.ts';
+import { cronLoop } from './cron/index.ts';
 import { enforceLoop } from './enforcer/index.ts';
 import { evictionPauseLoop } from './eviction-pause/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
@@ -47,6 +48,7 @@ export function serviceLoops(): readonly Loop[] {
     globalLoop(),
     replicatedJobLoop(),
     globalJobLoop(),
+    cronLoop(),
     updateLoop(),
     rebalanceLoop(),
     holdLoop(),

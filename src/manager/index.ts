@@ -8,6 +8,7 @@
  */
 export {
   type AcmeOrder,
+  autoscaleJob,
   availableManagers,
   type BackupIo,
   type BackupResult,
@@ -37,6 +38,8 @@ export {
   requireRepository,
   restoreJob,
   restoreProgress,
+  type TaskUsage,
+  type UsageReader,
   uploadExpiry,
 } from '../control/index.ts';
 export { Attachments } from './attachments.ts';

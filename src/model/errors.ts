@@ -212,8 +212,15 @@ export const modelError = defineErrors({
   'canary-unsupported': invalidArgument(
     ({ reason }: { reason: string }) => `this service cannot have the label ruche.update.canary: ${reason}`,
   ),
-  'promote-without-canary': invalidArgument(
-    () => 'the label ruche.update.promote has no effect without the label ruche.update.canary',
+  'label-needs-label': invalidArgument(
+    ({ label, required }: { label: string; required: string }) =>
+      `the label ${label} has no effect without the label ${required}`,
+  ),
+  'schedule-unsupported': invalidArgument(
+    ({ reason }: { reason: string }) => `this service cannot have this ruche.cron.schedule: ${reason}`,
+  ),
+  'autoscale-unsupported': invalidArgument(
+    ({ reason }: { reason: string }) => `this service cannot be autoscaled: ${reason}`,
   ),
   'label-wrong-scope': invalidArgument(
     ({ label, found, expected }: { label: string; found: LabelScope; expected: LabelScope }) =>

@@ -344,6 +344,16 @@ export {
   previousOccurrence,
 } from './schedule/cron.ts';
 export {
+  activeRuns,
+  type CronRun,
+  type CronState,
+  hasTasks,
+  isScheduled,
+  runOfSlot,
+  runStates,
+  scheduleOf,
+} from './schedule/scheduled-job.ts';
+export {
   checkOnlyLabels,
   grantableNames,
   type Payload,
@@ -368,6 +378,17 @@ export {
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
 export { DOCKER_SOCKETS, hasViewerSocket, VIEWER_SOCKET_SOURCE } from './service/api-socket.ts';
+export {
+  AUTOSCALE_TOLERANCE,
+  type AutoscaleMetric,
+  type AutoscalePolicy,
+  type AutoscaleState,
+  autoscalePolicy,
+  isAutoscaled,
+  withAutoscaledReplicas,
+  withDecision,
+  withScalingRecord,
+} from './service/autoscale.ts';
 export { canarySize, specVersionOfSlot } from './service/canary.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {

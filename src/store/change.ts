@@ -31,8 +31,8 @@ export const MAX_CHANGES = 200;
  * `newVersion` may replace an image in the state `resolving` with its outcome, which the waiting templates then receive.
  *
  * `Internal.PreviousSpecVersion` identifies the template that matches `PreviousSpec`, and is absent if there is none. A
- * put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`. A template is removed once
- * no service or task references it.
+ * put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`, except for the replica count
+ * of an autoscaled service. A template is removed once no service or task references it.
  */
 export type Change = ObjectChange | Assign;
 

@@ -139,6 +139,22 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
         ExpiresAt: NOW,
         StartedTask: taskId,
       },
+      Cron: {
+        NextAt: 86_400_000,
+        Runs: [
+          {
+            Number: 1,
+            State: 'failed',
+            ScheduledAt: 0,
+            StartedAt: 5,
+            Since: 5,
+            DurationMs: 9,
+            Slots: { First: 0, Count: 1 },
+          },
+        ],
+        Totals: { failed: 1 },
+      },
+      Autoscale: { Decisions: [{ At: 5, From: 1, To: 2, Reason: 'load' }], Obstacle: 'max' },
       Rebalance: {
         State: 'failed',
         Version: 1,

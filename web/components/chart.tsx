@@ -16,12 +16,36 @@ const metrics = {
   },
 };
 
+/** Adds a third series, which is drawn in steps against an axis of its own. */
+function addReplicas(options: Plot.Options): void {
+  const paths = Plot.paths.stepped?.({ align: 1 });
+  options.scales = { ...options.scales, replicas: { range: (_plot, _min, max) => [0, max + 1] } };
+  options.series.push({
+    scale: 'replicas',
+    stroke: axis.stroke,
+    width: 1.5,
+    dash: [5, 4],
+    points: { show: false },
+    ...(paths && { paths }),
+  });
+  options.axes?.push({
+    ...axis,
+    scale: 'replicas',
+    side: 1,
+    size: 36,
+    grid: { show: false },
+    incrs: [1, 2, 5, 10, 20, 50, 100, 500, 2_000],
+  });
+}
+
 export default function Chart({
   samples,
   field,
+  replicasAt,
 }: {
   samples: readonly (NodeSample | TaskSample)[];
   field: keyof typeof metrics;
+  replicasAt?: ((time: string) => number) | undefined;
 }) {
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -40,17 +64,19 @@ export default function Chart({
         { ...axis, ...steps, size: 68, values: (_plot, ticks) => ticks.map(format) },
       ],
     };
-    const plot = new Plot(
-      options,
-      [samples.map(({ Time }) => Date.parse(Time) / 1_000), samples.map((sample) => sample[field])],
-      element,
-    );
+    const data: Plot.AlignedData = [
+      samples.map(({ Time }) => Date.parse(Time) / 1_000),
+      samples.map((sample) => sample[field]),
+    ];
+    if (replicasAt !== undefined) addReplicas(options);
+    const replicas = replicasAt === undefined ? [] : [samples.map(({ Time }) => replicasAt(Time))];
+    const plot = new Plot(options, [...data, ...replicas] as Plot.AlignedData, element); // The first list is still the times.
     const observer = new ResizeObserver(() => plot.setSize(size()));
     observer.observe(element);
     return () => {
       observer.disconnect();
       plot.destroy();
     };
-  }, [samples, field]);
+  }, [samples, field, replicasAt]);
   return <div ref={box} className="chart" role="img" aria-label="Usage in the last hour" />;
 }

@@ -123,7 +123,8 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
 }
 
 /** Shows the CPU and memory charts of an object, such as `/services/ID`. */
-export function Usage({ path }: { path: string }) {
+/** @param replicasAt Adds the replica count at the time of each sample to the charts. */
+export function Usage({ path, replicasAt }: { path: string; replicasAt?: (time: string) => number }) {
   const { data, error } = useApi<NodeUsage | WorkloadUsage>(`${V1}${path}/usage`, { everyMs: USAGE_MS });
   const last = data?.Samples.at(-1);
   const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {
@@ -133,7 +134,10 @@ export function Usage({ path }: { path: string }) {
         {data.Samples.length < 2 ? (
           <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
         ) : (
-          <Chart samples={data.Samples} field={field} />
+          <Chart samples={data.Samples} field={field} replicasAt={replicasAt} />
+        )}
+        {replicasAt && data.Samples.length >= 2 && (
+          <small>The dashed line shows the replicas, on the right axis.</small>
         )}
         {data.Missing.length > 0 && <small>{count(data.Missing.length, 'node')} did not report.</small>}
       </Boundary>

@@ -48,8 +48,19 @@ export const rolloutStates = {
   rollback_completed: { tone: 'warn', label: 'Rolled back' },
 } as const satisfies Record<string, State>;
 
+export const runTones = {
+  running: 'busy',
+  succeeded: 'good',
+  failed: 'bad',
+  canceled: 'idle',
+  skipped: 'warn',
+  missed: 'warn',
+} as const satisfies Record<string, Tone>;
+
 export function serviceState(service: ServiceSummary): State {
-  const { Rollout, Mode, RunningTasks, UnreadyTasks = 0, DesiredTasks, CompletedTasks } = service;
+  const { Rollout, Mode, Run, RunningTasks, UnreadyTasks = 0, DesiredTasks, CompletedTasks } = service;
+  if (Run === 'none') return { tone: 'idle', label: 'Scheduled' };
+  if (Run !== undefined) return { tone: runTones[Run], label: Run === 'running' ? 'Running' : `Last run ${Run}` };
   if (Rollout && !Rollout.State.endsWith('completed')) return rolloutStates[Rollout.State];
   if (Mode.endsWith('job')) return { tone: RunningTasks > 0 ? 'busy' : 'idle', label: `${CompletedTasks} completed` };
   if (DesiredTasks === 0) return { tone: 'idle', label: 'No tasks' };

@@ -2,6 +2,7 @@
 export type * from '../../src/api/access/schemas.ts';
 export type * from '../../src/api/audit/schemas.ts';
 export type * from '../../src/api/stacks/schemas.ts';
+export type * from '../../src/api/v1/cron-schemas.ts';
 export type * from '../../src/api/v1/image-schemas.ts';
 export type * from '../../src/api/v1/schemas.ts';
 export type * from '../../src/api/volumes/schemas.ts';

@@ -1,10 +1,12 @@
 import { lazy, useEffect, useState } from 'react';
 import { linesOf } from '../../src/client/live/transport.ts';
+import { AutoscaledUsage } from '../components/autoscale.tsx';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { CanaryCard } from '../components/canary.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
+import { RunsCard } from '../components/runs.tsx';
 import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
@@ -70,8 +72,9 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               )}
               {Rollout?.Canary && <CanaryCard service={service} />}
               <RebalanceNotice service={service} />
+              {service.Run && <RunsCard service={service} />}
               <Problems path={path} version={state.label} />
-              <Usage path={path} />
+              {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage path={path} />}
               <Tasks tasks={tasks} />
             </>
           ),
@@ -108,6 +111,11 @@ interface ClusterEvent {
   /** Seconds since the epoch. */
   readonly time: number;
   readonly Actor: { readonly Attributes: Readonly<Record<string, string>> };
+}
+
+function describeEvent({ error, message, 'run.number': run, 'run.state': state }: ClusterEvent['Actor']['Attributes']) {
+  if (run === undefined) return error ?? message;
+  return [`run ${run} ${state}`, message].filter((part) => part !== undefined).join(': ');
 }
 
 function Events({ serviceId }: { serviceId: string }) {
@@ -148,7 +156,7 @@ function Events({ serviceId }: { serviceId: string }) {
             </span>
           ),
           Node: ({ Actor }) => Actor.Attributes['node.name'],
-          Message: ({ Actor }) => Actor.Attributes.error ?? Actor.Attributes.message,
+          Message: ({ Actor }) => describeEvent(Actor.Attributes),
         }}
       />
     </Card>

@@ -5,6 +5,7 @@ import {
   encodeJson,
   formatDuration,
   imageReferenceOf,
+  isAutoscaled,
   type Mount,
   msToNanos,
   normalService,
@@ -123,6 +124,8 @@ function fieldsOf(view: View, { Spec, Pin }: RevisionService): { plain: Fields; 
       ['deploy.mode', serviceModeKind(Spec)],
     ]);
     writeStruct(fields, view, normal as Struct, '', ''); // The normal form of a spec is an object.
+    // The cluster chooses this count, and a deployment keeps it.
+    if (isAutoscaled(Spec)) fields.delete('deploy.replicas');
     return new Map([...fields].toSorted(([a], [b]) => rankOf(a) - rankOf(b)));
   };
   const normal = normalService(Spec);

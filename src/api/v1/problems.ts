@@ -6,6 +6,7 @@ import {
   describeConditions,
   endedOnItsOwn,
   fixConditions,
+  hasTasks,
   isJob,
   isTerminal,
   nameOf,
@@ -50,7 +51,8 @@ export function taskProblems(view: View, task: Task, now: Instant): Problem[] {
  * cause are reported together. Reads all tasks of the service.
  */
 export function serviceProblems(view: View, service: Service, now: Instant): Problem[] {
-  if (service.JobStatus?.IsSkipped) return [];
+  const { Cron } = service.Internal;
+  if (Cron === undefined ? service.JobStatus?.IsSkipped : !Cron.Runs.some(hasTasks)) return [];
   const isPerNode = serviceModeKind(service.Spec).startsWith('global');
   const iteration = service.JobStatus?.JobIteration.Index;
   const tasks = [...view.tasksOfService(service.ID)].filter(
@@ -149,7 +151,8 @@ function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding 
   const task = newestOf(slot);
   const cause = task && causeOf(view, task, now);
   if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
-  const hint = 'The restart policy allows no further attempt. To retry, run "docker service update --force".';
+  const isScheduled = view.get('service', task.ServiceID)?.Internal.Cron !== undefined;
+  const hint = `The restart policy allows no further attempt. To retry, run "${isScheduled ? 'ruche cron run' : 'docker service update --force'}".`;
   return { task, cause: withHint(cause, hint), isCurrent: true };
 }
 

@@ -10,6 +10,8 @@ import type { ApiPorts } from '../ports.ts';
 import { stackOperations } from '../stacks/routes.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
 import { volumeOperations } from '../volumes/routes.ts';
+import { autoscaleOperation } from './autoscale.ts';
+import { cronOperations } from './cron.ts';
 import { explainOperations } from './explain.ts';
 import { feedOperation } from './feed.ts';
 import { imageOperations } from './images.ts';
@@ -50,6 +52,8 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...whatIfOperations(ports),
     ...rebalanceOperations(ports),
     ...rolloutOperations(ports),
+    ...cronOperations(ports),
+    autoscaleOperation(ports),
     ...usageOperations(ports),
     ...endpointOperations(ports, endpoint),
     ...userOperations(ports),

@@ -7,6 +7,7 @@ import {
   conditionTypes,
   MAX_MOVES,
   rebalanceStates,
+  runStates,
   type TaskState,
   taskStateOrder,
   type UpdateState,
@@ -109,6 +110,9 @@ const serviceSummary = named('ServiceSummary', {
   ),
   Rollout: optional(rollout),
   Rebalance: optional(rebalanceStatusSchema),
+  // Only a scheduled job has this field. It is `running` if any run is active, and otherwise the result of the last one.
+  Run: optional(oneOf('none', ...runStates)),
+  Autoscaled: optional(flag()),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;
 

@@ -27,6 +27,8 @@ import { describeNoLeader } from '../swarm/no-leader.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { evictionPauseWarnings } from '../swarm/system.ts';
 import { backupWarnings } from '../volumes/status.ts';
+import { autoscaleWarnings } from './autoscale.ts';
+import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { imageProblems } from './image-problems.ts';
 import { imageWarnings } from './images.ts';
@@ -80,8 +82,10 @@ export async function clusterStatus(
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const backups = backupWarnings(view, manager.storeNow(), permissions);
+  const cron = cronProblems(view, permissions, manager.storeNow());
   const isDegraded =
     backups.problems.length > 0 ||
+    cron.problems.length > 0 ||
     stacks.length > 0 ||
     brokenPaths.length > 0 ||
     ingress.length > 0 ||
@@ -110,6 +114,9 @@ export async function clusterStatus(
       ...stacks,
       ...backups.problems,
       ...backups.notes,
+      ...cron.problems,
+      ...cron.warnings,
+      ...autoscaleWarnings(view, permissions),
       ...imageFailures,
       ...images.warnings,
       ...ignoredUploads(view, permissions),
@@ -188,6 +195,8 @@ function unconverged(
   Service: ServiceSummary,
   now: Instant,
 ): ClusterStatus['Services']['Unconverged'] {
+  // `cronProblems` reports the runs that have ended.
+  if (service.Internal.Cron !== undefined && Service.Run !== 'running') return [];
   const isShort = Service.RunningTasks < Service.DesiredTasks;
   const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
   if (loop !== undefined) return [{ Service, Problem: loop }];

@@ -3,11 +3,14 @@
 import { mayRunGlobal } from '../../control/restart/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../control/tasks/index.ts';
 import {
+  activeRuns,
   clockOffsetMs,
   conditionsOf,
   conditionTraits,
   describeProbes,
   failsReadiness,
+  hasTasks,
+  isAutoscaled,
   NO_SERVICE,
   type Node,
   nameOf,
@@ -73,7 +76,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
-  const { Canary } = service.Internal;
+  const { Canary, Cron } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
   const UnreadyTasks = view.taskTotals(ID).unready;
   return {
@@ -102,6 +105,8 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
       },
     }),
     ...(Rebalance && { Rebalance }),
+    ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
+    ...(isAutoscaled(Spec) && { Autoscaled: true }),
   };
 }
 

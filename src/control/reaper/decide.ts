@@ -1,6 +1,6 @@
 import { isJob, isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { countedAttempts, findCompletion, lastTask } from '../restart/index.ts';
+import { countedAttempts, findCompletion, lastTask, retryLimit } from '../restart/index.ts';
 import {
   isAssigned,
   isCreatedForCurrentSpec,
@@ -30,8 +30,8 @@ export function shouldDelete(view: View, task: Task): boolean {
  */
 export function surplusHistory(view: View, service: Service, slot: SlotRef): readonly Task[] {
   const tasks = tasksInSlot(view, service.ID, slot);
-  const { maxAttempts } = restartPolicy(service.Spec.TaskTemplate ?? {});
-  const limit = maxAttempts > 0 ? attemptsLimit(maxAttempts, tasks) : taskHistoryLimit(view.cluster()?.Spec ?? {});
+  const maxAttempts = retryLimit(service, restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts);
+  const limit = historyLimit(view, service, maxAttempts, tasks);
   if (limit < 0) return [];
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
@@ -77,6 +77,15 @@ export function deleteTask(task: Task): Transaction {
 /** Returns whether a task is history. A terminated task stays live until the restart policy has handled it. */
 function isHistory(task: Task): boolean {
   return !isLive(task) && (isTerminal(task.Status.State) || !isAssigned(task));
+}
+
+/** Returns how many tasks a slot keeps, or a negative number for all. */
+function historyLimit(view: View, service: Service, maxAttempts: number, tasks: readonly Task[]): number {
+  const clusterLimit = taskHistoryLimit(view.cluster()?.Spec ?? {});
+  if (maxAttempts === 0) return clusterLimit;
+  if (service.Internal.Cron === undefined) return attemptsLimit(maxAttempts, tasks);
+  // The history of a scheduled job also holds the logs of its earlier runs.
+  return clusterLimit < 0 ? clusterLimit : Math.max(clusterLimit, attemptsLimit(maxAttempts, tasks));
 }
 
 /** Unfinished tasks, such as the old task in a start-first update, must not push a restart out of the history. */

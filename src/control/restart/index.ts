@@ -8,4 +8,4 @@
 export { isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { startMove } from './migration.ts';
-export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, taskSpec } from './policy.ts';
+export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, retryLimit, taskSpec } from './policy.ts';

@@ -29,7 +29,8 @@ export function shouldRestart(view: View, service: Service, task: Task): boolean
   // A completed job task is never restarted, so `any` behaves like `on-failure` for jobs.
   const onlyOnFailure = policy.condition === 'on-failure' || isJob(service.Spec);
   if (onlyOnFailure && task.Status.State === 'complete') return false;
-  if (policy.maxAttempts === 0) return true;
+  const maxAttempts = retryLimit(service, policy.maxAttempts);
+  if (maxAttempts === 0) return true;
   const slot = tasksInSlot(view, task.ServiceID, slotRefOf(task));
   if (!endedOnItsOwn(task)) {
     // A migrating task gets no further replacement once its replacements have used up the attempts.
@@ -38,7 +39,15 @@ export function shouldRestart(view: View, service: Service, task: Task): boolean
   }
   const since = policy.windowMs === 0 ? Number.NEGATIVE_INFINITY : task.Internal.AppliedAt - policy.windowMs;
   const restarts = restartsAmong(service, slot, task).filter((attempt) => creationTime(attempt) > since);
-  return restarts.length < policy.maxAttempts;
+  return restarts.length < maxAttempts;
+}
+
+/** A scheduled run that retried forever would never fail, and it would block all later runs. */
+const SCHEDULED_RETRIES = 2;
+
+/** Returns how often a slot's task is restarted, given the `MaxAttempts` of its policy. 0 means without a limit. */
+export function retryLimit(service: Service, maxAttempts: number): number {
+  return maxAttempts === 0 && service.Internal.Cron !== undefined ? SCHEDULED_RETRIES : maxAttempts;
 }
 
 /** Returns the history that is needed to count up to `maxAttempts`, which is the latest restarts. */

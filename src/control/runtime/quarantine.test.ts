@@ -10,6 +10,7 @@ import { VIOLATION_GRACE_MS } from '../affinity/loop.ts';
 import { allocateLoop } from '../allocator/index.ts';
 import { isolationLoop, stuckTaskLoop } from '../conditions/index.ts';
 import { STUCK_TASK_MS } from '../conditions/stuck-tasks.ts';
+import { cronLoop } from '../cron/index.ts';
 import { enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';
 import { holdCreation, holdLoop } from '../holds/index.ts';
@@ -104,6 +105,21 @@ const cases: Readonly<Record<string, Case>> = {
   global: { loop: globalLoop, input: twoServices({ Global: {} }), bad: 'bad', good: 'good' },
   job: { loop: replicatedJobLoop, input: twoServices({ ReplicatedJob: {} }), bad: 'bad', good: 'good' },
   'global-job': { loop: globalJobLoop, input: twoServices({ GlobalJob: {} }), bad: 'bad', good: 'good' },
+  cron: {
+    loop: cronLoop,
+    input: {
+      storeTime: NOW,
+      services: ['bad', 'good'].map((id) => ({
+        id,
+        name: id,
+        mode: { ReplicatedJob: {} },
+        spec: { Labels: { 'ruche.cron.schedule': '@daily' } },
+        internal: { Cron: { NextAt: NOW, Runs: [], Totals: {} } },
+      })),
+    },
+    bad: 'bad',
+    good: 'good',
+  },
   update: {
     loop: updateLoop,
     input: {

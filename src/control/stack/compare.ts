@@ -1,10 +1,12 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  desiredReplicas,
   equalCanonical,
   haveSameContainers,
   haveSameTaskEffects,
   isEquivalentSpec,
   isJob,
+  isScheduled,
   pinDigest,
   pinOf,
   type RevisionContent,
@@ -13,6 +15,7 @@ import {
   type ServiceAction,
   type ServiceSpec,
   serviceModeKind,
+  withAutoscaledReplicas,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isPaused } from '../update/index.ts';
@@ -86,12 +89,16 @@ export function matches(live: Service | undefined, desired: RevisionService): bo
   return live !== undefined && isEquivalentSpec(live.Spec, specFor(live, desired)) && hasPin(live, desired);
 }
 
-/** Returns the spec of a revision with the `ForceUpdate` counter of the live service, plus `increment`. */
+/**
+ * Returns the spec of a revision with the `ForceUpdate` counter of the live service, plus `increment`. An autoscaled spec also
+ * gets its replica count.
+ */
 export function specFor(live: Service, { Spec }: RevisionService, increment = 0): ServiceSpec {
   const { ForceUpdate: _revision, ...task } = Spec.TaskTemplate ?? {};
   const current = live.Spec.TaskTemplate?.ForceUpdate;
   const ForceUpdate = increment === 0 ? current : (Number(current ?? 0) + increment) % 2 ** 32;
-  return { ...Spec, TaskTemplate: { ...task, ...(ForceUpdate ? { ForceUpdate } : {}) } };
+  const spec = { ...Spec, TaskTemplate: { ...task, ...(ForceUpdate ? { ForceUpdate } : {}) } };
+  return withAutoscaledReplicas(spec, desiredReplicas(live.Spec));
 }
 
 /** A revision without a pin accepts whichever image the tag is resolved to. */
@@ -107,7 +114,7 @@ function compareService(
   options: CompareOptions,
 ): ServiceChange {
   const subject = { name: nameOfSpec(desired.Spec), live, desired };
-  const mayStart = options.runsJobs || !isJob(desired.Spec);
+  const mayStart = !isJob(desired.Spec) || (options.runsJobs && !isScheduled(desired.Spec));
   if (live === undefined) return { ...subject, action: 'create', startsTasks: mayStart };
   if (serviceModeKind(live.Spec) !== serviceModeKind(desired.Spec))
     return { ...subject, action: 'replace', startsTasks: mayStart };
@@ -122,7 +129,8 @@ function compareService(
   }
   if (isPaused(live)) return { ...subject, action: 'update', startsTasks: true, reason: 'its last update is paused' };
   // Writing a job would run it, so a job gets new credentials only with its next run.
-  const hasNewCredentials = !isJob(spec) && !equalCanonical(live.Internal.Credentials, desired.Credentials);
+  const isSafeToWrite = !isJob(spec) || isScheduled(spec);
+  const hasNewCredentials = isSafeToWrite && !equalCanonical(live.Internal.Credentials, desired.Credentials);
   const change: ServiceChange = hasNewCredentials
     ? { ...subject, action: 'update', startsTasks: false, reason: 'its registry credentials changed' }
     : { ...subject, action: 'none', startsTasks: false };
@@ -132,7 +140,7 @@ function compareService(
 }
 
 function withNewTasks(change: ServiceChange, reason: string, { runsJobs }: CompareOptions): ServiceChange {
-  if (change.startsTasks) return change;
+  if (change.startsTasks || isScheduled(change.desired?.Spec ?? {})) return change;
   if (!isJob(change.desired?.Spec ?? {})) return { ...change, action: 'restart', startsTasks: true, reason };
   return runsJobs ? { ...change, action: 'run', startsTasks: true, reason } : change;
 }

@@ -2,6 +2,7 @@
 import { formatList } from '../../base/index.ts';
 import {
   desiredReplicas,
+  isAutoscaled,
   isJob,
   localVolumeMounts,
   type Mount,
@@ -16,6 +17,7 @@ import {
   serviceModeKind,
   stackId,
   type Task,
+  withAutoscaledReplicas,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { mayRunGlobal } from '../restart/index.ts';
@@ -36,7 +38,7 @@ export function taskEffects(view: View, { action, startsTasks, live, desired }: 
   const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
   const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
   if (desired === undefined) return { started: 0, replaced: 0, stopped: replicas.length };
-  const target = replicaCount(view, desired.Spec);
+  const target = replicaCount(view, withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec)));
   if (isJob(desired.Spec)) {
     const stopped = live === undefined || isJob(live.Spec) ? 0 : replicas.length;
     return { started: startsTasks ? target : 0, replaced: 0, stopped };
@@ -83,6 +85,7 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
 /** A service with fewer replicas no longer runs on every node that has one of its volumes. */
 function scaledDownData(live: Service, spec: ServiceSpec, sites: readonly StackVolumeSite[]): string[] {
   const [before, after] = [desiredReplicas(live.Spec), desiredReplicas(spec)];
+  if (isAutoscaled(spec)) return [];
   if (serviceModeKind(spec) !== 'replicated' || after >= before || localVolumeMounts(spec.TaskTemplate).length === 0)
     return [];
   const own = sites.filter(({ Service, Slot }) => Service === spec.Name && Slot <= before);

@@ -6,6 +6,7 @@ import {
   type ConfigSpec,
   dependencyConditions,
   isJob,
+  isScheduled,
   type NetworkSpec,
   nameKey,
   type PullPolicy,
@@ -139,6 +140,8 @@ function acceptDependencies(
       throw invalidStack(`the condition of a dependency must be one of ${dependencyConditions.join(', ')}`);
     if (Condition === 'completed' && !isJob(other.Spec))
       throw invalidStack(`its dependency ${Service} never completes, because it is not a job`);
+    if (isScheduled(other.Spec))
+      throw invalidStack(`its dependency ${Service} has a schedule, so a deployment does not run it`);
     return { Service, Condition, ...(Optional && { Optional }), ...(Restart && { Restart }) };
   });
 }

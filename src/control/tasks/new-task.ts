@@ -5,6 +5,7 @@ import {
   type Node,
   type NodeId,
   newId,
+  runOfSlot,
   type Service,
   specVersionOfSlot,
   type Task,
@@ -77,6 +78,8 @@ export function createTask(
   const waits = startDelay !== undefined || service.Internal.Run !== undefined;
   const desired: DesiredState = waits ? 'ready' : desiredStateAfterStart(service);
   const Slot = slotRef.kind === 'slot' ? slotRef.slot : 0;
+  const run = service.Internal.Cron && runOfSlot(service.Internal.Cron, Slot);
+  const JobIteration = run === undefined ? service.JobStatus?.JobIteration : { Index: run.Number };
   const task: Task = {
     ID: newId(context.random) as TaskId,
     Version: { Index: 0 },
@@ -87,7 +90,7 @@ export function createTask(
     ...(slotRef.kind === 'node' ? { NodeID: slotRef.nodeId } : {}),
     Status: { Timestamp: timestamp, State: 'new', Message: 'created' },
     DesiredState: desired,
-    ...(service.JobStatus === undefined ? {} : { JobIteration: service.JobStatus.JobIteration }),
+    ...(JobIteration === undefined ? {} : { JobIteration }),
     Internal: {
       Revision: 0,
       SpecVersion: specVersionOfSlot(service, Slot),

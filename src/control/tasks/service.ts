@@ -1,4 +1,4 @@
-import { desiredReplicas, type Service, serviceModeKind, type Task } from '../../model/index.ts';
+import { activeRuns, desiredReplicas, type Service, serviceModeKind, type Task } from '../../model/index.ts';
 
 /** The replica count from which loops cache a service's state. Smaller services are numerous and cheap to reread. */
 export const LARGE_SERVICE_REPLICAS = 100;
@@ -12,16 +12,22 @@ export function isReplicated(service: Service): boolean {
   return serviceModeKind(service.Spec) === 'replicated';
 }
 
+/** The tasks of a job with a schedule belong to the cron loop, so this and `isGlobalJob` are false for it. */
 export function isReplicatedJob(service: Service): boolean {
-  return serviceModeKind(service.Spec) === 'replicated-job';
+  return serviceModeKind(service.Spec) === 'replicated-job' && service.Internal.Cron === undefined;
 }
 
 export function isGlobalJob(service: Service): boolean {
-  return serviceModeKind(service.Spec) === 'global-job';
+  return serviceModeKind(service.Spec) === 'global-job' && service.Internal.Cron === undefined;
 }
 
-/** Reports whether a task belongs to its job's current iteration. This is always true if the service is not a job. */
+/**
+ * Reports whether a task belongs to its job's current iteration, or to an active run of a scheduled job. This is always true
+ * if the service is not a job.
+ */
 export function isInCurrentIteration(service: Service, task: Task): boolean {
+  const { Cron } = service.Internal;
+  if (Cron !== undefined) return activeRuns(Cron).some((run) => run.Number === task.JobIteration?.Index);
   return task.JobIteration?.Index === service.JobStatus?.JobIteration.Index;
 }
 

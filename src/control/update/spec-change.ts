@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import {
   clockOffsetMs,
+  desiredReplicas,
   equalCanonical,
   imageReferenceOf,
   isEquivalentSpec,
@@ -14,7 +15,9 @@ import {
   type ServiceSpec,
   type Timestamp,
   updatePolicy,
+  withAutoscaledReplicas,
   withNextJobIteration,
+  withScalingRecord,
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
 import { isDirty, isLive } from '../tasks/index.ts';
@@ -31,6 +34,8 @@ export interface SpecUpdate {
   /** The image that the spec runs. By default, a spec with the same reference keeps the service's image. */
   readonly image?: ServiceImage | undefined;
   readonly skipsCanary?: boolean | undefined;
+  /** The replica count, if the spec is autoscaled. By default, the service keeps its count. */
+  readonly replicas?: number | undefined;
 }
 
 /**
@@ -39,7 +44,9 @@ export interface SpecUpdate {
  * Docker Swarm always saves the replaced spec as `PreviousSpec`. Here, a rollback must return to a spec that worked, so
  * the existing `PreviousSpec` stays if the replaced spec's rollout failed or is unfinished, or if nothing changed.
  */
-export function updateSpec(view: View, service: Service, update: SpecUpdate, now: Timestamp): ServiceChange {
+export function updateSpec(view: View, service: Service, requested: SpecUpdate, now: Timestamp): ServiceChange {
+  const replicas = requested.replicas ?? desiredReplicas(service.Spec);
+  const update = { ...requested, spec: withAutoscaledReplicas(requested.spec, replicas) };
   const { Credentials, PreviousCredentials, Image, PreviousImage, PreviousSpecUnfinished } = service.Internal;
   const hasSameReference = imageReferenceOf(service.Spec) === imageReferenceOf(update.spec);
   const image = update.image ?? (hasSameReference ? Image : undefined);
@@ -75,7 +82,11 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
   const { Credentials, PreviousCredentials, Image, PreviousImage } = service.Internal;
   const swapped = withSpecs(
     service,
-    { spec: previousSpec, credentials: PreviousCredentials, image: PreviousImage },
+    {
+      spec: withAutoscaledReplicas(previousSpec, desiredReplicas(service.Spec)),
+      credentials: PreviousCredentials,
+      image: PreviousImage,
+    },
     { spec: service.Spec, credentials: Credentials, image: Image },
     isRollbackTarget(view, service, now) ? {} : { PreviousSpecUnfinished: true },
   );
@@ -160,5 +171,6 @@ function withSpecs(
 }
 
 function newVersion(service: Service, before: Service, now: Timestamp): ServiceChange {
-  return { kind: 'put', table: 'service', object: withNextJobIteration(service, before, now), newVersion: true };
+  const object = withNextJobIteration(withScalingRecord(service, before, now), before, now);
+  return { kind: 'put', table: 'service', object, newVersion: true };
 }

@@ -1,4 +1,11 @@
-import type { Service, TaskId, UpdateStatus } from '../../model/index.ts';
+import {
+  desiredReplicas,
+  type Service,
+  type TaskId,
+  type UpdateStatus,
+  withAutoscaledReplicas,
+  withScalingRecord,
+} from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
@@ -115,7 +122,7 @@ export function rollBack(service: Service, message: string, context: LoopContext
   } = service.Internal;
   const restored: Service = {
     ...rest,
-    Spec: PreviousSpec,
+    Spec: withAutoscaledReplicas(PreviousSpec, desiredReplicas(service.Spec)),
     UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), Message: message },
     Internal: {
       ...internal,
@@ -123,9 +130,10 @@ export function rollBack(service: Service, message: string, context: LoopContext
       ...(PreviousImage && { Image: PreviousImage }),
     },
   };
+  const object = withScalingRecord(withRolledBackImage(restored, service), service, timestampOf(context));
   return {
     preconditions: [unchanged('service', service)],
-    changes: [{ kind: 'put', table: 'service', object: withRolledBackImage(restored, service), newVersion: true }],
+    changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
 }
 

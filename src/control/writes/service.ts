@@ -4,9 +4,11 @@ import {
   acceptServiceSpec,
   checkReferencesExist,
   configReferences,
+  desiredReplicas,
   findUnsupportedField,
   hasHttpRoutes,
   isEquivalentSpec,
+  isScheduled,
   markVolumeClaims,
   newId,
   type Permissions,
@@ -18,11 +20,13 @@ import {
   secretReferences,
   serviceModeKind,
   taskNetworks,
+  withAutoscaledReplicas,
   withNextJobIteration,
 } from '../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
 import { affinityWarnings } from '../affinity/index.ts';
 import { cooldownWrites, serviceAddressWarnings } from '../allocator/index.ts';
+import { requestedReplicas } from '../autoscale/index.ts';
 import { controlError } from '../errors.ts';
 import {
   certificateWarnings,
@@ -64,6 +68,7 @@ export interface ServiceRequest extends KnownImage {
   readonly isAccepted?: true;
 }
 
+const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
 const SITES_KEPT_WARNING =
   'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
 
@@ -79,7 +84,8 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ? request.spec
     : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
   if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
-  const spec = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
+  const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
+  const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
   const image = chooseImage(view, undefined, spec, request, context.random);
   const service: Service = {
@@ -129,9 +135,13 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
-  const update = { spec, credentials: request.credentials, image, skipsCanary: request.skipsCanary };
+  const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec);
+  const { credentials, skipsCanary } = request;
+  const update = { spec, credentials, image, skipsCanary, replicas: scaling?.replicas };
   const change = updateSpec(view, service, update, timeOfDay(view, context.now));
   const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
+  warnings.push(...(scaling?.warnings ?? []));
+  if (service.Internal.Cron !== undefined && !isScheduled(spec)) warnings.push(UNSCHEDULED_WARNING);
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
   const transaction = specTransaction(view, service, spec, change);
   const { PreviousSpec: stable, Internal } = change.object;

@@ -1,5 +1,5 @@
 import { summarizeService } from '../../api/index.ts';
-import type { UpdateState } from '../../model/index.ts';
+import { autoscalePolicy, runStates, type UpdateState } from '../../model/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
@@ -12,6 +12,8 @@ const updateStates: readonly UpdateState[] = [
   'rollback_paused',
   'rollback_completed',
 ];
+
+const runResults = runStates.filter((state) => state !== 'running');
 
 /** Counts the tasks that replaced one that exited or failed. A restart creates a new task, so they are counted by slot. */
 export class RestartCounts {
@@ -41,9 +43,56 @@ export class RestartCounts {
 export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
   const services = Array.from(view.list('service'), (service) => {
     const summary = summarizeService(view, service);
-    return { ...summary, labels: { service: summary.Name, stack: summary.Stack ?? '', mode: summary.Mode } };
+    const { Cron, Autoscale } = service.Internal;
+    return {
+      ...summary,
+      Cron,
+      Autoscale,
+      policy: autoscalePolicy(service.Spec),
+      labels: { service: summary.Name, stack: summary.Stack ?? '', mode: summary.Mode },
+    };
   });
+  const each = (read: (service: (typeof services)[number]) => number | undefined) =>
+    services.flatMap((service) => {
+      const value = read(service);
+      return value === undefined ? [] : { labels: service.labels, value };
+    });
+  const seconds = (ms: number | undefined) => ms && ms / 1_000;
   return [
+    gauge(
+      'ruche_cron_next_run_timestamp_seconds',
+      'Time of the next run of a scheduled job',
+      each(({ Cron }) => seconds(Cron?.NextAt)),
+    ),
+    gauge(
+      'ruche_cron_last_success_timestamp_seconds',
+      'Time at which the last successful run of a scheduled job ended',
+      each(({ Cron }) => seconds(Cron?.LastSuccessAt)),
+    ),
+    counter(
+      'ruche_cron_runs_total',
+      'Number of runs and scheduled times of a job that have ended with this result',
+      services.flatMap(({ labels, Cron }) =>
+        Cron === undefined
+          ? []
+          : runResults.map((result) => ({ labels: { ...labels, result }, value: Cron.Totals[result] ?? 0 })),
+      ),
+    ),
+    gauge(
+      'ruche_autoscale_replicas_min',
+      'Fewest replicas that autoscaling may run',
+      each(({ policy }) => policy?.min),
+    ),
+    gauge(
+      'ruche_autoscale_replicas_max',
+      'Most replicas that autoscaling may run',
+      each(({ policy }) => policy?.max),
+    ),
+    gauge(
+      'ruche_autoscale_limited',
+      'Whether an autoscaled service needs more than its maximum, or has no usage samples',
+      each(({ policy, Autoscale }) => policy && Number(Autoscale?.Obstacle !== undefined)),
+    ),
     gauge(
       'ruche_service_replicas_desired',
       'Number of tasks that a service should run',

@@ -2,6 +2,7 @@ import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
 import { backupLabels } from '../backup/labels.ts';
 import { type FeatureLevel, HOLD_LABEL, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
+import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
 import { containerOptionLabels } from './container-options.ts';
 import { probeLabels } from './probe-labels.ts';
@@ -17,6 +18,7 @@ import {
   promotionType,
   textType,
   volumeAffinities,
+  wholeNumberType,
 } from './value-types.ts';
 
 /**
@@ -70,6 +72,84 @@ export const labelRegistry = {
     default: 'false',
     description:
       'Lists tasks in DNS while they are starting, before their first successful health check, and while they are not ready, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
+  },
+  'ruche.autoscale.cpu': {
+    scope: 'service',
+    type: wholeNumberType('percentage', 1_000),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Sets the average CPU usage that autoscaling aims for, as a share of the reservation, or else of the limit.',
+  },
+  'ruche.autoscale.max': {
+    scope: 'service',
+    type: wholeNumberType('count', 10_000),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Turns on autoscaling, and sets the most replicas that it may run. It needs ruche.autoscale.cpu or ruche.autoscale.memory.',
+  },
+  'ruche.autoscale.memory': {
+    scope: 'service',
+    type: wholeNumberType('percentage', 1_000),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description:
+      'Sets the average memory usage that autoscaling aims for, as a share of the reservation, or else of the limit.',
+  },
+  'ruche.autoscale.min': {
+    scope: 'service',
+    type: wholeNumberType('count', 10_000),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: '1',
+    description: 'Sets the fewest replicas that autoscaling may run.',
+  },
+  'ruche.autoscale.window': {
+    scope: 'service',
+    type: positiveDurationType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: '5m',
+    description: 'Sets how long fewer replicas must have been enough before autoscaling removes any.',
+  },
+  'ruche.cron.concurrency': {
+    scope: 'service',
+    type: choiceType(['skip', 'replace', 'allow']),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: 'skip',
+    description:
+      'Controls what happens at a scheduled time while a run is active: the time is skipped, the new run replaces the active one, or both run.',
+  },
+  'ruche.cron.schedule': {
+    scope: 'service',
+    type: cronType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description: 'Runs a job at these times, instead of when it is created or updated.',
+  },
+  'ruche.cron.suspend': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: 'false',
+    description: 'Pauses the schedule. Active runs continue, and the times that pass are not made up for.',
+  },
+  'ruche.cron.timeout': {
+    scope: 'service',
+    type: positiveDurationType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description: 'Stops and fails a run that takes longer than this, including its retries.',
+  },
+  'ruche.cron.timezone': {
+    scope: 'service',
+    type: timeZoneType,
+    level: LEVEL_0_3,
+    privilege: 'none',
+    description: 'Sets the time zone of ruche.cron.schedule. The default is UTC.',
   },
   'ruche.drain.order': {
     scope: 'service',

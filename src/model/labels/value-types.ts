@@ -97,3 +97,16 @@ export const meshType: LabelType<MeshModes> = {
   expected: 'keep, snat or local, optionally per published port as in snat,8080=local',
   parse: parseMeshModes,
 };
+
+/** A whole number from 1 to `max`. A percentage may end in a percent sign. */
+export function wholeNumberType(name: 'count' | 'percentage', max: number): LabelType<number> {
+  const pattern = name === 'count' ? /^([1-9]\d*)$/ : /^([1-9]\d*)%?$/;
+  return {
+    name,
+    expected: `a ${name === 'count' ? 'number' : name} from 1 to ${max}`,
+    parse(text) {
+      const value = Number(pattern.exec(text)?.[1]);
+      return value <= max ? value : undefined;
+    },
+  };
+}

@@ -92,6 +92,12 @@ export const cronType: LabelType<CronSchedule> = {
   },
 };
 
+export const timeZoneType: LabelType<string> = {
+  name: 'time zone',
+  expected: 'the name of a time zone, such as Europe/Paris',
+  parse: (text) => (isTimeZone(text) ? text : undefined),
+};
+
 function cacheKey({ expression, timeZone }: CronSchedule): string {
   return `${timeZone}\n${expression}`;
 }

@@ -33,7 +33,8 @@ export function specsInUse(service: Pick<Service, 'Spec'> & Partial<Service>): r
 /** Throws if a spec has canary labels that cannot take effect. */
 export function checkCanaryLabels(spec: ServiceSpec): void {
   if (labelValue(spec, 'ruche.update.canary') === undefined) {
-    if (spec.Labels?.['ruche.update.promote'] !== undefined) throw modelError('promote-without-canary');
+    if (spec.Labels?.['ruche.update.promote'] !== undefined)
+      throw modelError('label-needs-label', { label: 'ruche.update.promote', required: 'ruche.update.canary' });
     return;
   }
   const reject = (reason: string) => modelError('canary-unsupported', { reason });

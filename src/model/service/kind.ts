@@ -9,7 +9,9 @@ import { labelFeatures } from '../labels/check.ts';
 import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { nameKey } from '../names.ts';
+import { runAttributes } from '../schedule/scheduled-job.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
+import { isAutoscaled, scalingAttributes } from './autoscale.ts';
 import { specsInUse } from './canary.ts';
 import { imageRequestOf, pinDigest, pinOf } from './image.ts';
 import { taskNetworks } from './policies.ts';
@@ -81,6 +83,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
         Internal.Run && 'run',
         Spec.Labels?.['ruche.backup.schedule'] && 'backup',
+        Internal.Cron && 'schedule',
+        isAutoscaled(Spec) ? 'autoscale' : undefined,
       ]),
     // The names of the secrets that contain the certificates of the routes.
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),
@@ -88,7 +92,11 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   present: (service, apiMinor) => {
     const Spec = serviceSpecView(service.Spec);
     const PreviousSpec = service.PreviousSpec && serviceSpecView(service.PreviousSpec);
-    return toApiObject(serviceApiSchema, { ...service, Spec, PreviousSpec }, apiMinor);
+    return toApiObject(
+      serviceApiSchema,
+      { ...service, Spec, PreviousSpec, UpdateStatus: updateStatusView(service) },
+      apiMinor,
+    );
   },
   events: {
     attributes: (before, after) => ({
@@ -99,6 +107,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       ...(after.UpdateStatus && changedAttribute('updatestate', before.UpdateStatus?.State, after.UpdateStatus.State)),
       ...changedAttribute('canary', canaryStateOf(before) ?? 'none', canaryStateOf(after) ?? 'none'),
       ...changedAttribute('rebalancestate', before.Internal.Rebalance?.State, after.Internal.Rebalance?.State),
+      ...runAttributes(before.Internal.Cron, after.Internal.Cron),
+      ...scalingAttributes(before.Internal.Autoscale, after.Internal.Autoscale),
     }),
   },
   countInMetrics: true,
@@ -110,6 +120,12 @@ const containersInUse = (service: Service) =>
 const canaryStateOf = ({ Internal: { Canary } }: Service) => Canary && (Canary.IsWaiting ? 'waiting' : 'starting');
 const replicasOf = (service: Service) => service.Spec.Mode?.Replicated?.Replicas?.toString();
 const isIngress = (port: PortConfig) => port.PublishMode !== 'host';
+
+/** After a change of a job, the docker CLI waits for its tasks unless the update is complete. A scheduled job has none yet. */
+function updateStatusView({ UpdateStatus, UpdatedAt, Internal }: Service): Service['UpdateStatus'] {
+  if (Internal.Cron === undefined) return UpdateStatus;
+  return { State: 'completed', StartedAt: UpdatedAt, CompletedAt: UpdatedAt, Message: 'the job runs on its schedule' };
+}
 
 /** Reports a tag that has moved, which the attribute `image` does not reveal. */
 function pinAttributes(before: Service, after: Service): EventAttributes {

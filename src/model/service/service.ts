@@ -1,5 +1,7 @@
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
+import type { AutoscaleState } from './autoscale.ts';
 import type { ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
@@ -61,6 +63,10 @@ export interface ServiceInternal extends InternalMeta {
   readonly Rebalance?: Rebalance;
   readonly Canary?: Canary;
   readonly Run?: Run;
+  /** Present exactly if the spec has a schedule. */
+  readonly Cron?: CronState;
+  /** Only an autoscaled service has it, and only once its replica count has changed or met an obstacle. */
+  readonly Autoscale?: AutoscaleState;
 }
 
 /** Limits the current spec to a few slots until it is promoted. All other slots run `PreviousSpec`. */
@@ -92,7 +98,10 @@ export interface Service extends Meta {
   readonly JobStatus?: {
     readonly JobIteration: { readonly Index: number };
     readonly LastExecution?: Timestamp;
-    /** The iteration starts no tasks, because the rollback of a stack restored the spec. Clients do not see this field. */
+    /**
+     * Accepting the spec started no run, because the job has a schedule or because the rollback of a stack restored the
+     * spec. Clients do not see this field.
+     */
     readonly IsSkipped?: true;
   };
   readonly Internal: ServiceInternal;
@@ -106,12 +115,18 @@ export function isJob(spec: ServiceSpec): boolean {
 
 /**
  * Starts the next iteration of a job whose spec was just accepted. Every accepted spec reruns a job, regardless of what
- * changed. Other services are returned unchanged.
+ * changed, unless it has a schedule. Other services are returned unchanged.
  *
  * @param before The service before the update, or `undefined` if it is new.
  */
 export function withNextJobIteration(service: Service, before: Service | undefined, now: Timestamp): Service {
   if (!isJob(service.Spec)) return service;
+  const { Cron: state, ...Internal } = service.Internal;
+  if (isScheduled(service.Spec)) {
+    const Cron = acceptSchedule(service.Spec, before && state && { spec: before.Spec, state }, Date.parse(now));
+    const JobStatus = { JobIteration: { Index: 0 }, ...before?.JobStatus, IsSkipped: true } as const;
+    return { ...service, JobStatus, Internal: { ...Internal, Cron } };
+  }
   const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
-  return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now } };
+  return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now }, Internal };
 }

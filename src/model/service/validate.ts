@@ -5,7 +5,9 @@ import type { Integer } from '../json/schema.ts';
 import { checkLabels } from '../labels/check.ts';
 import { checkDnsName } from '../names.ts';
 import { parseConstraints } from '../node/constraint.ts';
+import { checkCronLabels } from '../schedule/scheduled-job.ts';
 import { affinityRules } from './affinity.ts';
+import { checkAutoscaleLabels } from './autoscale.ts';
 import { checkCanaryLabels } from './canary.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
@@ -57,6 +59,8 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkHttpRoutes(spec);
   checkCanaryLabels(spec);
   checkBackupLabels(spec);
+  checkCronLabels(spec);
+  checkAutoscaleLabels(spec);
   const isGlobal = spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined;
   if (isGlobal && affinityRules(spec).length > 0) throw modelError('affinity-global');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))

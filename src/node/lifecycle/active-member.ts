@@ -19,6 +19,7 @@ import { createIngressProxy, withIngressProxy } from '../runtime/ingress.ts';
 import { NamespaceProber } from '../runtime/prober/namespace-prober.ts';
 import type { UsageExchange } from '../usage/exchange.ts';
 import type { UsageReading } from '../usage/sampler.ts';
+import { taskUsageReader } from '../usage/task-usage.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { requestRenewal } from './certificate-requests.ts';
@@ -148,6 +149,7 @@ export class ActiveMember {
             this.#images.onCommit(commit);
           },
           taskLogs: (...request) => this.taskLogs(...request),
+          readTaskUsage: taskUsageReader(context.wall, (...request) => this.usage.query(...request)),
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
           },

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import {
+  autoscaleJob,
   certificateJobs,
   credentialRefreshJob,
   failureLogJob,
@@ -8,6 +9,7 @@ import {
   imageJobs,
   type LeaderJob,
   type LogTailReader,
+  type UsageReader,
 } from '../../manager/index.ts';
 import { registryCredentialsOf, type Task } from '../../model/index.ts';
 import { certificateIssuer } from '../certificates/issuer.ts';
@@ -30,12 +32,19 @@ export function createLeaderJobs(
   wall: Pick<Clock, 'now'>,
   logs: TaskLogs,
   images: ImageResolver,
+  usage: UsageReader,
 ): readonly LeaderJob[] {
   const refreshCredentials = credentialRefreshJob(async (helper, registry, signal) =>
     registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),
   );
   const readFailureLogs = failureLogJob(tailReader(logs));
-  return [...certificateJobs(certificateIssuer(wall)), ...imageJobs(images), refreshCredentials, readFailureLogs];
+  return [
+    ...certificateJobs(certificateIssuer(wall)),
+    ...imageJobs(images),
+    refreshCredentials,
+    readFailureLogs,
+    autoscaleJob(usage),
+  ];
 }
 
 function tailReader(logs: TaskLogs): LogTailReader {

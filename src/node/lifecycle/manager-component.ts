@@ -1,5 +1,12 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import { type ImageResolver, type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
+import {
+  type ImageResolver,
+  type Manager,
+  nextEpoch,
+  type QueryManager,
+  startManager,
+  type UsageReader,
+} from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
@@ -21,6 +28,7 @@ export interface ManagerComponentOptions {
   readonly peers: Peers;
   readonly imageResolver: ImageResolver;
   readonly taskLogs: TaskLogs;
+  readonly readTaskUsage: UsageReader;
   /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
@@ -205,7 +213,7 @@ function startThread(
 
 function openManager(
   { clock, wall, random, log, fatal, metrics, version, jobs = [] }: MemberContext,
-  { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs }: ManagerComponentOptions,
+  { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
   thread: RaftThread,
   onRestored: () => void,
 ): Promise<Manager> {
@@ -232,7 +240,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
-    jobs: [...createLeaderJobs(wall, taskLogs, imageResolver), ...jobs],
+    jobs: [...createLeaderJobs(wall, taskLogs, imageResolver, readTaskUsage), ...jobs],
   });
 }
 

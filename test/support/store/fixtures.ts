@@ -52,6 +52,7 @@ export interface ServiceInput {
   readonly mode?: ServiceMode;
   readonly image?: string;
   readonly spec?: Partial<ServiceSpec>;
+  readonly internal?: Partial<Service['Internal']>;
 }
 
 export interface TaskInput {
@@ -176,7 +177,7 @@ export function serviceObject(input: ServiceInput = {}, number = 1): Service {
       Mode: input.mode ?? { Replicated: { Replicas: input.replicas ?? 1 } },
       ...input.spec,
     },
-    Internal: { Revision: 0, SpecVersion: 0 },
+    Internal: { Revision: 0, SpecVersion: 0, ...input.internal },
   };
 }
 

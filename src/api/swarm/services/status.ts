@@ -1,6 +1,6 @@
-import { isKnownToRun } from '../../../control/tasks/index.ts';
+import { isInCurrentIteration, isKnownToRun } from '../../../control/tasks/index.ts';
 import type { Service, Task } from '../../../model/index.ts';
-import { desiredReplicas, maxConcurrent, serviceModeKind } from '../../../model/index.ts';
+import { activeRuns, desiredReplicas, maxConcurrent, serviceModeKind } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 export interface ServiceStatus {
@@ -25,12 +25,14 @@ function jobStatus(view: View, service: Service, iteration: number): ServiceStat
   // A slot can complete twice if its first task was presumed lost and replaced. That counts as one completion.
   const completed = new Set<string | number | undefined>();
   for (const task of view.tasksOfService(service.ID)) {
+    if (isKnownToRun(view, task) && isInCurrentIteration(service, task)) RunningTasks += 1;
     if (task.JobIteration?.Index !== iteration) continue;
-    if (isKnownToRun(view, task)) RunningTasks += 1;
     if (task.Status.State === 'complete') completed.add(jobSlotKey(task));
     else if (task.DesiredState === 'complete') incomplete += 1;
   }
-  const DesiredTasks = serviceModeKind(service.Spec) === 'global-job' ? incomplete : maxConcurrent(service.Spec);
+  const { Cron } = service.Internal;
+  const runs = Cron === undefined ? 1 : activeRuns(Cron).length;
+  const DesiredTasks = serviceModeKind(service.Spec) === 'global-job' ? incomplete : runs * maxConcurrent(service.Spec);
   return { RunningTasks, DesiredTasks, CompletedTasks: completed.size };
 }
 

@@ -1,0 +1,148 @@
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { RunInfo, ScheduledJobInfo, StartedRun } from '../api/index.ts';
+import { formatMs, messageOf } from '../base/index.ts';
+import { type DaemonAddress, demultiplex, fetchApi, streamTransport } from '../client/index.ts';
+import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
+import { alignColumns, paint, printable } from './output.ts';
+import { POLL_MS, retryDuringOutage } from './polling.ts';
+import { detachOnInterrupt } from './stack/wait.ts';
+
+const print = (...lines: readonly string[]) => void process.stdout.write(`${lines.join('\n')}\n`);
+const report = (line: string) => void process.stderr.write(`${line}\n`);
+const runsPath = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/runs`;
+
+export function registerCron(program: Command): void {
+  const cron = program.command('cron').description('Inspect, start and stop the runs of scheduled jobs');
+
+  withConnection(cron.command('ls'))
+    .description('List the scheduled jobs, or the recent runs of one')
+    .argument('[service]')
+    .option('--json', 'Print the list as JSON')
+    .action(async (service: string | undefined, options: ConnectionOptions & { readonly json?: true }) => {
+      const daemon = await resolveDaemon(options);
+      const answer = await (service === undefined
+        ? fetchApi<ScheduledJobInfo[]>(daemon, '/ruche/v1/cron', { since: '0.3' })
+        : fetchApi<ScheduledJobInfo>(daemon, runsPath(service)));
+      if (options.json) print(JSON.stringify(answer, undefined, 2));
+      else print(...(Array.isArray(answer) ? formatJobs(answer) : formatRuns(answer)));
+    });
+
+  withConnection(cron.command('run'))
+    .description('Start a run now, and print its log when it ends. Exits with 0 only if it succeeds')
+    .argument('<service>')
+    .option('-d, --detach', 'Return as soon as the run has started')
+    .action(async (service: string, options: ConnectionOptions & { readonly detach?: true }) => {
+      const daemon = await resolveDaemon(options);
+      const started = await fetchApi<StartedRun>(daemon, runsPath(service), { method: 'POST' });
+      report(`Started run ${started.Number} of ${printable(service)}.`);
+      if (!options.detach) await finishRun(daemon, service, started);
+    });
+
+  withConnection(cron.command('stop'))
+    .description('Cancel the active runs of a job. Its schedule continues')
+    .argument('<service>')
+    .action(async (service: string, options: ConnectionOptions) => {
+      const daemon = await resolveDaemon(options);
+      const { ServiceName } = await fetchApi<ScheduledJobInfo>(daemon, `${runsPath(service)}/stop`, { method: 'POST' });
+      print(`The runs of ${printable(ServiceName)} are canceled, and their tasks are stopping.`);
+    });
+
+  withConnection(cron.command('logs'))
+    .description('Print what the tasks of a run have logged so far')
+    .argument('<service>')
+    .argument('[run]', 'Number of the run (default: the newest one)')
+    .action(async (service: string, number: string | undefined, options: ConnectionOptions) => {
+      const daemon = await resolveDaemon(options);
+      const { Runs } = await fetchApi<ScheduledJobInfo>(daemon, runsPath(service));
+      const isWanted = (run: RunInfo) =>
+        number === undefined ? run.DurationMs !== undefined : `${run.Number}` === number;
+      const run = Runs.findLast(isWanted);
+      if (run === undefined) throw cliError('run-unknown', { service });
+      if (run.TaskIDs.length === 0) throw cliError('run-without-tasks', { number: run.Number });
+      if (!(await printLogs(daemon, run))) process.exitCode = 1;
+    });
+}
+
+/** Waits for a run, and sets the exit status to that of its failed task, or to 1 if it has not succeeded for another reason. */
+async function finishRun(daemon: DaemonAddress, service: string, { ServiceID, Number: number }: StartedRun) {
+  const stopListening = detachOnInterrupt(() => `Detached. To stop the run, use: ruche cron stop ${service}`);
+  for (;;) {
+    const { Runs } = await retryDuringOutage('run', () => fetchApi<ScheduledJobInfo>(daemon, runsPath(ServiceID)));
+    const run = Runs.find((each) => each.Number === number);
+    if (run === undefined) throw cliError('run-unknown', { service });
+    if (run.State === 'running') {
+      await sleep(POLL_MS);
+      continue;
+    }
+    stopListening();
+    await printLogs(daemon, run);
+    const hasSucceeded = run.State === 'succeeded';
+    const result = `Run ${number} ${run.State === 'canceled' ? 'was canceled' : run.State} after ${formatDuration(run)}`;
+    report(paint(hasSucceeded ? 'green' : 'red', printable(run.Message ? `${result}: ${run.Message}` : `${result}.`)));
+    const isValidStatus = run.ExitCode !== undefined && run.ExitCode > 0 && run.ExitCode < 256;
+    if (!hasSucceeded) process.exitCode = isValidStatus ? run.ExitCode : 1;
+    return;
+  }
+}
+
+/** Prints the log of each task, as `docker service logs --raw` would. Returns whether all of them were complete. */
+async function printLogs(daemon: DaemonAddress, { TaskIDs }: RunInfo): Promise<boolean> {
+  let isComplete = true;
+  for (const id of TaskIDs) {
+    if (TaskIDs.length > 1) report(paint('dim', `Task ${printable(id)}:`));
+    try {
+      const path = `/tasks/${encodeURIComponent(id)}/logs?stdout=1&stderr=1`;
+      const { chunks, contentType } = await streamTransport(daemon).open(path, new AbortController().signal);
+      for await (const { stream, bytes } of demultiplex(chunks, contentType?.includes('multiplexed') !== true))
+        if (!process[stream].write(bytes)) await once(process[stream], 'drain');
+    } catch (error) {
+      isComplete = false;
+      report(`The log of task ${printable(id)} is incomplete: ${printable(messageOf(error))}`);
+    }
+  }
+  return isComplete;
+}
+
+function formatJobs(jobs: readonly ScheduledJobInfo[]): string[] {
+  const rows = jobs.map((job) => {
+    const last = job.Runs.findLast(({ DurationMs }) => DurationMs !== undefined);
+    const lastRun =
+      last === undefined ? ['-', '-', '-'] : [formatTime(last.StartedAt, job), formatDuration(last), last.State];
+    return [job.ServiceName, job.Schedule, job.TimeZone, formatNext(job), ...lastRun];
+  });
+  return alignColumns([['NAME', 'SCHEDULE', 'TIME ZONE', 'NEXT RUN', 'LAST RUN', 'DURATION', 'RESULT'], ...rows]);
+}
+
+function formatRuns(job: ScheduledJobInfo): string[] {
+  const rows = job.Runs.map((run) => [
+    String(run.Number),
+    run.ScheduledAt === undefined ? '(manual)' : formatTime(run.ScheduledAt, job),
+    run.DurationMs === undefined ? '-' : formatTime(run.StartedAt, job),
+    formatDuration(run),
+    run.Count === 1 ? run.State : `${run.State} ${run.Count} times`,
+    run.Message ?? '',
+  ]);
+  return [
+    printable(`Schedule: ${job.Schedule} (${job.TimeZone})`),
+    `Next run: ${formatNext(job)}`,
+    '',
+    ...alignColumns([['RUN', 'SCHEDULED', 'STARTED', 'DURATION', 'RESULT', 'DETAILS'], ...rows]),
+  ];
+}
+
+function formatNext(job: ScheduledJobInfo): string {
+  if (job.Suspended) return 'suspended';
+  return job.NextAt === undefined ? 'never' : formatTime(job.NextAt, job);
+}
+
+function formatDuration({ DurationMs }: RunInfo): string {
+  return DurationMs === undefined ? '-' : formatMs(DurationMs);
+}
+
+/** Formats a time as `2030-01-31 08:00:00` in the time zone of the job, so that it can be compared with the schedule. */
+function formatTime(time: string, { TimeZone }: ScheduledJobInfo): string {
+  return new Date(time).toLocaleString('sv-SE', { timeZone: TimeZone });
+}

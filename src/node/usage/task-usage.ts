@@ -1,0 +1,38 @@
+import { type Clock, Semaphore, wallTime } from '../../base/index.ts';
+import type { TaskUsage, UsageReader } from '../../manager/index.ts';
+import { type NodeId, USAGE_INTERVAL_MS, type UsageQuery, type UsageReport } from '../../model/index.ts';
+
+const PARALLELISM = 32;
+/** A sample is requested only after this time, when the nodes have taken it. */
+const SETTLE_MS = 2_000;
+
+/** Creates the autoscaler's source of samples. It asks each node once for each sample, however many services run there. */
+export function taskUsageReader(
+  wall: Pick<Clock, 'now'>,
+  query: (node: NodeId, query: UsageQuery) => Promise<UsageReport>,
+): UsageReader {
+  const permits = new Semaphore(PARALLELISM);
+  const reports = new Map<NodeId, Promise<TaskUsage>>();
+  let reportsOrigin = 0;
+
+  const read = async (id: NodeId, origin: number): Promise<TaskUsage> => {
+    // A node that is a little late still has the previous sample.
+    const { latest } = await permits.run(() => query(id, { kind: 'node', id, maxAge: 1, origin }));
+    return new Map(latest.map(({ id: task, values: [cpu = 0, memory = 0] }) => [task, { cpu, memory }]));
+  };
+
+  return async (nodes) => {
+    const origin = Math.floor((wallTime(wall) - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
+    if (origin !== reportsOrigin) reports.clear();
+    reportsOrigin = origin;
+    const outcomes = await Promise.allSettled(
+      nodes.map(async (id) => {
+        const report = reports.get(id) ?? read(id, origin);
+        reports.set(id, report);
+        return [id, await report] as const;
+      }),
+    );
+    // The autoscaler treats the tasks of a missing node cautiously, and it reports a service that has no samples at all.
+    return new Map(outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : [])));
+  };
+}
