@@ -13,6 +13,13 @@ fail() {
 [ "$(id -u)" -eq 0 ] || fail "the installation requires root; run: sudo $0"
 [ ! -e /usr/lib/ruche/node ] || fail "Ruche is installed as a Debian package; upgrade it with apt-get"
 
+files/lib/ruche/node --version >/dev/null ||
+  fail "this tarball does not run here; it must match the architecture ($(uname -m)), it needs glibc 2.28 or newer, and its directory must allow programs to run"
+if ! findings=$(files/lib/ruche/node files/lib/ruche/ruche.mjs doctor); then
+  echo "$findings" | sed -n '/^MISSING/,$p' >&2
+  fail "this host does not meet the requirements, so nothing was installed; apply the fixes above, and install again"
+fi
+
 # All files are copied before any is replaced, so that a full disk leaves the installed version intact.
 files=$(cd files && find . -type f | cut -c 3-)
 trap 'for file in $files; do rm -f "/usr/local/$file.new"; done' EXIT
@@ -21,16 +28,10 @@ for file in $files; do
   case $(stat -c %A "files/$file") in *x*) mode=755 ;; esac
   install -D -m "$mode" "files/$file" "/usr/local/$file.new"
 done
-/usr/local/lib/ruche/node.new --version >/dev/null ||
-  fail "this tarball does not run here; it must match the architecture ($(uname -m)), and it needs glibc 2.28 or newer"
 for file in $files; do mv -f "/usr/local/$file.new" "/usr/local/$file"; done
 echo "$files" >/usr/local/lib/ruche/installed-files
 
 /usr/local/lib/ruche/host-setup configure
-if ! findings=$(/usr/local/bin/ruche doctor); then
-  echo "$findings" | sed -n '/^MISSING/,$p' >&2
-  fail "this host does not meet the requirements; apply the fixes above, and install again"
-fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   systemctl enable --quiet ruche.service

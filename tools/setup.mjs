@@ -58,6 +58,8 @@ const packages = {
     ['attr', 'sets extended attributes in tests', ['/usr/bin/setfattr']],
     ['fuse3', 'mounts the volumes of rclone', ['/usr/bin/fusermount3', '/bin/fusermount3']],
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
+    ['gpg', 'signs a release in tests', ['/usr/bin/gpg']],
+    ['gpg-agent', 'holds the key of that release', ['/usr/bin/gpg-agent']],
     ['lintian', 'checks the Debian package', ['/usr/bin/lintian']],
     ['sudo', 'lets an ordinary user set up test machines', ['/usr/bin/sudo']],
     ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],

@@ -9,7 +9,7 @@
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
 
-export { SESSION_COOKIE, SESSION_KEY_HEADER } from './access/identity.ts';
+export { CERTIFICATE_MS, SESSION_COOKIE, SESSION_KEY_HEADER } from './access/identity.ts';
 export { uploadRejection } from './access/image-rules.ts';
 export type {
   CredentialInfo,

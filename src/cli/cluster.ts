@@ -11,6 +11,7 @@ import { printable } from './output.ts';
 
 interface InstallFlags extends ConnectionOptions {
   readonly packages?: string;
+  readonly packagesKey?: string;
   readonly advertise?: string;
 }
 
@@ -24,6 +25,10 @@ const packagesOption = [
   '--packages <source>',
   'Directory or HTTPS URL of the packages (default: dist/packages if it exists, or the current directory)',
 ] as const;
+const keyOption = [
+  '--packages-key <file>',
+  'OpenPGP public key that must have signed the packages (requires gpgv)',
+] as const;
 const advertiseOption = [
   '--advertise <interface>',
   'Interface for cluster traffic, or "public" for the address that you connect to (default: where SSH arrives)',
@@ -36,6 +41,7 @@ export function registerCluster(program: Command): void {
     .command('create <user@host...>')
     .description('Install Ruche over SSH, form a cluster, enable the dashboard and log in')
     .option(...packagesOption)
+    .option(...keyOption)
     .option(...advertiseOption)
     .option('--managers <count>', 'Number of managers (default: 1, or 3 from three machines, or 5 from twenty)')
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
@@ -47,8 +53,9 @@ export function registerCluster(program: Command): void {
   withConnection(cluster.command('upgrade [nodes...]'))
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
+    .option(...keyOption)
     .action(async (names: string[], flags: InstallFlags) => {
-      const packages = await Packages.open(flags.packages);
+      const packages = await Packages.open(flags.packages, flags.packagesKey);
       await withSession(async (session) => upgradeCluster(session, await resolveDaemon(flags), names, packages));
     });
   registerFeatureLevel(cluster);
@@ -57,10 +64,11 @@ export function registerCluster(program: Command): void {
   withConnection(node.command('add <user@host...>'))
     .description('Install Ruche over SSH, and join the machines to the cluster')
     .option(...packagesOption)
+    .option(...keyOption)
     .option(...advertiseOption)
     .addOption(new Option('--role <role>', 'Role of the new nodes').choices(['worker', 'manager']).default('worker'))
     .action(async (targets: string[], flags: InstallFlags & { role: string }) => {
-      const options = { ...flags, packages: await Packages.open(flags.packages) };
+      const options = { ...flags, packages: await Packages.open(flags.packages, flags.packagesKey) };
       await withSession(async (session) => addNodes(session, await resolveDaemon(flags), targets, options));
     });
   withConnection(node.command('remove <node>'))
@@ -75,10 +83,11 @@ export function registerCluster(program: Command): void {
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {
   if (managers !== undefined && !(Number(managers) % 2 === 1 && Number(managers) <= targets.length))
     throw cliError('manager-count-invalid', { machines: targets.length });
-  const logIn = await prepareFirstLogin(flags);
+  const { checkContext, logIn } = await prepareFirstLogin(flags);
   const options = {
     ...flags,
-    packages: await Packages.open(flags.packages),
+    beforeChanges: checkContext,
+    packages: await Packages.open(flags.packages, flags.packagesKey),
     ...(managers && { managers: Number(managers) }),
   };
   await withSession(async (session) => {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { callApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
-import { checkHost, checkNetworks, engineRestartFinding, formatFindings } from '../diagnostics/index.ts';
+import { checkHost, checkNetworks, engineRestartFinding, type Finding, formatFindings } from '../diagnostics/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
 
@@ -33,17 +33,33 @@ export function registerNetwork(program: Command): void {
     .option('--json', 'Print the results as JSON')
     .action(async (options: ConnectionOptions & { json?: true }) => {
       if (process.getuid?.() !== 0) throw cliError('network-doctor-needs-root');
-      const findings = [...(await checkNetworks()), engineRestartFinding(await engineInfo(options))];
+      const info = await engineInfo(options);
+      const networks = await checkNetworks();
+      const hasNetworks = networks.some(({ name, state }) => name === 'networks' && state === 'ok');
+      const findings = [...(hasNetworks ? [] : membershipFindings(info)), ...networks, engineRestartFinding(info)];
       process.stdout.write(`${options.json ? JSON.stringify(findings, undefined, 2) : formatFindings(findings)}\n`);
       if (findings.some(({ state }) => state === 'missing')) process.exitCode = 1;
     });
 }
 
+interface DaemonInfo {
+  readonly LiveRestoreEnabled?: boolean;
+  readonly Swarm?: { readonly LocalNodeState?: string };
+}
+
+/** The other checks find nothing wrong on a machine that has no networks because it is not a node. */
+function membershipFindings(info: DaemonInfo | undefined): Finding[] {
+  if (info !== undefined && info.Swarm?.LocalNodeState !== 'inactive') return [];
+  const detail = info === undefined ? 'no Ruche daemon responds on this machine' : 'this machine is in no cluster';
+  const fix = `run this command on a node of the cluster${info === undefined ? ', or start the daemon: systemctl start ruche' : ''}`;
+  return [{ name: 'node', state: 'missing', detail, fix }];
+}
+
 /** Returns undefined if the daemon is unreachable, because the networks can be checked without it. */
-async function engineInfo(options: ConnectionOptions): Promise<{ readonly LiveRestoreEnabled?: boolean } | undefined> {
+async function engineInfo(options: ConnectionOptions): Promise<DaemonInfo | undefined> {
   const selected = await resolveDaemon(options);
   // The findings are about this host, even if the docker CLI points at another one.
   const socket = typeof selected === 'string' ? selected : (await readConfiguration(undefined)).socket;
   const response = await callApi(socket, '/info').catch(() => undefined);
-  return response?.ok ? (response.body as { readonly LiveRestoreEnabled?: boolean }) : undefined; // The cast follows the Engine API format.
+  return response?.ok ? (response.body as DaemonInfo) : undefined; // The cast follows the Engine API format.
 }

@@ -102,6 +102,7 @@ export const cliError = defineErrors({
   'ssh-setup-on-windows': {
     kind: 'invalid',
     message: () => "this command shares SSH connections, which Windows' ssh cannot do; run it in WSL",
+  },
   'run-unknown': {
     kind: 'invalid',
     message: ({ service }: { service: string }) => `no such run is kept; see "ruche cron ls ${service}"`,
@@ -231,6 +232,7 @@ export const cliError = defineErrors({
     message: ({ name }: { name: string }) =>
       `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
   },
+  'join-role-required': { kind: 'invalid', message: () => '--quiet needs a role: ruche join-token --quiet worker' },
   'token-flag-required': {
     kind: 'invalid',
     message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',

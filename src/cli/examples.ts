@@ -19,7 +19,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche node remove': ['ruche node remove server4'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
-  'ruche join-token': ['ruche join-token --json | jq -r .JoinTokens.Worker'],
+  'ruche join-token': ['ruche join-token manager', 'ruche join-token --quiet worker'],
   'ruche leave': ['ruche leave', 'ruche leave -H ssh://admin@worker3'],
   'ruche stack rollback': ['ruche stack rollback shop', 'ruche stack rollback shop 4'],
   'ruche stack rm': ['ruche stack rm shop', 'ruche stack rm --volumes shop'],

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
@@ -40,16 +40,25 @@ export function registerMembership(program: Command): void {
     .addOption(new Option('--token <token>', 'Join token, which determines the role').conflicts('tokenFile'))
     .option('--token-file <file>', 'File with the join token, or - for stdin')
     .action(join);
-  command('join-token', 'Print the commands that add a worker or a manager').action(async (flags: CommonFlags) => {
-    const details = await joinDetails(await resolveDaemon(flags));
-    print(flags, details, `${joinCommand(details, 'Worker')}\n\n${joinCommand(details, 'Manager')}`);
-  });
+  command('join-token', 'Print the commands that add a worker or a manager')
+    .addArgument(new Argument('[role]', 'Print only the command for this role').choices(['worker', 'manager']))
+    .option('-q, --quiet', 'Print only the token of the role')
+    .action(printJoinToken);
   command('leave', "Stop this node's tasks and leave the swarm")
     .option('-f, --force', 'Leave even if this node is a manager')
     .action(async (flags: CommonFlags & { force?: true }) => {
       await change(await resolveNode(flags), 'Leaving the swarm', `/swarm/leave?force=${flags.force === true}`, {});
       print(flags, { LocalNodeState: 'inactive' }, 'This node left the swarm.');
     });
+}
+
+async function printJoinToken(role: string | undefined, flags: CommonFlags & { readonly quiet?: true }): Promise<void> {
+  if (flags.quiet && role === undefined) throw cliError('join-role-required');
+  const details = await joinDetails(await resolveDaemon(flags));
+  const roles = (['Worker', 'Manager'] as const).filter((each) => role === undefined || each.toLowerCase() === role);
+  const texts = roles.map((each) => (flags.quiet ? details.JoinTokens[each] : joinCommand(details, each)));
+  const JoinTokens = Object.fromEntries(roles.map((each) => [each, details.JoinTokens[each]]));
+  print(flags, { ...details, JoinTokens }, texts.join('\n\n'));
 }
 
 /** These commands change the node that they reach, so they must not move to another manager. */
@@ -86,7 +95,11 @@ async function init(flags: InitFlags): Promise<void> {
   });
   const details = await joinDetails(daemon);
   const created = `Swarm initialized. This node (${details.NodeID}) is now a manager.`;
-  print(flags, details, `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, see: ruche join-token`);
+  print(
+    flags,
+    details,
+    `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, run: ruche join-token manager`,
+  );
 }
 
 async function join(managers: string[], flags: NodeFlags & { token?: string; tokenFile?: string }): Promise<void> {

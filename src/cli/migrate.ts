@@ -72,7 +72,10 @@ export function registerMigrate(program: Command): void {
     .description('Create the contents of an export in this cluster; objects that exist are left unchanged')
     .requiredOption(...passphraseOption)
     .option('--node <old=new>', 'Hostname of a Swarm node and of the node that replaces it (repeatable)', collect)
-    .option('--volumes-copied', 'Confirm that the volumes have been copied to the new machines')
+    .option(
+      '--volumes-copied',
+      'Confirm that the volumes have been copied to the new machines, which must then have them',
+    )
     .option('--run-jobs', 'Also create the jobs, which runs them')
     .option('--skip <name>', 'Service or network to leave out (repeatable)', collect)
     .action(importFile);

@@ -5,10 +5,12 @@ import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { RucheError } from '../base/index.ts';
+import { errorCode } from '../os/index.ts';
 import { type DaemonAddress, type Failover, formatAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
 import { clientError } from './errors.ts';
 import type { StreamTransport } from './live/transport.ts';
+import { groupOfSocket } from './socket-group.ts';
 
 /** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
 const TIMEOUT_MS = 30_000;
@@ -282,6 +284,8 @@ function send(
 }
 
 function unreachable(daemon: DaemonAddress, cause: unknown): RucheError {
+  if (typeof daemon === 'string' && errorCode(cause) === 'EACCES')
+    return clientError('socket-denied', { path: daemon, group: groupOfSocket(daemon), cause });
   const isUnknownCa = cause instanceof Error && 'code' in cause && /^UNABLE_TO_|^SELF_SIGNED_/.test(String(cause.code));
   const details = { address: formatAddress(daemon), cause };
   if (!isUnknownCa) return clientError('daemon-unreachable', details);

@@ -8,6 +8,11 @@ export const clientError = defineErrors({
         ? `lost the connection to the manager at ${address} (${messageOf(cause)}); the request may have taken effect, so check before you repeat it`
         : `cannot reach the daemon at ${address} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
   },
+  'socket-denied': {
+    kind: 'forbidden',
+    message: ({ path, group }: { path: string; group: string }) =>
+      `you may not use the socket ${path}; use sudo, or join the group ${group} and log in again: sudo usermod -aG ${group} $USER. That group has root access to the cluster`,
+  },
   /** No request was sent. */
   'managers-unreachable': {
     kind: 'unavailable',

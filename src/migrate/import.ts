@@ -1,10 +1,15 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { NetworkSpec, Node, Service, ServiceSpec } from '../model/index.ts';
+import type { NetworkSpec, Node, Service, ServiceSpec, Task } from '../model/index.ts';
 import { migrateError } from './errors.ts';
 import { hostnameOf, type Inventory, type ListedNetwork, portableNetwork, type SourceNode } from './inventory.ts';
-import { type ImportOptions, planImport, type Target } from './plan.ts';
+import { type ImportOptions, planImport, type RequiredVolume, type Target } from './plan.ts';
+
+/** How long the import waits for the scheduler's first decisions, in milliseconds. */
+const PLACEMENT_WAIT_MS = 10_000;
+const POLL_MS = 250;
 
 interface Context {
   readonly daemon: DaemonAddress;
@@ -25,7 +30,8 @@ export async function importInventory(
   const { signal, progress, skip } = options;
   const target = await readTarget(daemon);
   const plan = planImport(source, target, options);
-  if (plan.problems.length > 0) throw migrateError('import-blocked', { problems: plan.problems });
+  const problems = [...plan.problems, ...(await findMissingVolumes(daemon, plan.volumes, signal))];
+  if (problems.length > 0) throw migrateError('import-blocked', { problems });
   for (const warning of plan.warnings) progress(`warning: ${warning}`);
   const context = { daemon, target, signal, progress };
   try {
@@ -51,10 +57,58 @@ export async function importInventory(
           `service ${Name}: skipped${skip.includes(Name) ? '' : ', because it runs only once; add --run-jobs to create and run it'}`,
         );
     }
+    for (const warning of await findUnplaced(context, plan.services)) progress(`warning: ${warning}`);
     required(rejections.filter(Boolean).join('\n'));
   } catch (cause) {
     throw migrateError('import-incomplete', { reason: messageOf(signal.reason ?? cause), cause });
   }
+}
+
+/** Asks each node for its volumes. A node that does not answer counts as a problem. */
+async function findMissingVolumes(
+  daemon: DaemonAddress,
+  volumes: readonly RequiredVolume[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const problems = new Set<string>();
+  for (const [node, expected] of Map.groupBy(volumes, (volume) => volume.node)) {
+    const hostname = hostnameOf(node);
+    const response = await callApi(daemon, `/volumes?node=${node.ID}`, { signal });
+    if (!response.ok) {
+      problems.add(`The volumes of ${hostname} cannot be checked: ${response.message}`);
+      continue;
+    }
+    const { Volumes } = response.body as { Volumes: { Name: string }[] | null }; // The cast follows the Engine API.
+    const existing = new Set(Volumes?.map(({ Name }) => Name));
+    for (const { name, service } of expected.filter((volume) => !existing.has(volume.name)))
+      problems.add(
+        `${hostname} has no volume ${name}, so ${service} would start without its data. Copy the volume. To start empty on purpose, create it there with "docker volume create".`,
+      );
+  }
+  return [...problems];
+}
+
+/** Waits until the scheduler has looked at the tasks of the new services, and describes those that have no node. */
+async function findUnplaced({ daemon, target, signal }: Context, specs: readonly ServiceSpec[]): Promise<string[]> {
+  const created = specs.flatMap(({ Name = '' }) => {
+    const id = target.services.get(Name);
+    return id === undefined ? [] : { id, name: Name };
+  });
+  const isUndecided = ({ Status: { State, Err } }: Task) => (State === 'new' || State === 'pending') && !Err;
+  const deadline = performance.now() + PLACEMENT_WAIT_MS;
+  while (created.length > 0 && performance.now() < deadline) {
+    await sleep(POLL_MS, undefined, { signal });
+    if (!(await fetchApi<Task[]>(daemon, '/tasks', { signal })).some(isUndecided)) break;
+  }
+  const warnings: string[] = [];
+  for (const { id, name } of created) {
+    const path = `/ruche/v1/services/${id}/explanation`;
+    const { Problems } = await fetchApi<{ Problems: { Reason: string; Message: string }[] }>(daemon, path, { signal });
+    const problem = Problems.find(({ Reason }) => Reason === 'placement');
+    if (problem !== undefined)
+      warnings.push(`${name} cannot be placed: ${problem.Message}. See "ruche explain ${name}".`);
+  }
+  return warnings;
 }
 
 async function readTarget(daemon: DaemonAddress): Promise<Target> {

@@ -142,3 +142,15 @@ test.each([
   expect(plan(spec, [a, b], {}, { services }).services).toHaveLength(count);
   expect(plan(spec, [a, b], { runsJobs: true }, { services }).services).toHaveLength(1);
 });
+
+test('lists the volumes that each node must have, and warns about missing managers', () => {
+  const manager = { ...node('old1', 'a', '192.0.2.1'), ManagerStatus: { Addr: '192.0.2.1:2377' } } as SourceNode;
+  const { volumes, warnings } = plan(
+    db('{{.Service.Name}}-{{.Node.Hostname}}'),
+    [a, b],
+    {},
+    { nodes: [manager, node('old2', 'b', '192.0.2.2')] },
+  );
+  expect(volumes.map(({ name, node: { ID } }) => `${name} on ${ID}`)).toEqual(['db-b on new2', 'db-a on new1']);
+  expect(warnings).toEqual([expect.stringContaining('had 1 managers, but this cluster has 0')]);
+});

@@ -1,4 +1,4 @@
-import { localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
+import { expandTemplate, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
 import { checkInventory } from './check.ts';
 import { hostnameOf, type Inventory, runsOnce, type SourceNode, type SourceService } from './inventory.ts';
 
@@ -25,10 +25,18 @@ export interface ImportPlan {
   readonly nodes: ReadonlyMap<string | undefined, SourceNode>;
   /** The services to create. Their secrets and configs still have the old IDs. */
   readonly services: readonly ServiceSpec[];
+  /** The volumes that must already exist, because their services would otherwise start empty. */
+  readonly volumes: readonly RequiredVolume[];
   /** The reasons why the import must not start. */
   readonly problems: readonly string[];
   /** The services that will be created, but may not run where they did. */
   readonly warnings: readonly string[];
+}
+
+export interface RequiredVolume {
+  readonly name: string;
+  readonly node: SourceNode;
+  readonly service: string;
 }
 
 /** Maps an export to the nodes of a cluster. This is a pure function. Services that already exist are left out. */
@@ -67,8 +75,41 @@ export function planImport(source: Inventory, target: Target, options: ImportOpt
     nodes,
     services: services.map((service) => place(service, nodes, renames)),
     problems: [...new Set([...problems, ...mergedVolumes(services, source, nodes)])],
-    warnings: services.flatMap((service) => [...placementWarnings(service, nodes)]),
+    // An invalid template is one of the problems.
+    volumes: problems.length > 0 ? [] : services.flatMap((service) => requiredVolumes(service, nodes)),
+    warnings: [
+      ...managerWarnings(source, target),
+      ...services.flatMap((service) => [...placementWarnings(service, nodes)]),
+    ],
   };
+}
+
+/** A name that contains an ID cannot be the same in another cluster, which `checkInventory` reports. */
+function requiredVolumes({ spec, slots }: SourceService, nodes: ImportPlan['nodes']): RequiredVolume[] {
+  const { Name: service = '', Labels = {} } = spec;
+  const sources = localVolumeMounts(spec.TaskTemplate).flatMap(({ Source = '' }) =>
+    /\.ID\b/.test(Source) ? [] : Source,
+  );
+  return slots.flatMap(({ slot, nodeId }) => {
+    const node = nodes.get(nodeId);
+    if (node === undefined) return [];
+    const { Architecture = '', OS = '' } = node.Description?.Platform ?? {};
+    const context = {
+      Service: { ID: '', Name: service, Labels },
+      Node: { ID: node.ID, Hostname: hostnameOf(node), Platform: { Architecture, OS } },
+      Task: { ID: '', Name: '', Slot: slot === 0 ? node.ID : String(slot) },
+    };
+    return sources.map((source) => ({ name: expandTemplate(source, context), node, service }));
+  });
+}
+
+function managerWarnings(source: Inventory, target: Target): string[] {
+  const countIn = (nodes: readonly SourceNode[]) => nodes.filter(({ ManagerStatus }) => ManagerStatus).length;
+  const [before, after] = [countIn(source.nodes), countIn(target.nodes)];
+  if (after >= before) return [];
+  return [
+    `The Swarm had ${before} managers, but this cluster has ${after}. Add the others with "docker node promote".`,
+  ];
 }
 
 function* placementWarnings({ spec, slots }: SourceService, nodes: ImportPlan['nodes']): Generator<string> {

@@ -10,6 +10,11 @@ export const provisionError = defineErrors({
     message: ({ source, reason }: { source: string; reason: string }) =>
       `cannot use the packages in ${source}: ${reason}; build them with "npm run package", and name their directory or URL with --packages`,
   },
+  'signature-unverified': {
+    kind: 'invalid',
+    message: ({ keyFile, reason }: { keyFile: string; reason: string }) =>
+      `cannot verify the packages with the key ${keyFile}, so nothing was installed: ${reason}`,
+  },
   'machine-failed': {
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) => `${name}: ${reason}`,

@@ -25,6 +25,11 @@ if command -v apt-get >/dev/null && [ ! -e /usr/local/lib/ruche/uninstall.sh ]; 
 else
   echo format=tar.gz; echo "installed=$(ruche --version)"
 fi
+command -v nft >/dev/null || echo nft=missing
+if [ -S /run/docker.sock ] && [ ! -L /run/docker.sock ] && command -v docker >/dev/null; then
+  echo "swarm=$(timeout 20 docker -H unix:///run/docker.sock info --format '{{.Swarm.LocalNodeState}}')"
+fi
+if command -v dockerd >/dev/null && [ -e /var/lib/docker/swarm/docker-state.json ]; then echo swarmState=saved; fi
 echo "time=$(date +%s)"`;
 
 /** Optional package sources often fail to update. If that matters, the installation reports the missing package. */
@@ -46,6 +51,8 @@ export interface CheckedMachine {
   readonly installed: string;
   readonly format: string;
   readonly archive: Buffer;
+  /** Whether its Docker Engine is in a Swarm, or will be again when it starts. */
+  readonly isInSwarm: boolean;
 }
 
 /** Checks that a machine can run Ruche and that there is a package for it. It changes nothing. */
@@ -56,7 +63,13 @@ export async function checkMachine(machine: Machine, packages: Packages): Promis
   const problem = findProblem(info, packages.version, Date.now() / 1000);
   if (problem !== undefined) throw machine.error(problem);
   const { installed = '', format = '', arch = '' } = info;
-  return { machine, installed, format, archive: await packages.load(`${ARCHITECTURES[arch]}.${format}`) };
+  const archive = await packages.load(`${ARCHITECTURES[arch]}.${format}`);
+  return { machine, installed, format, archive, isInSwarm: isInSwarm(info) };
+}
+
+/** A Docker Engine that responds knows best. Otherwise, the state in its default directory decides. */
+export function isInSwarm({ swarm, swarmState }: SystemInfo): boolean {
+  return swarm ? swarm !== 'inactive' : swarmState !== undefined;
 }
 
 /** Returns why `version` cannot be installed on a machine with this system, if there is a reason. */
@@ -69,6 +82,9 @@ export function findProblem(info: SystemInfo, version: string, nowSeconds: numbe
   if (ARCHITECTURES[arch] === undefined) return unsupported(`an amd64 or arm64 CPU, but it has ${arch}`);
   if (!glibc || isBelow(glibc, MIN_GLIBC)) return unsupported(`glibc ${MIN_GLIBC} or newer`);
   if (init !== 'systemd') return unsupported('systemd');
+  // The Debian package installs its dependencies itself.
+  if (info.format === 'tar.gz' && info.nft === 'missing')
+    return 'it has no nft, which the networks need; install the package nftables';
   if (installed && isOlder(version, installed))
     return `it has Ruche ${installed}, which is newer than ${version}; select other packages with --packages`;
   const freeBytes = Number(info.freeKiB) * 1024;

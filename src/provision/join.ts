@@ -24,6 +24,8 @@ export interface JoinOptions {
 export interface CreateOptions extends JoinOptions {
   readonly managers?: number;
   readonly defaultAddrPool?: readonly string[];
+  /** Runs before anything is installed, with a manager of the cluster if it already exists. It may reject. */
+  readonly beforeChanges?: (manager: Machine | undefined) => Promise<void>;
 }
 
 interface Candidate extends CheckedMachine {
@@ -57,6 +59,7 @@ export async function createCluster(
   const { machine } = first;
   const exists = isLeading(first) === 1;
   if (exists) await requireSameCluster(machine, candidates, options);
+  await options.beforeChanges?.(exists ? machine : undefined);
   await installAll(candidates, exists ? machine.daemon : undefined, options.packages);
   if (!exists) {
     machine.report(`creating the cluster at ${first.address}`);
@@ -110,6 +113,10 @@ async function checkCandidates(
   const addresses = new Map<string, string>();
   return mapAll(await mapAll(targets, (target) => session.connect(target), 1), async (machine) => {
     const checked = await checkMachine(machine, options.packages);
+    if (checked.isInSwarm)
+      throw machine.error(
+        'it is a node of a Docker Swarm, which uses the same ports; move the Swarm with "ruche migrate" (see the migration guide), or run there: docker swarm leave',
+      );
     const address = await chooseAddress(machine, options.advertise);
     if (addresses.has(address))
       throw machine.error(

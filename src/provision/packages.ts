@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../base/index.ts';
 import { provisionError } from './errors.ts';
+import { verifySignature } from './signature.ts';
 
 const DOWNLOAD_TIMEOUT_MS = 30 * 60_000;
 const BUILD_OUTPUT = 'dist/packages';
@@ -25,10 +26,25 @@ export class Packages {
 
   /**
    * @param source A directory or a URL that contains SHA256SUMS.
-   * @throws {RucheError} `packages-unusable`.
+   * @param keyFile The OpenPGP key that must have signed that file. Without it, the source is trusted.
+   * @throws {RucheError} `packages-unusable` or `signature-unverified`.
    */
-  static async open(source = resolve(existsSync(BUILD_OUTPUT) ? BUILD_OUTPUT : '.')): Promise<Packages> {
-    return new Packages(source, String(await read(source, 'SHA256SUMS')));
+  static async open(
+    source = resolve(existsSync(BUILD_OUTPUT) ? BUILD_OUTPUT : '.'),
+    keyFile?: string,
+  ): Promise<Packages> {
+    const checksums = await read(source, 'SHA256SUMS');
+    if (keyFile !== undefined) {
+      const signature = await read(source, 'SHA256SUMS.asc').catch((cause: unknown) => {
+        throw provisionError('signature-unverified', {
+          keyFile,
+          reason: 'they are not signed, or SHA256SUMS.asc is unreadable',
+          cause,
+        });
+      });
+      await verifySignature(checksums, signature, keyFile);
+    }
+    return new Packages(source, String(checksums));
   }
 
   /** Returns the verified package for a platform such as `amd64.deb`. It is read only once. */
@@ -69,7 +85,7 @@ async function read(source: string, name: string): Promise<Buffer> {
   }
 }
 
-/** The checksums come from the same server as the packages, so only the transport protects them. */
+/** Without a key, only the transport protects the checksums. With one, it still prevents a replay of an older release. */
 function requireSecure(url: string): void {
   const { protocol, hostname } = new URL(url);
   if (protocol !== 'https:' && !['localhost', '127.0.0.1'].includes(hostname))

@@ -154,11 +154,28 @@ export const network: Rule = (context) => {
   // Any other reference would go to the engine, whose errors reveal the networks that an ID prefix matches.
   if (hasHiddenContainers(permissions) && !permissions.allows(`network:${reference}`)) {
     const found = findNetwork(visible(), reference);
-    if (found === undefined) throw hidden(exchange);
+    if (found === undefined)
+      throw isForeignNetworkName(context, reference) ? foreignNetwork(reference) : hidden(exchange);
     exchange.replaceParam('id', found.ID);
   }
   return networks(context);
 };
+
+/**
+ * Reports whether an operator would need a privilege for a network of this name. The answer does not depend on whether the
+ * network exists. `docker inspect` tries networks before other kinds, so the names of those must still be "not found".
+ */
+function isForeignNetworkName({ permissions, visible }: RuleContext, name: string): boolean {
+  const isInOwnStack = permissions.grants.some(({ Stack }) => Stack === undefined || name.startsWith(`${Stack}_`));
+  if (!permissions.operatesAnyStack || isInOwnStack || name === '') return false;
+  const view = visible();
+  return (['node', 'service', 'task', 'secret', 'config'] as const).every(
+    (table) => view.byName(table, name).length === 0 && view.byIdPrefix(table, name).length === 0,
+  );
+}
+
+const foreignNetwork = (name: string) =>
+  denied(`your stacks have no network ${name}, and any other network requires the privilege network:${name}`);
 
 function visibleVolume(permissions: Permissions, found: Labeled): Labeled | undefined {
   if (!permissions.views(found.Labels?.[STACK_LABEL])) return undefined;

@@ -1,6 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
-import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../api/index.ts';
+import {
+  CERTIFICATE_MS,
+  type CredentialInfo,
+  type EndpointInfo,
+  type LoginRequest,
+  type UserInfo,
+} from '../../api/index.ts';
 import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
@@ -10,7 +16,8 @@ import { readSecret } from './prompt.ts';
 const ENDPOINT = '/ruche/v1/endpoint';
 const USERS = '/ruche/v1/users';
 const ENDPOINT_TIMEOUT_MS = 15_000;
-const TOKEN_TTL_SECONDS = 12 * 3_600;
+/** A login ends with the token that proves it, so the token must last as long as a login with a password. */
+const TOKEN_TTL_SECONDS = CERTIFICATE_MS / 1_000;
 
 export interface FirstLoginFlags {
   readonly username: string;
@@ -19,21 +26,27 @@ export interface FirstLoginFlags {
 }
 
 /**
- * Checks the flags, and returns the last step of `ruche cluster create`. That step enables the dashboard, creates the
- * first administrator and logs in. The endpoint's CA arrives over SSH, so the user has no fingerprint to confirm.
+ * Checks the flags, and returns the first and the last step of `ruche cluster create`. `logIn` enables the dashboard,
+ * creates the first administrator and logs in. The endpoint's CA arrives over SSH, so the user has no fingerprint to confirm.
  */
 export async function prepareFirstLogin({ username, passwordFile, name }: FirstLoginFlags) {
   const knownCa = new LoginContext(name, '').trustedCa();
   const password = passwordFile === undefined ? undefined : await readSecret(passwordFile);
-  return async (managers: readonly [Machine, ...Machine[]]): Promise<void> => {
+  /** Rejects if the context belongs to another cluster. A cluster without a manager or an endpoint gets a new CA. */
+  const checkContext = async (manager: Machine | undefined): Promise<void> => {
+    if (knownCa === undefined) return;
+    const endpoint = await manager?.call<EndpointInfo>(ENDPOINT);
+    const ca = endpoint?.CACertificate;
+    const isSameCluster = ca === undefined ? endpoint?.Enabled === true : fingerprintOf(ca) === fingerprintOf(knownCa);
+    if (!isSameCluster) throw cliError('context-of-other-cluster', { name });
+  };
+  const logIn = async (managers: readonly [Machine, ...Machine[]]): Promise<void> => {
     const [manager] = managers;
     manager.report('enabling the dashboard');
     const hosts = await Promise.all(managers.map((machine) => machine.hostName()));
     const { Version, Names } = await manager.call<EndpointInfo>(ENDPOINT);
     const update = { Version, Enabled: true, Names: [...new Set([...Names, ...hosts])] };
     const { Port, CACertificate: ca } = await manager.call<EndpointInfo>(ENDPOINT, update);
-    if (knownCa && ca && fingerprintOf(knownCa) !== fingerprintOf(ca))
-      throw cliError('context-of-other-cluster', { name });
     const [host = ''] = hosts;
     const url = new URL(`tcp://${isIPv6(host) ? `[${host}]` : host}:${Port}`);
     const failure = `the cluster is running, but its dashboard at https://${url.host} is unreachable`;
@@ -48,6 +61,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     process.stdout.write('\n');
     await saveLogin(new LoginContext(name, url.href), url, ca, proof);
   };
+  return { checkContext, logIn };
 }
 
 /** Creates the administrator and returns a way to log in. The password of an existing user is never replaced. */

@@ -60,6 +60,18 @@ export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlag
   return stack === undefined ? [] : grants.filter(({ Stack = '' }) => !stack.includes(Stack));
 }
 
+/** Returns a warning for each grant that was replaced by one without some of its privileges. */
+export function describeLostPrivileges(before: readonly Grant[], after: readonly Grant[]): string[] {
+  return before.flatMap(({ Stack, Allow = [] }) => {
+    const successor = after.find((grant) => grant.Stack === Stack);
+    if (successor === undefined || successor.Role === 'admin') return [];
+    const lost = Allow.filter((privilege) => !successor.Allow?.includes(privilege));
+    if (lost.length === 0) return [];
+    const scope = Stack === undefined ? 'all stacks' : `stack ${Stack}`;
+    return `The grant for ${scope} no longer has these privileges: ${lost.join(', ')}. To keep them, repeat each with --allow.`;
+  });
+}
+
 export function formatGrants(grants: readonly Grant[]): string {
   const format = ({ Role, Stack, Allow = [] }: Grant) =>
     [Stack === undefined ? Role : `${Role} of ${Stack}`, ...Allow].join(' +');

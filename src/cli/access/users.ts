@@ -5,11 +5,12 @@ import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect } from '../options.ts';
-import { alignColumns } from '../output.ts';
+import { alignColumns, printable } from '../output.ts';
 import {
   addGrants,
   apiCommand,
   type CommonFlags,
+  describeLostPrivileges,
   formatGrants,
   type GrantFlags,
   parseSeconds,
@@ -137,7 +138,9 @@ async function updateUser(name: string, flags: CommonFlags, change: (user: UserI
   const daemon = await resolveDaemon(flags);
   const user = await fetchApi<UserInfo>(daemon, `${USERS}/${encodeURIComponent(name)}`);
   const body = { ...change(user), Version: user.Version };
-  printUsers(flags, await fetchApi<UserInfo>(daemon, `${USERS}/${user.ID}`, { body }));
+  const updated = await fetchApi<UserInfo>(daemon, `${USERS}/${user.ID}`, { body });
+  printUsers(flags, updated);
+  for (const line of describeLostPrivileges(user.Grants, updated.Grants)) process.stderr.write(`${printable(line)}\n`);
 }
 
 function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {

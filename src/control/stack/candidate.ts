@@ -281,7 +281,9 @@ class Resolver {
 const conflict = (reason: string) => controlError('stack-conflict', { reason });
 
 function missingExternal(kind: string, name: string) {
-  return invalidStack(`the external ${kind} ${name} does not exist; create it with "docker ${kind} create"`);
+  return invalidStack(
+    `the external ${kind} ${name} does not exist, or you lack the privilege ${kind}:${name}; create it with "docker ${kind} create", or ask an administrator`,
+  );
 }
 
 function describeNetwork({ ID, Spec }: Network, isManaged: boolean): RevisionNetwork {

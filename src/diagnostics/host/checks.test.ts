@@ -14,7 +14,7 @@ import {
 const configuration = parseConfiguration('{}', 'test');
 
 test.each(
-  programs.filter(({ name }) => name !== 'nft').map((program) => [program.name, program] as const),
+  programs.map((program) => [program.name, program] as const),
 )('reports a missing %s with the command that installs it', (name, program) => {
   const finding = programFinding(program, undefined);
   expect(finding).toEqual({
@@ -25,15 +25,6 @@ test.each(
   });
   expect(formatFindings([finding])).toContain(`MISSING ${name}`);
   expect(programFinding(program, '/usr/bin/it')).toEqual({ name, state: 'ok', detail: '/usr/bin/it' });
-});
-
-test('reports a missing nft as a note that lists the consequences', () => {
-  const findings = programs.map((program) => programFinding(program, undefined));
-  expect(findings.find(({ name }) => name === 'nft')).toMatchObject({
-    state: 'note',
-    detail: expect.stringMatching(/overlay networks are unavailable.*client addresses.*outside this node/),
-    fix: 'apt-get install nftables',
-  });
 });
 
 test.each(['runc', 'conmon', 'ip', 'nft'])('reports an installed %s that does not work', async (name) => {
@@ -72,6 +63,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'group',
     'flock',
     'Docker Engine',
+    'nft',
     'WireGuard',
     'haproxy',
     'restic',

@@ -87,10 +87,8 @@ export const programs: readonly Program[] = [
     name: 'nft',
     files: binaryPaths('nft'),
     packageName: 'nftables',
-    purpose:
-      'without it, overlay networks are unavailable, published ports do not preserve client addresses, and tasks cannot reach anything outside this node',
+    purpose: 'required for overlay networks, published ports and outbound traffic',
     versionOption: '--version',
-    isOptional: true,
   },
   {
     name: 'conntrack',
@@ -266,7 +264,7 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
 export function checkHost(configuration: HostSettings): Promise<Finding[]> {
   const engine =
     configuration.engine === 'docker'
-      ? [dockerEngine, wireguard]
+      ? [dockerEngine, ...programs.filter(({ name }) => name === 'nft').map(program), wireguard]
       : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
     [root, group, program(flock), ...engine, program(haproxy), program(restic), netfilter, cgroups, disk].map((check) =>

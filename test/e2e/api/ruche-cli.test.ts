@@ -88,6 +88,8 @@ describe('the ruche CLI', skipUnless(existsSync(SSHD), `requires ${SSHD}`), () =
     expect(await ok('ruche leave', env)).toBe('This node left the swarm.');
 
     const { JoinTokens, Address } = JSON.parse(await ok('ruche join-token --json'));
+    expect(await ok('ruche join-token -q worker')).toBe(JoinTokens.Worker);
+    expect(await ok('ruche join-token manager')).toMatch(/^To add a manager.*\n\n {2}ruche join --token \S+ \S+$/);
     const asManager = `echo ${JoinTokens.Manager} | ruche join --token-file - --listen-addr ${other.address} ${Address}`;
     expect(await ok(asManager, env)).toBe('This node joined the swarm as a manager.');
     expect(await sh('ruche leave', env)).toMatchObject({ status: 1, stderr: expect.stringContaining('--force') });

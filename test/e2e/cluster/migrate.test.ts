@@ -90,7 +90,7 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
       else if (line.startsWith('systemctl disable')) {
         await machine.ruche?.dispose();
         machine.ruche = undefined;
-      } else if (line !== 'systemctl enable ruche') output += await shell(machine.ruche ?? dockerd, line);
+      } else output += await shell(machine.ruche ?? dockerd, line);
     }
     return output;
   }
@@ -166,6 +166,9 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
       shell(newMachine, `head -c -9 swarm.export > cut; ${IMPORT.replace('swarm.export', 'cut')}`),
     ).rejects.toThrow('damaged or incomplete');
     await expect(shell(newMachine, `${IMPORT} --node old1=new1`)).rejects.toThrow('add --volumes-copied');
+    await expect(shell(newMachine, `${IMPORT} --node old1=new1 --volumes-copied`)).rejects.toThrow(
+      'new1 has no volume pg_data',
+    );
     await expect(shell(manager.dockerd, IMPORT)).rejects.toThrow('select a Ruche manager');
     expect(await shell(newMachine, 'docker secret ls -q')).toBe('');
   });
@@ -193,6 +196,8 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
     await expect(interrupted).rejects.toThrow(/incomplete.*Run the command again/s);
     expect(await follow(manager, 'Move in place', 3)).toMatch(/greeting: exists.*pg_backup: skipped.*coins +5/s);
 
+    await follow(manager, 'Move in place', 4);
+    expect(await shell(manager.ruche, 'docker node inspect old1')).toContain('"ruche.ssh": "root@old1"');
     await eventually(worker.ruche, psql('TABLE notes')).toBe('1');
     await shell(worker.ruche, psql('INSERT INTO notes VALUES (2)'));
     await eventually(manager.ruche, 'ruche exec -n files cat /greeting').toBe('hello');
