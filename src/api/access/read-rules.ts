@@ -167,7 +167,9 @@ export const network: Rule = (context) => {
  */
 function isForeignNetworkName({ permissions, visible }: RuleContext, name: string): boolean {
   const isInOwnStack = permissions.grants.some(({ Stack }) => Stack === undefined || name.startsWith(`${Stack}_`));
-  if (!permissions.operatesAnyStack || isInOwnStack || name === '') return false;
+  // A privilege cannot name an ID.
+  const isName = name !== '' && !/^[0-9a-z]{25}$/.test(name);
+  if (!permissions.operatesAnyStack || isInOwnStack || !isName) return false;
   const view = visible();
   return (['node', 'service', 'task', 'secret', 'config'] as const).every(
     (table) => view.byName(table, name).length === 0 && view.byIdPrefix(table, name).length === 0,

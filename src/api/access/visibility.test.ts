@@ -137,13 +137,13 @@ test('conflicts and shared networks do not name the objects of another stack', a
 });
 
 test('an operator is told which privilege another network needs, and other names stay unknown', async () => {
-  await api.root('POST', '/networks/create', { Name: 'proxy', Driver: 'overlay' });
-  expect(await api.send(operator, 'GET', '/networks/proxy')).toMatchObject({
+  await api.root('POST', '/networks/create', { Name: 'shared', Driver: 'overlay' });
+  expect(await api.send(operator, 'GET', '/networks/shared')).toMatchObject({
     status: 403,
-    raw: expect.stringContaining('the privilege network:proxy'),
+    raw: expect.stringContaining('the privilege network:shared'),
   });
   // `docker inspect` goes on to the next kind only after the status 404.
-  for (const name of ['shop_absent', (await api.root('GET', '/services/shop_web')).ID])
+  for (const name of ['shop_absent', (await api.root('GET', '/services/shop_web')).ID.slice(0, 12)])
     expect((await api.send(operator, 'GET', `/networks/${name}`)).status).toBe(404);
 });
 

@@ -65,8 +65,7 @@ export function cronLoop(): Loop {
       if (context.now < notBefore) return { transactions: [], recheckAt: notBefore };
       const decision = decideJob(view, service, context);
       if ((decision.scanned ?? 0) > LARGE_JOB_TASKS) jobs.set(id, context.now + LARGE_JOB_INTERVAL_MS);
-      // A transaction can be dropped, so the job is examined again until there is nothing to write.
-      return { ...decision, more: decision.transactions.length > 0 };
+      return decision;
     },
   });
 }
