@@ -204,12 +204,12 @@ export const controlError = defineErrors({
     kind: 'invalid',
     message: ({ service }: { service: string }) => `service ${service} is not a job with the label ruche.cron.schedule`,
   },
-  'run-refused': {
+  'cron-run-refused': {
     kind: 'conflict',
     message: ({ service, reason }: { service: string; reason: string }) =>
       `cannot start a run of ${service}, because ${reason}`,
   },
-  'run-absent': {
+  'cron-run-absent': {
     kind: 'conflict',
     message: ({ service }: { service: string }) => `service ${service} has no active run`,
   },

@@ -96,7 +96,7 @@ export function withDueTime(job: ScheduledJob, dueAt: Instant, at: Moment): Sche
 /**
  * Decides a run that a user has requested. It follows the policy for overlapping runs, and it ignores a suspension.
  *
- * @throws {RucheError} `run-refused` if the service has no schedule, or if an active run prevents another.
+ * @throws {RucheError} `cron-run-refused` if the service has no schedule, or if an active run prevents another.
  */
 export function manualRun(view: View, service: Service, now: Instant): { transaction: Transaction; number: number } {
   const at = momentOf(view, now);
@@ -107,15 +107,18 @@ export function manualRun(view: View, service: Service, now: Instant): { transac
   const obstacle = obstacleToRun(job);
   const name = nameOf('service', service);
   if (obstacle !== undefined)
-    throw controlError('run-refused', { service: name, reason: `${obstacle}; wait, or run: ruche cron stop ${name}` });
+    throw controlError('cron-run-refused', {
+      service: name,
+      reason: `${obstacle}; wait, or run: ruche cron stop ${name}`,
+    });
   return { transaction: putIfUnchanged('service', withNewRun(job, undefined, at)), number: nextNumber(job) };
 }
 
-/** @throws {RucheError} `run-absent` if the job has no active run. */
+/** @throws {RucheError} `cron-run-absent` if the job has no active run. */
 export function runCancellation(view: View, service: Service, now: Instant): Transaction {
   let job = requireSchedule(service);
   const runs = activeRuns(job.Internal.Cron);
-  if (runs.length === 0) throw controlError('run-absent', { service: nameOf('service', service) });
+  if (runs.length === 0) throw controlError('cron-run-absent', { service: nameOf('service', service) });
   for (const run of runs)
     job = withResult(job, run, { State: 'canceled', Message: 'a user stopped it' }, momentOf(view, now));
   return putIfUnchanged('service', job);
