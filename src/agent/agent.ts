@@ -1,4 +1,4 @@
-import { type Clock, messageOf, type Random } from '../base/index.ts';
+import { type Clock, messageOf, type Random, withTimeout } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, Engine } from '../engine/index.ts';
 import {
   type CertificateUpdate,
@@ -43,6 +43,7 @@ import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
+const PAUSE_CHECK_TIMEOUT_MS = 5000;
 /** How long `leave` waits beyond the tasks' grace periods before it force-removes their containers. */
 const LEAVE_MARGIN_MS = 50_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
@@ -184,7 +185,15 @@ class NodeAgent implements Agent {
       addDevices: options.addDevices,
       hostPathExists: options.hostPathExists,
     });
-    this.#probes = new TaskProbes({ clock, random, prober: options.prober ?? noProber });
+    // If the engine does not respond, the result of the probe counts.
+    const isPaused = (id: ContainerId) =>
+      withTimeout(clock, { timeoutMs: PAUSE_CHECK_TIMEOUT_MS, what: 'inspecting the container' }, (signal) =>
+        engine.inspectContainer(id, signal),
+      ).then(
+        (container) => container?.State.Paused === true,
+        () => false,
+      );
+    this.#probes = new TaskProbes({ clock, random, prober: options.prober ?? noProber, isPaused });
     this.#taskManager = new TaskManager({
       nodeId,
       bootId,

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
 import { isReady, probeProblem, type TaskStatus } from '../../model/index.ts';
 import type { ProbeResult } from '../dependencies.ts';
@@ -98,6 +98,20 @@ test('a failed liveness probe stops the task, but not during the start period', 
 test('the first success ends the start period of a liveness probe', async () => {
   const { status, answer } = await start(LIVENESS, OK);
   await answer(BUSY, 5_000);
+  expect(status().State).toBe('failed');
+});
+
+test('a liveness probe does not stop a task while its container is paused', async () => {
+  const { world, status, answer } = await start(LIVENESS, OK);
+  const inspect = world.engine.inspectContainer.bind(world.engine);
+  const paused = vi.spyOn(world.engine, 'inspectContainer').mockImplementation(async (...request) => {
+    const container = await inspect(...request);
+    return container && { ...container, State: { ...container.State, Paused: true } };
+  });
+  await answer(BUSY, 120_000);
+  expect(status().State).toBe('running');
+  paused.mockRestore();
+  await answer(BUSY, 10_000);
   expect(status().State).toBe('failed');
 });
 

@@ -1,5 +1,12 @@
 import type { Cancel, Clock, Random } from '../../base/index.ts';
-import { isTerminal, type Probe, type ProbeKind, type ProbeStatus, type TaskId } from '../../model/index.ts';
+import {
+  type ContainerId,
+  isTerminal,
+  type Probe,
+  type ProbeKind,
+  type ProbeStatus,
+  type TaskId,
+} from '../../model/index.ts';
 import type { ProbeResult, Prober } from '../dependencies.ts';
 import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskMachine } from '../task/events.ts';
@@ -13,6 +20,8 @@ export interface TaskProbesOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly prober: Prober;
+  /** Reports whether a container is paused, for example for a backup. It never rejects. */
+  readonly isPaused: (id: ContainerId) => Promise<boolean>;
 }
 
 /** Probes start at multiples of this time, in milliseconds. A batch of probes costs much less than separate ones. */
@@ -64,24 +73,29 @@ export class TaskProbes {
 
   #start(
     taskId: TaskId,
-    { sandbox }: ContainerInfo,
+    { id, sandbox }: ContainerInfo,
     probe: Probe,
     status: ProbeStatus | undefined,
     onStatus: OnStatus,
   ): Cancel {
-    const { clock, random, prober } = this.#options;
+    const { clock, random, prober, isPaused } = this.#options;
     const { kind, target, timeoutMs } = probe;
     const tracker = new ProbeTracker(probe, clock.now(), status);
     let isStopped = false;
+    let wasPaused = false;
     const schedule = (delayMs: number): Cancel => {
       const dueAt = Math.round((clock.now() + delayMs) / TICK_MS) * TICK_MS;
       return clock.after(Math.max(0, dueAt - clock.now()), () => void run());
     };
     const run = async () => {
       const result = await prober.probe({ taskId, sandbox, target, timeoutMs });
+      // A paused container cannot respond, but it is alive. The first probe after a pause may have started during it.
+      const isPausedNow = kind === 'Liveness' && result.outcome === 'failure' && (await isPaused(id));
+      const isExcused = result.outcome === 'failure' && (isPausedNow || wasPaused);
+      wasPaused = isPausedNow;
       if (isStopped) return;
       this.#counts[kind][result.outcome]++;
-      const changed = tracker.record(result, clock.now());
+      const changed = isExcused ? undefined : tracker.record(result, clock.now());
       cancelTimer = schedule(tracker.delayMs);
       if (changed !== undefined) onStatus(kind, changed);
     };
