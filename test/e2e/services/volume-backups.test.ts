@@ -2,9 +2,10 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { BackupStatus } from '../../../src/api/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
@@ -177,6 +178,20 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     expect(existsSync(`${directory}/repository`)).toBe(false);
     await rename(`${directory}/away`, `${directory}/repository`);
     expect(stderr).toContain('restic unlock failed');
+  });
+
+  test('shows the backups and their failures in the dashboard', async () => {
+    const dashboard = await startLabDashboard(swarm.lab.name);
+    onTestFinished(dashboard.stop);
+    const browser = await launchBrowser();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(90_000);
+    await page.goto(dashboard.link);
+    await page.getByRole('link', { name: 'Volumes' }).first().click();
+    await page.getByRole('alert').filter({ hasText: 'The backup of device needs attention' }).waitFor();
+    await page.getByRole('row').filter({ hasText: 'embedded-dump' }).filter({ hasText: 'Complete' }).waitFor();
+    await page.getByRole('columnheader', { name: 'Last backup' }).waitFor();
   });
 
   describe('with faults', () => {
