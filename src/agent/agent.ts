@@ -358,6 +358,8 @@ class NodeAgent implements Agent {
         await this.#taskManager.waitForDurable(signal);
         await applied;
       },
+      needsLease: () => this.#taskManager.needsLease,
+      onConfirmed: (at) => this.#taskManager.renewLeases(at),
       onDrained: (tasks) => this.#taskManager.onDrained(tasks),
       onCertificates: this.#options.onCertificates,
       readLogs: (taskId, options, signal) => this.logs(taskId, options, signal),

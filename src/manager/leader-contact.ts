@@ -34,6 +34,8 @@ export class LeaderContact {
   #isEstablished = false;
   /** When the last successful probe was sent. */
   #lastProbeSentAt: Instant = 0;
+  /** The same on the clock, which also counts the time during which this process was suspended. */
+  #confirmedAt: Instant | undefined;
   #isStopped = false;
   #cancelProbeTimer: Cancel = () => undefined;
   #cancelExpiryTimer: Cancel = () => undefined;
@@ -44,6 +46,11 @@ export class LeaderContact {
 
   get isEstablished(): boolean {
     return this.#isEstablished;
+  }
+
+  /** Returns the whole milliseconds since the last successful probe was sent, if there has been one. */
+  confirmedAgoMs(): number | undefined {
+    return this.#confirmedAt === undefined ? undefined : Math.ceil(this.#options.clock.now() - this.#confirmedAt);
   }
 
   /** Starts probing. Resolves when the first probe has succeeded or failed. */
@@ -59,11 +66,14 @@ export class LeaderContact {
 
   async #probe(): Promise<void> {
     const { uptimeNow, clock, log } = this.#options;
-    const sentAt = uptimeNow();
+    const [sentAt, sentAtOnClock] = [uptimeNow(), clock.now()];
     // The specific error is irrelevant, because any failure means that the leader did not respond.
     const [result] = await Promise.allSettled([log.readBarrier()]);
     if (this.#isStopped) return;
-    if (result.status === 'fulfilled') this.#onProbeSucceeded(sentAt);
+    if (result.status === 'fulfilled') {
+      this.#confirmedAt = sentAtOnClock;
+      this.#onProbeSucceeded(sentAt);
+    }
     // The interval includes the probe's own duration, so that slow responses use up as little of the timeout as possible.
     const delayMs = Math.max(0, sentAt + PROBE_INTERVAL_MS - uptimeNow());
     this.#cancelProbeTimer = clock.after(delayMs, () => void this.#probe());

@@ -253,7 +253,8 @@ export class Manager {
     const caughtUp = () => log.readBarrier();
     this.#createJobRunners = () => (options.jobs ?? []).map((job) => new JobRunner({ ...shared, caughtUp, job }));
     this.certificates = new CertificateIssuer({ ...certificateOptions, caughtUp });
-    this.#dispatcher = new Dispatcher({ ...shared, fence, caughtUp, admission, managers });
+    const confirmedAgoMs = () => this.#contact.confirmedAgoMs();
+    this.#dispatcher = new Dispatcher({ ...shared, fence, caughtUp, confirmedAgoMs, admission, managers });
     const silentMs = (manager: NodeId) => members.silentMs(manager);
     this.#unownedNodes = new UnownedNodes({ ...shared, managers: () => members.activeMembers(), silentMs });
     this.#memberReconciler = new MemberReconciler({ ...shared, members });

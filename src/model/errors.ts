@@ -219,6 +219,9 @@ export const modelError = defineErrors({
   'schedule-unsupported': invalidArgument(
     ({ reason }: { reason: string }) => `this service cannot have this ruche.cron.schedule: ${reason}`,
   ),
+  'exclusive-unsupported': invalidArgument(
+    ({ reason }: { reason: string }) => `this service cannot have the label ruche.unreachable.action=stop: ${reason}`,
+  ),
   'autoscale-unsupported': invalidArgument(
     ({ reason }: { reason: string }) => `this service cannot be autoscaled: ${reason}`,
   ),

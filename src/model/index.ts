@@ -401,6 +401,7 @@ export type {
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
+export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   type ClusterImage,

@@ -27,6 +27,8 @@ export const RPC_TIMEOUT_MS = 5000;
  */
 const HEARTBEAT_TIMEOUT_PERIODS = 2;
 const MIN_HEARTBEAT_TIMEOUT_MS = 2000;
+/** A node that needs a lease sends heartbeats at least this often, whatever the cluster's period is. */
+const MAX_LEASE_RENEWAL_MS = 1000;
 /** Interval between checks for a changed node description, in milliseconds. */
 const DESCRIPTION_CHECK_MS = 20_000;
 /** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
@@ -60,6 +62,10 @@ export interface SessionOptions {
   readonly onDrained: (tasks: readonly TaskId[]) => void;
   /** Called with the certificates of the HTTP proxy. They contain private keys, and must not be written to disk. */
   readonly onCertificates?: ((update: CertificateUpdate) => void) | undefined;
+  /** Reports whether the node has exclusive tasks. */
+  readonly needsLease?: () => boolean;
+  /** Called with a time on `clock` at which the node was certainly not considered down. */
+  readonly onConfirmed?: (at: number) => void;
   readonly readLogs: ReadTaskLogs;
   /** Returns whether a stopping agent leaves its tasks running for the next agent process. */
   readonly willRestart: () => boolean;
@@ -102,6 +108,8 @@ export class Session {
   #id: string | undefined;
   #epoch: number | undefined;
   #periodMs = RPC_TIMEOUT_MS;
+  /** Whether heartbeats are scheduled often enough for a lease. */
+  #isRenewing = false;
   #batch = 0;
   /** The batch that is awaiting acknowledgment. The next batch is sent only after that. */
   #sent: { readonly batch: number; readonly entries: readonly OutboxEntry[] } | undefined;
@@ -173,7 +181,9 @@ export class Session {
         this.#periodMs = message.heartbeatPeriodMs;
         this.#connection.expectMessageEvery?.(message.heartbeatPeriodMs);
         this.#timers.cancel('response');
-        this.#timers.set('heartbeat', message.heartbeatPeriodMs, () => this.#sendHeartbeat());
+        if (message.lease !== undefined)
+          this.#options.onConfirmed?.(message.lease.sentAt - message.lease.confirmedAgoMs);
+        this.#scheduleHeartbeat();
         return;
       case 'assignments':
         this.#assign(message.assignments);
@@ -234,10 +244,17 @@ export class Session {
     return fence !== undefined && applied !== undefined && compareFences(fence, applied) < 0;
   }
 
+  #scheduleHeartbeat(): void {
+    this.#isRenewing = this.#options.needsLease?.() === true;
+    const delayMs = this.#isRenewing ? Math.min(this.#periodMs, MAX_LEASE_RENEWAL_MS) : this.#periodMs;
+    this.#timers.set('heartbeat', delayMs, () => this.#sendHeartbeat());
+  }
+
   /** The first heartbeat is sent when the session opens, and each acknowledgment sets the time of the next. */
   #sendHeartbeat(): void {
     if (this.#id === undefined) return;
-    this.#connection.send({ kind: 'heartbeat', sessionId: this.#id });
+    const request = this.#options.needsLease?.() && { sentAt: Math.floor(this.#options.clock.now()) };
+    this.#connection.send({ kind: 'heartbeat', sessionId: this.#id, ...request });
     const timeoutMs = Math.max(MIN_HEARTBEAT_TIMEOUT_MS, HEARTBEAT_TIMEOUT_PERIODS * this.#periodMs);
     this.#awaitResponse('a heartbeat', Math.min(RPC_TIMEOUT_MS, timeoutMs));
   }
@@ -246,6 +263,7 @@ export class Session {
     const isComplete = assignments.kind === 'complete';
     if (isComplete && !this.#fullSync.isNext(assignments)) return;
     const result = this.#options.assign(assignments);
+    if (!this.#isRenewing && this.#options.needsLease?.()) this.#scheduleHeartbeat();
     if (result === 'more') {
       if (isComplete) this.#fullSync.onChunkApplied();
     } else if (result === 'acknowledge') {

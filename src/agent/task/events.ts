@@ -31,6 +31,8 @@ export type TaskEvent =
   | { readonly kind: 'managerReached' }
   /** The agent has received its full assignment set, so a step that was missing a secret can be retried immediately. */
   | { readonly kind: 'assignmentsComplete' }
+  /** The cluster has confirmed the node, so an exclusive task may run until this time. */
+  | { readonly kind: 'leaseRenewed'; readonly until: Instant }
   /** The deadline returned by `nextDeadline` has passed. */
   | { readonly kind: 'wake' };
 
@@ -89,6 +91,14 @@ export interface TaskMachine {
   readonly healthDeadline: Instant | undefined;
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
   readonly drain: { readonly until: Instant } | 'complete' | undefined;
+  /**
+   * Only an exclusive task has a lease. Its end is final. Steps with a token below `firstToken` began before that, so they
+   * are canceled.
+   */
+  readonly lease:
+    | { readonly phase: 'held'; readonly until: Instant }
+    | { readonly phase: 'expired'; readonly firstToken: number }
+    | undefined;
   /** Whether the container appears to have exited because the host went down. */
   readonly killedByReboot: boolean;
   /** Set while a task that a reboot killed is waiting for a manager, or is being restarted without one. */

@@ -58,7 +58,14 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
   if (!machine.isListed) return syncBlockedReason(machine, now);
   if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
+  if (hasExpiredUnstarted(machine)) return observeFatal(machine, machine.stopCause ?? '', now);
   return observeActive(machine, now, monotonicNow) ?? syncProbes(machine) ?? syncBlockedReason(machine, now);
+}
+
+/** A container that has run reports its own exit. Until a pending step finishes, it is unknown whether one has. */
+function hasExpiredUnstarted({ lease, step, needsInspect, container }: TaskMachine): boolean {
+  const hasStarted = container !== undefined && container.phase !== 'created';
+  return lease?.phase === 'expired' && step === undefined && !needsInspect && !hasStarted;
 }
 
 /** Copies the statuses of the probes to the task's status. The timestamp stays, because the state has not changed. */

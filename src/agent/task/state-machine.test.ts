@@ -469,3 +469,43 @@ describe('after a reboot', () => {
     expect(task.machine.status).toMatchObject({ State: 'failed', Err: 'the container exited when the host shut down' });
   });
 });
+
+describe('the lease of an exclusive task', () => {
+  const UNTIL = 30_000;
+  function leased(state: TaskState, policy: Partial<TaskPolicy> = {}): TaskHarness {
+    const task = new TaskHarness(state, 'running', policy);
+    task.machine = { ...task.machine, lease: { phase: 'held', until: UNTIL } };
+    return task;
+  }
+  const steps = ({ effects }: TaskHarness) => effects.flatMap((effect) => (effect.kind === 'run' ? effect.step : []));
+  const token = ({ machine }: TaskHarness) => machine.step?.token ?? 0;
+
+  test('ends the task without a drain, and a late renewal does not revive it', () => {
+    const task = leased('running', { isLoadBalanced: true }).listed(running);
+    expect(nextDeadline(task.dispatch({ kind: 'leaseRenewed', until: UNTIL + 1 }).machine)).toBe(UNTIL + 1);
+    task.now = UNTIL + 1;
+    expect(steps(task.dispatch({ kind: 'leaseRenewed', until: 2 * UNTIL }))).toEqual(['stop']);
+    task.dispatch({ kind: 'done', token: token(task), container: exited(0) });
+    expect(task.machine.status).toMatchObject({ State: 'failed', Err: expect.stringContaining('lost contact') });
+  });
+
+  test('interrupts a graceful stop', () => {
+    const task = leased('running').listed(running).dispatch({ kind: 'desired', state: 'shutdown' });
+    task.now = UNTIL;
+    expect(task.dispatch({ kind: 'wake' }).effects).toEqual([{ kind: 'cancel', token: token(task) }]);
+    task.dispatch({ kind: 'failed', token: token(task), text: 'canceled', temporary: true });
+    expect(steps(task.dispatch({ kind: 'done', token: token(task), container: running }))).toEqual(['stop']);
+    expect(task.dispatch({ kind: 'wake' }).effects).toEqual([]);
+  });
+
+  test('keeps a container from starting', () => {
+    const task = leased('assigned').listed();
+    task.now = UNTIL;
+    task.dispatch({ kind: 'done', token: token(task), container: undefined });
+    expect([steps(task), task.machine.status.State]).toEqual([[], 'rejected']);
+  });
+
+  test('prevents a restart after a reboot without a manager', () => {
+    expect(leased('running').listed(exited(255), true).machine.status.State).toBe('failed');
+  });
+});

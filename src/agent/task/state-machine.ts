@@ -30,12 +30,17 @@ export const DRAIN_TIMEOUT_MS = 14_000;
 /** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
 export const OFFLINE_RESTART_DELAY_MS = 15_000;
 
+const LEASE_EXPIRED =
+  'the node lost contact with the managers, and the service has the label ruche.unreachable.action=stop';
+
 /** Creates the state machine for a newly assigned or restored task. */
 export function newTask(start: {
   readonly desired: DesiredState;
   /** The agent's own last status if it has one, otherwise the manager's. */
   readonly status: TaskStatus;
   readonly policy: TaskPolicy;
+  /** The end of the first lease of an exclusive task. */
+  readonly leaseUntil?: Instant | undefined;
 }): TaskMachine {
   return {
     policy: start.policy,
@@ -58,6 +63,7 @@ export function newTask(start: {
     probes: start.status.Probes ?? pendingStatuses(start.policy.probes),
     healthDeadline: undefined,
     drain: undefined,
+    lease: start.leaseUntil === undefined ? undefined : { phase: 'held', until: start.leaseUntil },
     killedByReboot: false,
     offlineRestart: undefined,
   };
@@ -70,7 +76,8 @@ export function nextDeadline(machine: TaskMachine): Instant | undefined {
   // Include only deadlines that the current state handles. Any other would cause endless wakeups.
   const healthDeadline = isAwaitingHealth(machine) ? machine.healthDeadline : undefined;
   const drainDeadline = isDraining(machine) ? machine.drain.until : undefined;
-  const times = [retryAt, healthDeadline, until, drainDeadline].filter((time) => time !== undefined);
+  const leaseEnd = machine.lease?.phase === 'held' ? machine.lease.until : undefined;
+  const times = [retryAt, healthDeadline, until, drainDeadline, leaseEnd].filter((time) => time !== undefined);
   return times.length === 0 ? undefined : Math.min(...times);
 }
 
@@ -87,7 +94,8 @@ export function advance(
   wallNow = now,
 ): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
   const effects: TaskEffect[] = [];
-  let next = applyEvent(machine, event, now);
+  // The lease is checked first, so that a renewal that a pause has delayed cannot revive the task.
+  let next = applyEvent(checkLease(machine, now), event, now);
   // A container that is started again after a reboot must pass its probes again.
   if (next.probes !== undefined && next.isListed && next.container?.phase !== 'running')
     next = { ...next, probes: pendingStatuses(next.policy.probes) };
@@ -104,6 +112,20 @@ export function advance(
   effects.push(...steps);
   if (isCleanedUp(chosen)) effects.push({ kind: 'forget' });
   return { machine: chosen, effects };
+}
+
+/** Once the lease has ended, nothing may delay the kill: neither a drain, nor a backoff, nor the grace period. */
+function checkLease(machine: TaskMachine, now: Instant): TaskMachine {
+  if (machine.lease?.phase !== 'held' || now < machine.lease.until) return machine;
+  const lease = { phase: 'expired', firstToken: machine.nextToken } as const;
+  return {
+    ...machine,
+    lease,
+    stopCause: LEASE_EXPIRED,
+    drain: 'complete',
+    retryAt: undefined,
+    offlineRestart: undefined,
+  };
 }
 
 /** Returns whether an unassigned task has nothing left to clean up. */
@@ -139,6 +161,9 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, probes: { ...machine.probes, ...event.statuses } };
     case 'drained':
       return { ...machine, drain: 'complete' };
+    case 'leaseRenewed':
+      if (machine.lease?.phase !== 'held' || event.until <= machine.lease.until) return machine;
+      return { ...machine, lease: { phase: 'held', until: event.until } };
     case 'managerReached':
       return machine.offlineRestart?.phase === 'waiting' ? { ...machine, offlineRestart: undefined } : machine;
     case 'assignmentsComplete':
@@ -167,7 +192,8 @@ function applyListed(
   const died = wasRebooted && !machine.isListed && hadRun && shouldRun(machine) && current?.phase !== 'running';
   if (!died) return listed;
   // The managers count a job's completions, so only they may rerun a job task.
-  const mayRestart = machine.policy.restartsOffline && machine.desired !== 'complete';
+  // An exclusive task may have been replaced while its host was down.
+  const mayRestart = machine.policy.restartsOffline && machine.desired !== 'complete' && machine.lease === undefined;
   const willRestart = mayRestart && machine.status.State === 'running' && current?.phase === 'exited';
   return {
     ...listed,
@@ -267,7 +293,9 @@ function chooseStep(
   const { step } = machine;
   if (step !== undefined) {
     const isStartupStep = step.kind === 'pull' || step.kind === 'create' || step.kind === 'start';
-    if (shouldRun(machine) || !isStartupStep || step.isCanceled) return { machine, effects: [] };
+    const delaysKill = machine.lease?.phase === 'expired' && step.token < machine.lease.firstToken;
+    const isObsolete = delaysKill || (isStartupStep && !shouldRun(machine));
+    if (!isObsolete || step.isCanceled) return { machine, effects: [] };
     const canceled = { ...machine, step: { ...step, isCanceled: true } };
     return { machine: canceled, effects: [{ kind: 'cancel', token: step.token }] };
   }

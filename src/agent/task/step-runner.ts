@@ -63,6 +63,8 @@ export interface StepTarget {
   readonly container: ContainerInfo | undefined;
   /** Whether the container will be removed right after it stops, so its exit status is not needed. */
   readonly isToBeRemoved: boolean;
+  /** Whether a stop must kill the container at once. */
+  readonly isUrgent?: boolean;
   readonly observer?: PullObserver;
 }
 
@@ -300,15 +302,16 @@ export class StepRunner {
 
   #stop(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
     const { clock, engine, queue } = this.#options;
-    const { task, template, container, isToBeRemoved } = target;
+    const { task, template, container, isToBeRemoved, isUrgent } = target;
     const cached = requireContainer(task, container);
     const { id } = cached;
-    const graceMs = stopGraceMs(template);
+    const graceMs = isUrgent ? 0 : stopGraceMs(template);
     const deadline = { what: `stopping container ${id}`, timeoutMs: graceMs + STOP_TIMEOUT_MARGIN_MS, signal };
-    return queue.run('stop', signal, async () => {
+    const stop = async () => {
       await withDeadline(clock, deadline, (inner) => engine.stopContainer(id, graceMs, inner));
       return isToBeRemoved ? stoppedContainerInfo(cached) : this.#inspectInfo(id, signal);
-    });
+    };
+    return isUrgent ? stop() : queue.run('stop', signal, stop);
   }
 
   async #remove({ task, template, container }: StepTarget, signal: AbortSignal): Promise<undefined> {

@@ -4,10 +4,12 @@ import {
   type ContainerId,
   compareStates,
   equalCanonical,
+  isExclusive,
   isReady,
   isTerminal,
   type NetworkId,
   type NodeId,
+  TASK_LEASE_MS,
   type TaskId,
   type TaskStatus,
   type TaskTemplate,
@@ -71,6 +73,8 @@ export class TaskManager {
   readonly #reports: StatusReporter;
   readonly #durability: Durability;
   readonly #entries = new Map<TaskId, TaskEntry>();
+  /** The entries that hold a lease. */
+  readonly #exclusive = new Set<TaskEntry>();
   readonly #stopping = new AbortGroup();
   readonly #containers: ContainerIndex;
   readonly #cleanup: TaskCleanup;
@@ -197,6 +201,16 @@ export class TaskManager {
       const entry = this.#entries.get(id);
       if (entry !== undefined) this.#dispatch(entry, { kind: 'drained' });
     }
+  }
+
+  get needsLease(): boolean {
+    return this.#exclusive.size > 0;
+  }
+
+  /** Extends the leases of the exclusive tasks, from a time at which the node was not considered down. */
+  renewLeases(confirmedAt: number): void {
+    const until = Math.min(confirmedAt, this.#options.clock.now()) + TASK_LEASE_MS;
+    for (const entry of [...this.#exclusive]) this.#dispatch(entry, { kind: 'leaseRenewed', until });
   }
 
   sessionLost(): void {
@@ -331,10 +345,13 @@ export class TaskManager {
   #addTask(task: AssignedTask, isRestored = false): void {
     const template = this.#assignments.templateOf(task);
     const policy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
-    const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });
+    const hasLease = isExclusive(template?.ServiceLabels) && !isTerminal(task.Status.State);
+    const leaseUntil = hasLease ? this.#options.clock.now() + TASK_LEASE_MS : undefined;
+    const machine = newTask({ desired: task.DesiredState, status: task.Status, policy, leaseUntil });
     const entry: TaskEntry = { task, isRestored, template, machine, stepAbort: undefined, cancelTimer: undefined };
     if (isTerminal(task.Status.State)) this.#cleanup.clearFiles(task.ID);
     this.#entries.set(task.ID, entry);
+    if (hasLease) this.#exclusive.add(entry);
     if (this.#containers.isListed) this.#dispatchListed(entry, false);
     else if (this.#outageReason !== undefined) this.#dispatch(entry, { kind: 'engineLost', text: this.#outageReason });
     else this.#dispatch(entry, { kind: 'wake' });
@@ -388,6 +405,7 @@ export class TaskManager {
         if (!entry.machine.isRemoved) this.#reports.report(entry.task.ID, entry.machine.status, entry.isRestored);
         return;
       case 'release':
+        this.#exclusive.delete(entry);
         this.#cleanup.onFinished(entry.task.ID);
         this.#releaseNetworks();
         return;
@@ -408,7 +426,15 @@ export class TaskManager {
       onWaiting: (text) => this.#dispatch(entry, { kind: 'waiting', token, text }),
       onFallback: (text) => this.#dispatch(entry, { kind: 'imageFallback', text }),
     };
-    const subject: StepTarget = { task, template, container, isToBeRemoved: isToBeRemoved(machine), observer };
+    const isUrgent = machine.lease?.phase === 'expired';
+    const subject: StepTarget = {
+      task,
+      template,
+      container,
+      isToBeRemoved: isToBeRemoved(machine),
+      isUrgent,
+      observer,
+    };
     const runStep = () =>
       isResolving(template) && (step === 'pull' || step === 'create')
         ? this.#waitForImage(entry, observer, signal).then((resolved) =>
@@ -447,6 +473,7 @@ export class TaskManager {
     const { ID } = entry.task;
     entry.cancelTimer?.();
     this.#entries.delete(ID);
+    this.#exclusive.delete(entry);
     this.#containers.delete(ID);
     this.#cleanup.onRemoved(ID);
     this.#releaseNetworks();

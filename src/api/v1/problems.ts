@@ -1,6 +1,6 @@
 import { formatMs, type Instant } from '../../base/index.ts';
 import { affinityViolations, conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
-import { isDirty, isKnownToRun, isLive, newestOf } from '../../control/tasks/index.ts';
+import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   describeConditions,
@@ -190,6 +190,8 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
       Hint: fixConditions(conditions),
     };
   }
+  const takeover = task.DesiredState === 'ready' && !isTerminal(State) ? describeTakeover(view, task, now) : undefined;
+  if (takeover !== undefined) return takeover;
   if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
   if (Message === WAITING_MESSAGE) return { Reason: 'network', Message: Err };
   if (State === 'pending') return { Reason: 'placement', Message: Err };
@@ -216,6 +218,27 @@ export function probeProblemOf(view: View, service: Service, now: Instant): Prob
     return cause === undefined ? [] : { task, cause, isCurrent: true };
   });
   return findings[0] && toProblem(view, findings[0], findings.length);
+}
+
+/** Explains why an exclusive task waits for a node that is down. */
+function describeTakeover(view: View, task: Task, now: Instant): Cause | undefined {
+  const service = view.get('service', task.ServiceID);
+  for (const { node, stoppedBy } of service === undefined ? [] : takeoverObstacles(view, service, task)) {
+    if (node?.Status.State !== 'down') continue;
+    const name = nameOf('node', node);
+    if (stoppedBy === undefined)
+      return {
+        Reason: 'node',
+        Message: `the previous task may still run on ${name}, where nothing stops it`,
+        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run "docker node rm --force ${name}".`,
+      };
+    if (now < stoppedBy)
+      return {
+        Reason: 'node',
+        Message: `waiting ${formatMs(stoppedBy - now)}, until ${name} must have stopped the previous task`,
+      };
+  }
+  return undefined;
 }
 
 function classifyError(Message: string): Cause {

@@ -2,6 +2,7 @@ import {
   desiredReplicas,
   drainPolicy,
   hasFixedHostPort,
+  isExclusive,
   labelValue,
   localVolumeMounts,
   restartPolicy,
@@ -37,6 +38,7 @@ function obstacleInSpec(rules: RuleGraph, service: Service): string | undefined 
   if (!isReplicated(service)) return 'it is not a replicated service';
   if (labelValue(Spec, 'ruche.rebalance') === 'never') return 'it has the label ruche.rebalance=never';
   if (restartPolicy(Spec.TaskTemplate ?? {}).condition === 'none') return 'its restart condition is none';
+  if (isExclusive(Spec.Labels)) return 'it has the label ruche.unreachable.action=stop';
   if (localVolumeMounts(Spec.TaskTemplate).length > 0) return 'it has a local volume';
   const writable = (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ ReadOnly }) => ReadOnly !== true);
   // The default type of a mount is `bind`.

@@ -36,6 +36,7 @@ import {
   specUnchanged,
   startDelayFor,
   stopTask,
+  takeoverObstacles,
   tasksInSlot,
   taskUnchanged,
   withDesiredState,
@@ -159,11 +160,17 @@ function isAlreadyCompleted(view: View, service: Service, task: Task): boolean {
   return isJob(service.Spec) && findCompletion(service, tasksInSlot(view, service.ID, slotRefOf(task))) !== undefined;
 }
 
+/** An exclusive task can wait for any task of its slot and for that task's node, so it checks at this interval. */
+const TAKEOVER_POLL_MS = 500;
+
 function startDelayedTask(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
   if (task.DesiredState !== 'ready' || service.Internal.Run !== undefined) return settled;
   const delayState = checkStartDelay(view, task, now);
   if (!delayState.due) return { transactions: [], recheckAt: delayState.until };
   if (isAlreadyCompleted(view, service, task)) return { transactions: stopTask(task, 'shutdown') };
+  const obstacles = takeoverObstacles(view, service, task);
+  if (obstacles.some(({ stoppedBy = Number.POSITIVE_INFINITY }) => now < stoppedBy))
+    return { transactions: [], recheckAt: now + TAKEOVER_POLL_MS };
   const start = replaceTask(task, withDesiredState(task, desiredStateAfterStart(service)));
   const { downNode } = delayState;
   if (downNode === undefined) return { transactions: [start] };

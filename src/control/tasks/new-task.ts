@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import {
   type DesiredState,
+  isExclusive,
   isJob,
   type Node,
   type NodeId,
@@ -70,10 +71,12 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
 /** Returns the change that creates a task from the spec that its slot must run. A global task already has its node. */
 export function createTask(
   service: Service,
-  { slotRef, startDelay, byUpdate, isRestart, moveTo }: NewTask,
+  { slotRef, startDelay: requestedDelay, byUpdate, isRestart, moveTo }: NewTask,
   context: LoopContext,
 ): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
+  // Only the restart loop starts an exclusive task, whichever loop has created it.
+  const startDelay = requestedDelay ?? (isExclusive(service.Spec.Labels) ? { startAt: context.now } : undefined);
   // Only its client starts a one-off task, so no replacement can run the command a second time.
   const waits = startDelay !== undefined || service.Internal.Run !== undefined;
   const desired: DesiredState = waits ? 'ready' : desiredStateAfterStart(service);

@@ -29,6 +29,8 @@ export interface DispatcherOptions {
   readonly fence: () => Fence;
   /** Resolves when `view` includes everything that was committed before this call. */
   readonly caughtUp: () => Promise<void>;
+  /** Returns the whole milliseconds since a moment up to which `view` is known to include every commit, if there is one. */
+  readonly confirmedAgoMs?: () => number | undefined;
   readonly nextTurn: NextTurn;
   readonly log: ManagerLog;
   readonly admission: Pick<Admission, 'trust' | 'join' | 'rejections'>;

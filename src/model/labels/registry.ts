@@ -230,6 +230,15 @@ export const labelRegistry = {
     description:
       'Controls when running tasks move to restore their spread. With manual, only ruche rebalance moves them. With auto, they also move once a node has been available for 5 minutes. With never, they stay.',
   },
+  'ruche.unreachable.action': {
+    scope: 'service',
+    type: choiceType(['keep', 'stop']),
+    level: LEVEL_0_3,
+    privilege: 'none',
+    default: 'keep',
+    description:
+      'Controls what a node does with a task when it has lost the managers. With stop, it kills the task after 20 seconds, and the replacement waits for that, so that a replica never runs twice. A change replaces the tasks.',
+  },
   'ruche.unreachable.timeout': {
     scope: 'service',
     type: durationType,

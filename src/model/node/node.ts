@@ -146,7 +146,12 @@ export interface NodeInternal extends InternalMeta {
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */
-  readonly MarkedDown?: { readonly By: NodeId; readonly LostCount: number };
+  readonly MarkedDown?: {
+    readonly By: NodeId;
+    readonly LostCount: number;
+    /** The daemon was seen to stop or to crash, so the host and its containers may well be running. */
+    readonly HasLostDaemon?: true;
+  };
   /** The certificates that the node may present: the one in use, then a newer one that it has not presented yet. */
   readonly Certificates?: readonly NodeCertificate[];
   /** The wall-clock time in milliseconds at which the node's last manager certificate expires, whoever has it now. */

@@ -6,6 +6,7 @@ import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import { hasViewerSocket } from './api-socket.ts';
 import { normalPlacement, normalTask } from './equivalence.ts';
+import { isExclusive } from './exclusive.ts';
 import { isSameImage } from './image.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
@@ -13,7 +14,11 @@ export type TemplateDifference = 'none' | 'placement' | 'other';
 
 /** Whether two sets of service labels call for the same tasks. Most labels are policies, which affect no task. */
 export function haveSameTaskEffects(a: Labels | undefined, b: Labels | undefined): boolean {
-  return hasViewerSocket(a) === hasViewerSocket(b) && hasHttpRoutes(a) === hasHttpRoutes(b);
+  return (
+    hasViewerSocket(a) === hasViewerSocket(b) &&
+    hasHttpRoutes(a) === hasHttpRoutes(b) &&
+    isExclusive(a) === isExclusive(b)
+  );
 }
 
 /** Compares the normal forms of two templates. The service's name does not count, and neither do most of its labels. */

@@ -12,6 +12,7 @@ import { checkCanaryLabels } from './canary.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
+import { checkExclusiveSpec } from './exclusive.ts';
 import { checkFeasible } from './feasibility.ts';
 import { localVolumeMounts } from './local-volumes.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
@@ -61,6 +62,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkBackupLabels(spec);
   checkCronLabels(spec);
   checkAutoscaleLabels(spec);
+  checkExclusiveSpec(spec);
   const isGlobal = spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined;
   if (isGlobal && affinityRules(spec).length > 0) throw modelError('affinity-global');
   if (forwardsPackets(spec) && !hasNetAdmin(spec.TaskTemplate?.ContainerSpec))

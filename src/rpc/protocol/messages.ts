@@ -202,7 +202,8 @@ export const agentMessageSchemas = {
       appliedFence: fence,
     },
   ),
-  heartbeat: object({ sessionId }),
+  /** `sentAt` requests a lease for exclusive tasks. It is in milliseconds on the node's own clock. */
+  heartbeat: object({ sessionId }, { sentAt: count }),
   /** The daemon is stopping. Its tasks keep running, and the node gets a longer grace period than a silent one. */
   stopping: object({ sessionId }),
   /** The node is leaving the swarm. The manager closes the session when its tasks no longer receive new connections. */
@@ -253,7 +254,8 @@ export const managerMessageSchemas = {
   ),
   /** Updates the cluster information that `session` carried. */
   cluster: object({ managers, role }, { trust, level }),
-  heartbeatAck: object({ heartbeatPeriodMs: count }),
+  /** `lease` repeats the heartbeat's time, and says how long ago a quorum last confirmed that the node is not down. */
+  heartbeatAck: object({ heartbeatPeriodMs: count }, { lease: object({ sentAt: count, confirmedAgoMs: count }) }),
   assignments: object({ assignments }),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
   drained: object({ tasks: list(taskId) }),

@@ -6,6 +6,11 @@ export const LEADERSHIP_CHANGED = 'Node moved to "unknown" state due to leadersh
 export const HEARTBEAT_FAILURE = 'heartbeat failure';
 export const UNKNOWN_HEARTBEAT_FAILURE = 'heartbeat failure for node in "unknown" state';
 
+export const DAEMON_STOPPED =
+  "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
+export const DAEMON_EXITED =
+  "the node's daemon closed its connection; its tasks keep running while the cluster waits for it to return";
+
 /** Returns the node with the given status and without a session or a session owner. */
 export function withoutSession(node: Node, State: Node['Status']['State'], Message: string): Node {
   const { SessionID: _sessionId, SessionOwner: _sessionOwner, ...Internal } = node.Internal;

@@ -6,7 +6,14 @@ import type { DispatcherOptions } from '../options.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionTable } from '../sessions/session-table.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
-import { HEARTBEAT_FAILURE, LEADERSHIP_CHANGED, markedDown, withoutSession } from './node-states.ts';
+import {
+  DAEMON_EXITED,
+  DAEMON_STOPPED,
+  HEARTBEAT_FAILURE,
+  LEADERSHIP_CHANGED,
+  markedDown,
+  withoutSession,
+} from './node-states.ts';
 import { NodeWriter } from './node-writer.ts';
 
 /** Heartbeat periods are shortened by up to this random fraction, so that agents that connect together drift apart. */
@@ -19,9 +26,6 @@ const HEARTBEAT_JITTER = 0.1;
 const PLANNED_RECONNECT_MS = 15_000;
 
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
-const DAEMON_STOPPED = "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
-const DAEMON_EXITED =
-  "the node's daemon closed its connection; its tasks keep running while the cluster waits for it to return";
 
 /** Why a node has no session here. `missingNodes` counts the nodes that timed out together, including this one. */
 type Absence =

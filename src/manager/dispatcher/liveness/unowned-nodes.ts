@@ -4,6 +4,8 @@ import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
 import {
+  DAEMON_EXITED,
+  DAEMON_STOPPED,
   HEARTBEAT_FAILURE,
   LEADERSHIP_CHANGED,
   markedDown,
@@ -63,6 +65,8 @@ export class UnownedNodes {
   readonly #managerNodeDeadlines: HeartbeatDeadlines;
   /** The unreachable managers whose hosts are being probed. */
   readonly #probing = new Set<NodeId>();
+  /** The unreachable managers whose hosts have answered that probe. */
+  readonly #runningHosts = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
   #managers: ReadonlySet<string> = new Set();
@@ -157,6 +161,7 @@ export class UnownedNodes {
     this.#probing.delete(nodeId);
     if (!isRunning || !this.#managerNodeDeadlines.has(nodeId)) return;
     this.#managerNodeDeadlines.delete(nodeId);
+    this.#runningHosts.add(nodeId);
     this.#setDeadline(nodeId, false);
   }
 
@@ -181,6 +186,7 @@ export class UnownedNodes {
     this.#reconnectDeadlines.delete(nodeId);
     this.#managerNodeDeadlines.delete(nodeId);
     this.#expired.delete(nodeId);
+    this.#runningHosts.delete(nodeId);
   }
 
   #onGraceExpired(nodeId: NodeId, missingNodes: number): void {
@@ -213,7 +219,15 @@ export class UnownedNodes {
     const missingNodes = this.#expired.get(node.ID);
     if (missingNodes !== undefined) {
       const message = State === 'unknown' ? UNKNOWN_HEARTBEAT_FAILURE : HEARTBEAT_FAILURE;
-      return markedDown(node, message, { By: this.#options.nodeId, LostCount: missingNodes }, this.#options.storeNow());
+      const hasLostDaemon =
+        this.#runningHosts.has(node.ID) || [DAEMON_STOPPED, DAEMON_EXITED].includes(node.Status.Message ?? '');
+      const cause = { By: this.#options.nodeId, LostCount: missingNodes };
+      return markedDown(
+        node,
+        message,
+        hasLostDaemon ? { ...cause, HasLostDaemon: true } : cause,
+        this.#options.storeNow(),
+      );
     }
     const { SessionOwner } = node.Internal;
     if (SessionOwner !== undefined) return withoutSession(node, 'unknown', MANAGER_UNREACHABLE);

@@ -72,7 +72,7 @@ export class SessionManager {
     liveness.renewDeadline(session);
     switch (message.kind) {
       case 'heartbeat':
-        session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: liveness.nextHeartbeatMs(session) });
+        this.#acknowledgeHeartbeat(session, message.sentAt);
         return;
       case 'description':
         session.description = message.description;
@@ -155,6 +155,15 @@ export class SessionManager {
     const mayReturn = sessions.get(session.nodeId) === session && !this.#leaving.has(session);
     if (mayReturn && wasClosedByPeer(reason)) liveness.onClosedByHost(session.nodeId);
     this.onClosed(session);
+  }
+
+  #acknowledgeHeartbeat(session: Session, sentAt: number | undefined): void {
+    const { liveness, view, confirmedAgoMs: readAge } = this.#options;
+    const confirmedAgoMs = sentAt === undefined ? undefined : readAge?.();
+    // A node that is stored as down may already have replacements that are counting from that moment.
+    const isUp = (view.get('node', session.nodeId)?.Status.State ?? 'down') !== 'down';
+    const lease = sentAt !== undefined && confirmedAgoMs !== undefined && isUp && { lease: { sentAt, confirmedAgoMs } };
+    session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: liveness.nextHeartbeatMs(session), ...lease });
   }
 
   /** Cleans up after a session. The node's heartbeat deadline keeps running, so the node has time to reconnect. */

@@ -1,0 +1,31 @@
+/** Services with the label `ruche.unreachable.action=stop`. See docs/decisions/69-task-leases.md. */
+import { modelError } from '../errors.ts';
+import { type Labels, labelValue } from '../labels/lookup.ts';
+import { drainPolicy, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
+import type { ServiceSpec } from './service-spec.ts';
+
+/** A node kills an exclusive task once the cluster has not confirmed the node for this long. It outlasts an election. */
+export const TASK_LEASE_MS = 20_000;
+
+/**
+ * A replacement starts this long after the node was marked down. Beyond the lease, it allows 7 seconds for a manager
+ * that is cut off with the node to notice that, and 8 seconds for the kill.
+ */
+export const TAKEOVER_DELAY_MS = TASK_LEASE_MS + 15_000;
+
+/** Reports whether a slot of the service must never have two running tasks, even during a partition. */
+export function isExclusive(Labels: Labels | undefined): boolean {
+  return Labels?.['ruche.unreachable.action'] === 'stop';
+}
+
+/** Throws if a spec asks for exclusive tasks and also for something that would run two in one slot. */
+export function checkExclusiveSpec(spec: ServiceSpec): void {
+  if (!isExclusive(spec.Labels)) return;
+  const reject = (reason: string) => modelError('exclusive-unsupported', { reason });
+  if (serviceModeKind(spec) !== 'replicated')
+    throw reject('only a replicated service has tasks that move to another node');
+  if ([updatePolicy(spec), rollbackPolicy(spec), drainPolicy(spec)].some(({ order }) => order === 'start-first'))
+    throw reject('start-first runs two tasks at once; set the order of updates, rollbacks and drains to stop-first');
+  if (labelValue(spec, 'ruche.unreachable.timeout') > 0)
+    throw reject('its node stops the task anyway, so ruche.unreachable.timeout would only delay the replacement');
+}
