@@ -6,6 +6,7 @@ import type { Daemon } from '../../test/support/daemon.ts';
 import { createDaemonFixture } from '../../test/support/engines.ts';
 import { NetworkNamespace } from '../../test/support/network-namespace.ts';
 import type { Bench } from '../runner/bench.ts';
+import { cpuTimeMs, statOf } from '../runner/process-stat.ts';
 import { summarize } from '../runner/statistics.ts';
 
 /** This gives 220 probes a second, and fewer on a busy machine, because the interval starts when a probe ends. */
@@ -13,8 +14,6 @@ const TASKS = 22;
 const INTERVAL = '100ms';
 const WINDOW_MS = 3_000;
 const WARM_UP_MS = 10_000;
-/** The unit of the CPU times in /proc, in milliseconds. */
-const TICK_MS = 10;
 
 const cases = { HTTP: 'http://:80/passwd', TCP: 'tcp://:80' };
 
@@ -69,17 +68,6 @@ async function startTasks(daemon: Daemon, target: string | undefined): Promise<s
   await waitFor('all tasks are ready', async () => (await replicas()) === `${TASKS}/${TASKS}`, 180_000);
   const ids = (await daemon.dockerOk(['ps', '-q'])).split('\n');
   return (await daemon.dockerOk(['inspect', '--format', '{{.State.Pid}}', ...ids])).split('\n');
-}
-
-/** Reads a process's entry in proc(5). The fields are counted from the end of its name. */
-function statOf(pid: number): { readonly parent: number; readonly cpuMs: number } {
-  const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  return { parent: Number(fields[1]), cpuMs: (Number(fields[11]) + Number(fields[12])) * TICK_MS };
-}
-
-function cpuTimeMs(pids: readonly number[]): number {
-  return pids.reduce((sum, pid) => sum + statOf(pid).cpuMs, 0);
 }
 
 /** Counts the probes that have reached the tasks, from the `PassiveOpens` counter of their namespaces. */

@@ -21,7 +21,7 @@ import { isRolling } from '../update/index.ts';
 import { nextReplicas, type Observation, recommend, type Usage } from './recommend.ts';
 
 /** The latest usage of the tasks of one node, by task ID. */
-export type TaskUsage = ReadonlyMap<string, Usage>;
+export type TaskUsage = Pick<ReadonlyMap<string, Usage>, 'get'>;
 
 /** Returns the latest samples of nodes. A node that does not respond is left out. */
 export type UsageReader = (nodes: readonly NodeId[], signal: AbortSignal) => Promise<ReadonlyMap<string, TaskUsage>>;

@@ -33,6 +33,7 @@ import { placementMatchesSpec } from './placement-matches-spec.ts';
 import { reservationsFit } from './reservations-fit.ts';
 import { restartsMatchPolicy } from './restarts-match-policy.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
+import { scheduledRunsStartOnce } from './scheduled-runs-start-once.ts';
 import { secretsWhereNeeded } from './secrets-where-needed.ts';
 import { stacksMatchRevisions } from './stacks-match-revisions.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
@@ -94,6 +95,7 @@ export const invariants: readonly Invariant[] = [
   featureLevelSupported,
   stacksMatchRevisions,
   canariesStaySmall,
+  scheduledRunsStartOnce,
 ];
 
 /** Creates a fresh observer for each invariant. */

@@ -40,7 +40,7 @@ export const jobsMatchSpec: Invariant = {
       onTick: (view) => {
         if (view === undefined) return;
         for (const service of view.list('service')) {
-          if (!isJob(service.Spec)) continue;
+          if (!isUnscheduledJob(service)) continue;
           const startedAt = Math.max(iterationStarts.get(service.ID) ?? 0, world.faultFreeSince());
           if (world.timeline.now - startedAt < STOPPED_WITHIN) continue;
           const stale = [...view.tasksOfService(service.ID)].find(
@@ -59,7 +59,7 @@ export const jobsMatchSpec: Invariant = {
 
 function checkTask(world: World, view: View, task: Task): void {
   const service = view.get('service', task.ServiceID);
-  if (service === undefined || !isJob(service.Spec) || !isCurrentIteration(service, task)) return;
+  if (service === undefined || !isUnscheduledJob(service) || !isCurrentIteration(service, task)) return;
   const slot = slotName(view, task);
   const slotTasks = tasksInSameSlot(view, task).filter((other) => isCurrentIteration(service, other));
   const done = slotTasks.filter(isCompleted).length;
@@ -78,6 +78,11 @@ function checkTask(world: World, view: View, task: Task): void {
     );
   if (completed === totalCompletions) world.count('branch job completed');
   if (live === concurrency && concurrency > 1) world.count('branch job at max concurrency');
+}
+
+/** `scheduled-runs-start-once` checks the other jobs. */
+function isUnscheduledJob({ Spec, Internal }: Service): boolean {
+  return isJob(Spec) && Internal.Cron === undefined;
 }
 
 function isCurrentIteration(service: Service, task: Task): boolean {

@@ -11,7 +11,7 @@ export const restartsMatchPolicy: Invariant = {
   description:
     'a terminated task is restarted according to its condition, after the delay, and at most MaxAttempts times',
   observe: (world) => {
-    /** Restart counts by slot and spec version. */
+    /** Restart counts by slot, spec version and job iteration. */
     const restarts = new Map<string, number>();
     /** Index of the entry in which each unavailable node became available again. */
     const availableAtIndex = new Map<string, number>();
@@ -105,7 +105,9 @@ function checkRestart(
   if (actualDelayMs < delayMs)
     fail(`was restarted ${actualDelayMs} ms after it terminated, but the delay is ${delayMs} ms`);
   if (!endedOnItsOwn(predecessor)) return;
-  const key = `${slotName(view, task)} ${task.Internal.SpecVersion} ${serviceVersion}`;
+  // Each run of a scheduled job has its own attempts, and starting a run does not change the service's version.
+  const run = task.JobIteration?.Index;
+  const key = `${slotName(view, task)} ${task.Internal.SpecVersion} ${serviceVersion} ${run}`;
   const count = (restarts.get(key) ?? 0) + 1;
   restarts.set(key, count);
   if (maxAttempts > 0 && count > maxAttempts) fail(`was restarted ${count} times, but the limit is ${maxAttempts}`);

@@ -78,6 +78,14 @@ export const stackPlan: Plan = {
   workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
 };
 
+/** Scheduled jobs and autoscaled services under the faults of a cluster with three managers. */
+const automationPlan: Plan = {
+  ...clusterPlan(3),
+  name: 'automation',
+  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_3 },
+  workload: { ...clusterPlan(3).workload, hasAutomation: true },
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -96,6 +104,7 @@ export const namedPlans: readonly Plan[] = [
   lifecyclePlan,
   stackPlan,
   affinityPlan,
+  automationPlan,
   {
     ...basePlan,
     name: 'join-storm',

@@ -89,6 +89,8 @@ export const planSchema = Type.Object(
         services: size(10_000),
         /** Average interval between membership changes (a role change, or a removal and rejoin). */
         membershipEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Whether jobs have schedules, and replicated services are autoscaled. */
+        hasAutomation: Type.Optional(Type.Boolean()),
         /** Average interval between deployments, rollbacks and removals of stacks. */
         stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Whether replicated services prefer to run with, or apart from, each other. */

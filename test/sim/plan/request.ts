@@ -51,6 +51,10 @@ export const paramsSchema = Type.Object(
     apart: Type.Optional(Type.String()),
     /** Mounts a local volume, with this volume affinity. */
     volume: Type.Optional(Type.Enum(['prefer', 'require', 'none'] as const)),
+    /** Runs a job every 20 seconds, with this policy for overlapping runs. */
+    schedule: Type.Optional(Type.Enum(['skip', 'replace', 'allow'] as const)),
+    /** Whether a replicated service is autoscaled. */
+    autoscale: Type.Optional(Type.Boolean()),
     /** Whether the tasks have a readiness probe. */
     probe: Type.Optional(Type.Boolean()),
     /** The number of replicas in a canary. 0 means that updates have none. */

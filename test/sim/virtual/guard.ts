@@ -61,7 +61,10 @@ export class DeterminismGuard {
 function replaceDate(now: () => never, constructWithoutArgs: () => never): Restore {
   const RealDate = globalThis.Date;
   const Guarded = function guardedDate(...args: [] | [number | string]): Date {
-    return args.length === 0 ? constructWithoutArgs() : new RealDate(...args);
+    if (args.length > 0) return new RealDate(...(args as [number | string]));
+    // croner reads the clock for options that Ruche does not use. A constant shows that no result depends on it.
+    const caller = new Error().stack?.split('\n')[2] ?? '';
+    return caller.includes('/croner/') ? new RealDate(0) : constructWithoutArgs();
   };
   Guarded.prototype = RealDate.prototype;
   Guarded.parse = RealDate.parse;

@@ -66,6 +66,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
       mode,
       canaryRandom,
     );
+    if (workload.hasAutomation === true) return withAutomation(placed, probeRandom);
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
   const setupRequests = [
@@ -104,6 +105,16 @@ function withCanary(request: Request, mode: ServiceParams['mode'] | undefined, r
   const canary = withProbability(random, 0.4) ? randomBetween(random, [1, 2]) : 0;
   const promotion = withProbability(random, 0.3) ? { promoteMs: randomBetween(random, [1_000, 20_000]) } : {};
   return { ...request, defaultSpec: { ...request.defaultSpec, canary, ...promotion } };
+}
+
+/** Gives a new job a schedule, and lets a new replicated service scale with its load. */
+function withAutomation(request: Request, random: Random): Request {
+  if (request.kind !== 'create' || request.defaultSpec.mode === 'global') return request;
+  const { defaultSpec } = request;
+  if (defaultSpec.mode === 'replicated') return { ...request, defaultSpec: { ...defaultSpec, autoscale: true } };
+  const policies =
+    defaultSpec.mode === 'global-job' ? (['skip', 'replace'] as const) : (['skip', 'replace', 'allow'] as const);
+  return { ...request, defaultSpec: { ...defaultSpec, schedule: pick(random, policies) ?? 'skip' } };
 }
 
 /** Gives some updates of services a readiness probe, and removes it again with others. */

@@ -7,6 +7,7 @@ import {
 } from '../../../src/model/index.ts';
 import type { ServiceParams } from '../plan/request.ts';
 import { imageKindOf, neverStarts } from '../world/images.ts';
+import { AUTOSCALED_MEMORY_BYTES } from '../world/leader-jobs.ts';
 import { secretsOf } from './secrets.ts';
 
 /** Label that records which request wrote a spec. Changing it does not restart tasks. */
@@ -45,7 +46,10 @@ export function buildSpec(name: string, params: ServiceParams, request: number, 
           Delay: restartDelayMs(params) * NANOS_PER_MILLI,
           MaxAttempts: params.maxAttempts,
         },
-        Resources: { Reservations: { NanoCPUs: params.milliCpus * NANOS_PER_MILLI, ...genericResources(params) } },
+        Resources: {
+          Reservations: { NanoCPUs: params.milliCpus * NANOS_PER_MILLI, ...genericResources(params) },
+          ...(params.autoscale && { Limits: { MemoryBytes: AUTOSCALED_MEMORY_BYTES } }),
+        },
         Placement: placementOf(params),
         ForceUpdate: force,
         ...(params.networks === undefined ? {} : { Networks: params.networks.map((Target) => ({ Target })) }),
@@ -125,6 +129,12 @@ function labelsOf(params: ServiceParams): Record<string, string> {
   return {
     ...(params.together !== undefined && { 'ruche.placement.with': params.together }),
     ...(params.apart !== undefined && { 'ruche.placement.apart': params.apart }),
+    ...(params.schedule && { 'ruche.cron.schedule': '*/20 * * * * *', 'ruche.cron.concurrency': params.schedule }),
+    ...(params.autoscale && {
+      'ruche.autoscale.max': '6',
+      'ruche.autoscale.memory': '50',
+      'ruche.autoscale.window': '20s',
+    }),
     ...(canary > 0 && { 'ruche.update.canary': String(canary) }),
     ...(canary > 0 && promoteMs !== undefined && { 'ruche.update.promote': `${promoteMs}ms` }),
     ...(volume === undefined ? {} : { 'ruche.volume.affinity': volume }),

@@ -1,5 +1,12 @@
 import { type Clock, type Random, sleep, wallTime, withTimeout } from '../../../src/base/index.ts';
-import { certificateJobs, failureLogJob, imageJobs, type LeaderJob } from '../../../src/control/index.ts';
+import {
+  autoscaleJob,
+  certificateJobs,
+  failureLogJob,
+  imageJobs,
+  type LeaderJob,
+  type TaskUsage,
+} from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -44,7 +51,20 @@ export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[]
   const failureLogs = failureLogJob(({ ID }, _count, signal) =>
     simulatedCall(environment, signal, () => [`log of ${ID}`]),
   );
-  return [failureLogs, ...certificates, ...images];
+  const autoscale = autoscaleJob((nodes, signal) =>
+    simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
+  );
+  return [failureLogs, ...certificates, ...images, autoscale];
+}
+
+/** The memory limit of an autoscaled service. */
+export const AUTOSCALED_MEMORY_BYTES = 2 ** 26;
+const LOAD_PHASE_MS = 45_000;
+
+/** All tasks are alternately busy and idle. */
+function simulatedUsage({ clock }: JobEnvironment): TaskUsage {
+  const isBusy = Math.floor(wallTime(clock) / LOAD_PHASE_MS) % 2 === 0;
+  return { get: () => ({ cpu: 0, memory: isBusy ? AUTOSCALED_MEMORY_BYTES : 0 }) };
 }
 
 /** Simulates a call to an outside server, which takes time, and sometimes fails or hangs until `signal` aborts. */
