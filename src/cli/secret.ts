@@ -58,6 +58,7 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
   if (failed.length === 0) return;
   print(paint('red', printable(`Not all tasks of ${formatList(failed)} run with the new content.`)));
   print(printable(`To investigate, run: ruche explain ${failed[0]}`));
+  print(`Later deployments use the new content too. If it is wrong, rotate the ${kind} again.`);
   process.exitCode = 1;
 }
 

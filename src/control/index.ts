@@ -166,7 +166,14 @@ export {
   requireAttachable,
   toleratedConditions,
 } from './tasks/index.ts';
-export { canaryPromotion, isDirty, promotionTime, requireCanary, updateSpec } from './update/index.ts';
+export {
+  canaryPromotion,
+  isDirty,
+  mayKeepPreviousSpec,
+  promotionTime,
+  requireCanary,
+  updateSpec,
+} from './update/index.ts';
 export { replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
 export {
   acceptSwarmNetwork,

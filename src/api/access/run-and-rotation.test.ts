@@ -75,3 +75,10 @@ test('the audit log has runs and rotations, but neither their values nor the ren
   expect(audit).toMatch(/"Object":"shop_data.v2"[^}]*"Details":\{"services":"shop_reader"\}/);
   for (const text of ['hunter2', btoa('hunter2'), 'renew']) expect(audit).not.toContain(text);
 });
+
+test('an operator cannot rotate content into a privileged spec that a rollback would restore', async () => {
+  await api.deploy(stackService('shop_root', { ...hostRoot, ...(await withSecret('shop_data')) }));
+  const { Version } = await api.root('GET', '/services/shop_root');
+  await api.root('POST', `/services/shop_root/update?version=${Version.Index}`, stackService('shop_root'));
+  expect((await rotate('shop_data')).raw).toMatch(/an earlier spec of service shop_root.*bind:/);
+});

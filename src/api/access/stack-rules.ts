@@ -2,7 +2,7 @@
  * The rules for stacks. A rule checks only the role. The specs that a request would write are known once it has been
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
-import { type Candidate, servicesOfStack } from '../../control/index.ts';
+import { type Candidate, mayKeepPreviousSpec, servicesOfStack } from '../../control/index.ts';
 import {
   canonicalNetworkSpec,
   type NetworkSpec,
@@ -18,7 +18,7 @@ import { checkKeptUpload } from './image-rules.ts';
 import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule } from './rules.ts';
 import { visibleView } from './visibility.ts';
-import { type Authority, check, checkNew, checkService } from './write-rules.ts';
+import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
 export const list: Rule =
   ({ permissions }) =>
@@ -90,6 +90,7 @@ export function authorizeCandidate(
     for (const { Spec } of view.find('network', 'stack', stack))
       check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
   authorizeRollback(view, permissions, stack, fallback);
+  checkPreviousSpecs(authorityOf(view, permissions), live, content);
 }
 
 /** Checks the live services of a stack, which a deployment or a rollback overwrites, and the revision to return to. */
@@ -101,11 +102,24 @@ export function authorizeRollback(
 ): void {
   if (permissions === undefined || permissions.isAdmin) return;
   const authority = authorityOf(view, permissions);
-  for (const [name, { Spec }] of servicesOfStack(view, stack))
-    checkService(authority, `the current spec of service ${name}`, Spec);
+  const live = servicesOfStack(view, stack);
+  for (const [name, { Spec }] of live) checkService(authority, `the current spec of service ${name}`, Spec);
   for (const { Spec } of fallback?.Services ?? []) {
     const what = `a rollback can restore an earlier spec of service ${Spec.Name}, which`;
     check(authority, what, Spec, serviceRequirements(authority, Spec, true, Spec));
+  }
+  if (fallback !== undefined) checkPreviousSpecs(authority, live, fallback);
+}
+
+/** Checks the previous specs that the services can return to on their own while `content` is written to them. */
+function checkPreviousSpecs(authority: Authority, live: ReadonlyMap<string, Service>, content: RevisionContent): void {
+  for (const { Spec } of content.Services) {
+    const service = live.get(Spec.Name ?? '');
+    const previous = service?.PreviousSpec;
+    if (service === undefined || previous === undefined) continue;
+    if (!canRunPreviousSpec(Spec) || !mayKeepPreviousSpec(authority.view(), service)) continue;
+    const what = `the last update of service ${Spec.Name} is unfinished, so a canary or the failure action rollback can run its previous spec, which`;
+    check(authority, what, previous, serviceRequirements(authority, previous, true, previous));
   }
 }
 

@@ -121,12 +121,18 @@ export const updateService: Rule = async (context) => {
 
 /** An update can keep the previous spec as its rollback target, and an operator can make an update fail on purpose. */
 export function checkAutomaticRollback(context: Authority, { PreviousSpec }: Service, submitted: ServiceSpec): void {
-  const hasCanary = submitted.Labels?.['ruche.update.canary'] !== undefined;
-  if (PreviousSpec === undefined || (!hasCanary && updatePolicy(submitted).failureAction !== 'rollback')) return;
-  const what = hasCanary
+  if (PreviousSpec === undefined || !canRunPreviousSpec(submitted)) return;
+  const what = hasCanary(submitted)
     ? 'the replicas beside a canary can run the previous spec (make this update without a canary), which'
     : 'the failure action rollback can restore the previous spec (use pause for this update), which';
   check(context, what, PreviousSpec, serviceRequirements(context, PreviousSpec, true, PreviousSpec));
+}
+
+const hasCanary = (spec: ServiceSpec) => spec.Labels?.['ruche.update.canary'] !== undefined;
+
+/** Reports whether an update to this spec can start tasks of the previous one without a further request. */
+export function canRunPreviousSpec(spec: ServiceSpec): boolean {
+  return hasCanary(spec) || updatePolicy(spec).failureAction === 'rollback';
 }
 
 /** An update keeps the stored registry credentials, which may be someone else's. They must not go to another registry. */

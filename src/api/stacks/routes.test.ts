@@ -144,6 +144,29 @@ test('a failure on purpose does not restore a privilege that an administrator ha
   expect((await api.root('GET', '/services/shop_web')).Spec.TaskTemplate.ContainerSpec.Mounts).toBeUndefined();
 });
 
+const withCanary = { Labels: { ...Labels, 'ruche.update.canary': '1' } };
+const withRollback = { UpdateConfig: { FailureAction: 'rollback' } };
+
+test.each([
+  ['a canary', {}, withCanary],
+  ['the failure action rollback', {}, withRollback],
+  ['the failure action rollback in the revision to return to', withRollback, {}],
+])('%s cannot run a privileged previous spec', async (_title, current, next) => {
+  await deployAsRoot(web(hostRoot));
+  const { Version } = await api.root('GET', '/services/shop_web');
+  const unprivileged = { ...stackService('shop_web'), ...current };
+  await api.root('POST', `/services/shop_web/update?version=${Version.Index}`, unprivileged);
+  const body = { Services: [{ Spec: { ...stackService('shop_web', { User: 'nobody' }), ...next } }] };
+  const plan = () => api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  expect((await plan()).body.message).toMatch(/update of service shop_web is unfinished.*bind:\//);
+
+  for (let second = 0; second < 30; second++) {
+    api.clock.advance(1_000);
+    await nextTurn();
+  }
+  expect((await plan()).status).toBe(200);
+});
+
 test('a revision hides from viewers what a service hides, and from everyone the credentials', async () => {
   await deployAsRoot({ Services: [{ Spec: stackService('shop_web'), RegistryAuth: 'topsecret' }] });
   const viewer = await api.user('vera', { Role: 'viewer', Stack: 'shop' });

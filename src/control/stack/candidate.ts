@@ -1,6 +1,5 @@
 import {
   acceptContainerLabels,
-  configReferences,
   equalCanonical,
   haveSameContainers,
   type ImagePin,
@@ -24,12 +23,12 @@ import {
   type Service,
   type ServiceSpec,
   type StoredStack,
-  secretReferences,
   type Task,
   taskNetworks,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
+import { payloadsOf, successorOf } from '../rotated/index.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { isLive } from '../tasks/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
@@ -37,7 +36,6 @@ import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContex
 import { contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
-import { successorOf } from './rotated.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
 export interface Candidate {
@@ -147,16 +145,6 @@ export function liveContent(view: View, stack: string, previous: RevisionContent
     for (const payload of payloadsOf(view, Spec)) payloads.set(payload.ID, payload);
   }
   return { Services, Networks: [...networks.values()], Payloads: [...payloads.values()] };
-}
-
-function payloadsOf(view: View, spec: ServiceSpec): RevisionPayload[] {
-  const container = spec.TaskTemplate?.ContainerSpec ?? {};
-  const certificates = routeSecretNames(spec).flatMap((name) => view.byName('secret', name));
-  return [
-    ...secretReferences(container).map(({ id, name }) => ({ Kind: 'secret', ID: id, Name: name }) as const),
-    ...certificates.map(({ ID, Spec }) => ({ Kind: 'secret', ID, Name: Spec.Name ?? '' }) as const),
-    ...configReferences(container).map(({ id, name }) => ({ Kind: 'config', ID: id, Name: name }) as const),
-  ];
 }
 
 /** Collects the networks, secrets and configs of a candidate, and the writes that they need. */

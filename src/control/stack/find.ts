@@ -9,7 +9,7 @@ import {
   stackRevisionId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { withRotations } from './rotated.ts';
+import { withRotations } from '../rotated/index.ts';
 
 export const nameOfSpec = (spec: ServiceSpec): string => spec.Name ?? '';
 

@@ -1,8 +1,8 @@
 import { type ConfigSpec, equalCanonical, type PayloadKind, payloadOf } from '../../model/index.ts';
 import type { Change, Transaction, View } from '../../store/index.ts';
+import { contentDigest, isReplaced, type Payload } from '../rotated/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { payloadCreation, type WriteContext } from '../writes/index.ts';
-import { contentDigest, isReplaced, type Payload } from './rotated.ts';
 
 /** The longest name of a secret or config. */
 const MAX_NAME_LENGTH = 64;

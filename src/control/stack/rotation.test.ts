@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { payloadOf, type StackRequest } from '../../model/index.ts';
-import { payloadCreation, payloadRemoval } from '../writes/index.ts';
-import { contentDigest } from './rotated.ts';
+import { contentDigest } from '../rotated/index.ts';
+import { payloadCreation, payloadRemoval, serviceRollback } from '../writes/index.ts';
 import { decideRotation } from './rotation.ts';
 
 const container = { Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', Mode: 0o400 } }] };
@@ -18,12 +18,12 @@ function mounted(world: StackWorld, key = 'web'): string {
 }
 
 /** Commits one step, and returns whether it was the last. */
-function rotate(world: StackWorld, value: string): boolean {
+function rotate(world: StackWorld, value: string, seconds = 15): boolean {
   const [member = expect.unreachable()] = world.view.list('secret');
   const options = { ...contextOf(world), authorize: () => undefined };
   const { transaction, isComplete } = decideRotation(world.view, 'secret', member, btoa(value), options);
   world.apply([transaction]);
-  world.run(15);
+  world.run(seconds);
   return isComplete;
 }
 
@@ -123,4 +123,40 @@ test('a rotation is refused during a deployment', () => {
 
 test('the digest of a content never changes, because it is stored', () => {
   expect(contentDigest(btoa('secret'), false)).toBe('e2589033ffd405d3');
+});
+
+test('the rollback of a service keeps a rotation, with a warning', () => {
+  const world = new StackWorld();
+  world.deploy([web()], file('one'));
+  rotate(world, 'rotated');
+  const { transaction, warnings } = serviceRollback(world.view, world.named('web'), world.clock.now());
+  world.apply([transaction]);
+  world.run(15);
+  expect([mounted(world), world.named('web').UpdateStatus?.State]).toEqual(['rotated', 'rollback_completed']);
+  expect(warnings).toEqual([expect.stringContaining('keeps its rotated secrets')]);
+});
+
+/** Deploys a service whose updates have a failure action, and starts a rotation. */
+function startRotation(FailureAction: 'pause' | 'rollback'): StackWorld {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { container, UpdateConfig: { FailureAction } })], file('one'));
+  rotate(world, 'rotated', 0);
+  return world;
+}
+
+test('an update that interrupts a rotation and fails does not return to the earlier content', () => {
+  const world = startRotation('rollback');
+  const { ID, Spec } = world.named('web');
+  const ContainerSpec = { ...Spec.TaskTemplate?.ContainerSpec, Image: 'crash:1' };
+  world.updateService(ID, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }));
+  world.run(60);
+  expect([world.images.web, mounted(world), world.running(ID).length]).toEqual(['web:1', 'rotated', 1]);
+});
+
+test.each(['pause', 'rollback'] as const)('a rotation that fails can be undone (%s)', (action) => {
+  const world = startRotation(action);
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
+  world.run(30);
+  if (action === 'pause') world.apply([serviceRollback(world.view, world.named('web'), world.clock.now()).transaction]);
+  expect(mounted(world)).toBe('one');
 });

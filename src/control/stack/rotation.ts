@@ -12,21 +12,22 @@ import {
 } from '../../model/index.ts';
 import { type Change, requireFeature, type Transaction, type View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
+import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from '../rotated/index.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { unchanged } from '../runtime/writes.ts';
+import { mayKeepPreviousSpec } from '../update/index.ts';
 import { payloadCreation, payloadRemoval, serviceUpdate, type WriteContext } from '../writes/index.ts';
 import { Batch } from './batch.ts';
 import { contentOf, latestRecord, nameOfSpec, stackOfSpec } from './find.ts';
 import { nextVersionName, seriesName } from './payloads.ts';
 import { about } from './request.ts';
-import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from './rotated.ts';
 
 /** Everything that a rotation changes, now or through a later rollback. */
 export interface RotationScope {
   /** The version that the rotation creates. It is absent if an earlier attempt has done that. */
   readonly created: Payload | undefined;
   readonly services: readonly Service[];
-  /** The specs in kept revisions that use the secret or config. */
+  /** The earlier specs that use the secret or config: those in kept revisions, and the previous specs of services. */
   readonly keptSpecs: readonly ServiceSpec[];
 }
 
@@ -73,7 +74,7 @@ export function decideRotation(
   const outdated = usersOf(view, kind, replaced).filter(({ Internal }) => Internal.Run === undefined);
   const current = usersOf(view, kind, [successor]).filter(({ Internal }) => Internal.Run === undefined);
   const kept = keptUses(view, kind, replaced, rewrite);
-  const keptSpecs = kept.flatMap(({ specs }) => specs);
+  const keptSpecs = [...kept.flatMap(({ specs }) => specs), ...previousUses(view, outdated, rewrite)];
   options.authorize({ created: creation?.object, services: [...outdated, ...current], keptSpecs });
   const stacks = new Set([...kept.map(({ stack }) => stack), ...outdated.flatMap((each) => stackOf(view, each) ?? [])]);
   for (const stack of stacks)
@@ -149,6 +150,20 @@ function keptUses(
     );
     const specs = revisions.flatMap(({ Services }) => Services.map(({ Spec }) => Spec));
     return revisions.length === 0 ? [] : [{ stack, specs: specs.filter((spec) => rewrite(spec) !== spec) }];
+  });
+}
+
+/** Finds the previous specs that `rewrite` changes, except for those that the updates of the rotation discard. */
+function previousUses(
+  view: View,
+  updated: readonly Service[],
+  rewrite: (spec: ServiceSpec) => ServiceSpec,
+): ServiceSpec[] {
+  return [...view.list('service')].flatMap((service) => {
+    const { PreviousSpec } = service;
+    if (PreviousSpec === undefined || rewrite(PreviousSpec) === PreviousSpec) return [];
+    const isDiscarded = updated.includes(service) && !mayKeepPreviousSpec(view, service);
+    return isDiscarded ? [] : [PreviousSpec];
   });
 }
 

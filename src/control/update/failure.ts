@@ -29,6 +29,7 @@ import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } fro
 import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
+import { specToRestore } from './spec-change.ts';
 import { pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
 
 /** Returns the changed task if it reached a terminal state or first lost its readiness while it was still live. */
@@ -139,7 +140,9 @@ export function handleFailures(
   // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
   if (policy.failureAction === 'pause') return pauseRollout(updated, `update paused ${cause}`);
   if (service.UpdateStatus?.State === 'rollback_started') return pauseRollout(updated, `rollback paused ${cause}`);
-  const previous = service.PreviousSpec ?? {};
+  const previous = specToRestore(view, service);
+  if (previous === undefined)
+    return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
   const dependencies = dependenciesOf(view, previous);
   const missing = dependencies.filter(({ table, id }) => view.get(table, id) === undefined);
   if (missing.length > 0) {
@@ -150,9 +153,7 @@ export function handleFailures(
   const conflict = findProxyPortConflict(view, previous) ?? findHostConflict(view, previous, service.ID);
   if (conflict !== undefined)
     return pauseRollout(updated, `update paused ${cause}; cannot roll back, because ${conflict.message}`);
-  const rollback = rollBack(service, `update rolled back ${cause}`, context);
-  if (rollback === undefined)
-    return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
+  const rollback = rollBack(service, previous, `update rolled back ${cause}`, context);
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
   const noConflict = [
     ...proxyPortPreconditions(view, previous, service.Spec),

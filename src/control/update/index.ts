@@ -13,5 +13,5 @@ export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';
 export { withRolledBackImage } from './rolled-back-images.ts';
-export { rollBackSpec, updateSpec } from './spec-change.ts';
+export { mayKeepPreviousSpec, rollBackSpec, specToRestore, updateSpec } from './spec-change.ts';
 export { hasFallenBack, isPaused, isRolling, isUpdateUnfinished } from './status.ts';

@@ -20,6 +20,7 @@ import {
   withScalingRecord,
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
+import { keepRotations } from '../rotated/index.ts';
 import { isDirty, isLive } from '../tasks/index.ts';
 import { chooseCanary } from './canary.ts';
 import { withRolledBackImage } from './rolled-back-images.ts';
@@ -76,7 +77,7 @@ export function updateSpec(view: View, service: Service, requested: SpecUpdate, 
  * A job gets no update status. It starts a new iteration immediately and has no rolling update that would advance the
  * status.
  *
- * @param previousSpec The service's `PreviousSpec`, after the caller has checked that it can still be used.
+ * @param previousSpec The result of `specToRestore`, after the caller has checked that it can still be used.
  */
 export function rollBackSpec(view: View, service: Service, previousSpec: ServiceSpec, now: Timestamp): Change {
   const { Credentials, PreviousCredentials, Image, PreviousImage } = service.Internal;
@@ -93,6 +94,31 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
   const UpdateStatus = { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' } as const;
   const restored = withRolledBackImage(swapped, service);
   return newVersion(isJob(previousSpec) ? restored : { ...restored, UpdateStatus }, service, now);
+}
+
+/**
+ * Returns the spec that a rollback gives a service, if it has a previous one. A rotation may have replaced a leaked secret,
+ * so the rollback keeps it. The exception is an unfinished update that is nothing but the rotation: the service may be
+ * unable to run with the new content, and the earlier one cannot be read to rotate back to it.
+ */
+export function specToRestore(view: View, service: Service): ServiceSpec | undefined {
+  const { Spec, PreviousSpec, Internal } = service;
+  if (PreviousSpec === undefined) return undefined;
+  const rotated = keepRotations(view, PreviousSpec, Spec);
+  if (rotated === PreviousSpec) return PreviousSpec;
+  const scaled = withAutoscaledReplicas(rotated, desiredReplicas(Spec));
+  const isOnlyRotation = isEquivalentSpec(scaled, Spec) && isSameImage(Internal.PreviousImage, Internal.Image);
+  return isOnlyRotation && !isRolloutFinished(view, service) ? PreviousSpec : rotated;
+}
+
+/**
+ * Reports whether a change of the spec can leave `PreviousSpec` as it is, now or at any time before the service gets a new
+ * version. Otherwise the current spec takes its place. A tag that is being resolved can still start a rollout.
+ */
+export function mayKeepPreviousSpec(view: View, service: Service): boolean {
+  const { Canary, Image } = service.Internal;
+  const mayStartRollout = Image?.State === 'resolving' && service.UpdateStatus === undefined;
+  return Canary !== undefined || mayStartRollout || !isRolloutFinished(view, service);
 }
 
 /**

@@ -1,6 +1,7 @@
 import {
   desiredReplicas,
   type Service,
+  type ServiceSpec,
   type TaskId,
   type UpdateStatus,
   withAutoscaledReplicas,
@@ -104,10 +105,13 @@ export function withFailures(service: Service, failed: readonly TaskId[]): Servi
   return { ...service, Internal: { ...service.Internal, Rollout: { ...Rollout, Failed: all } } };
 }
 
-/** Restores the previous spec with its image and its registry credentials, if there is one, and discards the failed spec. */
-export function rollBack(service: Service, message: string, context: LoopContext): Transaction | undefined {
-  const { PreviousSpec, ...rest } = service;
-  if (PreviousSpec === undefined) return undefined;
+/**
+ * Restores the previous spec with its image and its registry credentials, and discards the failed spec.
+ *
+ * @param previous The result of `specToRestore`.
+ */
+export function rollBack(service: Service, previous: ServiceSpec, message: string, context: LoopContext): Transaction {
+  const { PreviousSpec: _stored, ...rest } = service;
   const {
     PreviousCredentials,
     Credentials: _credentials,
@@ -122,7 +126,7 @@ export function rollBack(service: Service, message: string, context: LoopContext
   } = service.Internal;
   const restored: Service = {
     ...rest,
-    Spec: withAutoscaledReplicas(PreviousSpec, desiredReplicas(service.Spec)),
+    Spec: withAutoscaledReplicas(previous, desiredReplicas(service.Spec)),
     UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), Message: message },
     Internal: {
       ...internal,

@@ -38,7 +38,7 @@ import {
   routeWarnings,
 } from '../ingress/index.ts';
 import { unchanged } from '../runtime/writes.ts';
-import { rollBackSpec, updateSpec } from '../update/index.ts';
+import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
@@ -71,6 +71,8 @@ export interface ServiceRequest extends KnownImage {
 const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
 const SITES_KEPT_WARNING =
   'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
+const ROTATION_KEPT_WARNING =
+  'the service keeps its rotated secrets and configs: to return to an earlier content, rotate to it';
 
 /**
  * Decides the creation of a service. A spec without a name gets a random one.
@@ -180,10 +182,12 @@ function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): 
  * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.
  */
 export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
-  if (service.PreviousSpec === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
-  const spec = resolveSpec(view, service.PreviousSpec, service.ID, findNetwork);
+  const previous = specToRestore(view, service);
+  if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
+  const spec = resolveSpec(view, previous, service.ID, findNetwork);
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
   const warnings = changeWarnings(view, service, spec, 'rollback');
+  if (previous !== service.PreviousSpec) warnings.push(ROTATION_KEPT_WARNING);
   return {
     id: service.ID,
     name: service.Spec.Name ?? '',

@@ -1,11 +1,14 @@
-/** Follows rotations. Stored revisions are never rewritten, so everything that reads one passes it through this file. */
+/** Follows rotations. Stored revisions and previous specs are never rewritten, so whatever restores one passes it through this file. */
 import {
   type Config,
+  configReferences,
   type PayloadKind,
   type RevisionContent,
+  type RevisionPayload,
   routeSecretNames,
   type Secret,
   type ServiceSpec,
+  secretReferences,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
@@ -60,6 +63,31 @@ export function withRotations(view: View, content: RevisionContent): RevisionCon
     }));
   }
   return Payloads === content.Payloads ? content : { ...content, Services, Payloads };
+}
+
+/** Lists the secrets and configs of a spec, including the certificates of its routes. */
+export function payloadsOf(view: View, spec: ServiceSpec): RevisionPayload[] {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  const certificates = routeSecretNames(spec).flatMap((name) => view.byName('secret', name));
+  return [
+    ...secretReferences(container).map(({ id, name }) => ({ Kind: 'secret', ID: id, Name: name }) as const),
+    ...certificates.map(({ ID, Spec }) => ({ Kind: 'secret', ID, Name: Spec.Name ?? '' }) as const),
+    ...configReferences(container).map(({ id, name }) => ({ Kind: 'config', ID: id, Name: name }) as const),
+  ];
+}
+
+/**
+ * Returns an earlier spec of a service with the successors of its secrets and configs. A version that the current spec
+ * still uses stays, because the service has not taken that rotation.
+ */
+export function keepRotations(view: View, earlier: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  const inUse = new Set(payloadsOf(view, current).map(({ ID }) => ID));
+  let spec = earlier;
+  for (const payload of payloadsOf(view, earlier)) {
+    const successor = inUse.has(payload.ID) ? undefined : successorOf(view, payload.Kind, payload.ID);
+    if (successor !== undefined) spec = replacePayload(spec, payload.Kind, [payload], referenceTo(successor));
+  }
+  return spec;
 }
 
 /**
