@@ -1,5 +1,5 @@
 import { useMutation } from '@tanstack/react-query';
-import { useId, useState } from 'react';
+import { useEffect, useId, useRef, useState } from 'react';
 import { useLocation } from 'wouter';
 import { planRisks } from '../../src/api/stacks/wording.ts';
 import { Card, Empty, Failure, Loading, Notice, Page, useParam } from '../components/basics.tsx';
@@ -54,8 +54,14 @@ function DeployForm({ initialName }: { initialName: string }) {
     drafts.set(stack, { ...draft, name: stack });
   };
   const editorId = useId();
+  const columns = useRef<HTMLDivElement>(null);
+  const hasResult = planning.isSuccess || planning.isError;
+  // In a narrow window, the plan is below the form, where it would appear unnoticed.
+  useEffect(() => {
+    if (hasResult) columns.current?.lastElementChild?.scrollIntoView({ block: 'nearest' });
+  }, [hasResult]);
   return (
-    <div className="columns top">
+    <div className="columns top" ref={columns}>
       <form
         className="card"
         onSubmit={(event) => {

@@ -1,5 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
+import type { RotationResult } from '../../src/api/v1/rotation.ts';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';
@@ -79,8 +80,11 @@ export function RotatePayload({
   const [, navigate] = useLocation();
   const content = useContent(kind, decode(spec.Data ?? ''));
   const run = async () => {
-    await post(`/ruche/v1/${kind}s/${old.ID}/rotate`, { Data: await content.data() });
-    navigate(`/${kind}s`);
+    const body = { Data: await content.data() };
+    const result = await post<RotationResult>(`/ruche/v1/${kind}s/${old.ID}/rotate`, body);
+    // Leaving the page would close the dialog, which shows the warnings.
+    if (result.Warnings.length === 0) navigate(`/${kind}s`);
+    return result;
   };
   return (
     <Confirm verb="Rotate" command={`ruche ${kind} rotate ${quote(old.Name)} ${content.fileName}`} run={run}>

@@ -45,8 +45,8 @@ const see = (text: string | RegExp, on = page) => on.getByText(text).first().wai
 const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
 const link = (name: string, on = page) => on.getByRole('link', { name, exact: true }).first();
 
-async function logInAs(name: string, role: string): Promise<Page> {
-  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack: 'shop' }] };
+async function logInAs(name: string, role: string, Allow?: readonly string[]): Promise<Page> {
+  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack: 'shop', ...(Allow && { Allow }) }] };
   await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: user });
   const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
   opened.setDefaultTimeout(WAIT_MS);
@@ -76,7 +76,7 @@ beforeAll(async () => {
   ]);
   await ruche('endpoint', 'enable', '--socket', swarm.socketOf('node1'));
   [endpoint = ''] = (await fetchApi<EndpointInfo>(swarm.socketOf('node1'), '/ruche/v1/endpoint')).URLs;
-  page = await logInAs('olga', 'operator');
+  page = await logInAs('olga', 'operator', ['host:shop.test']);
 }, TEST_TIMEOUT_MS);
 
 afterAll(async () => {
@@ -158,6 +158,27 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Cancel the deployment').click();
     await submitDialog();
     await see('The stack is back at revision 5.');
+  });
+
+  test('bring the plan into view on a phone', async () => {
+    await link('Deploy a new revision').click();
+    await page.setViewportSize({ width: 390, height: 800 });
+    await plan({ version: 7 });
+    const change = page.getByText('~ environment.VERSION: (hidden)');
+    await expect.poll(async () => (await change.boundingBox())?.y, { timeout: WAIT_MS }).toBeLessThan(750);
+    await page.setViewportSize({ width: 1280, height: 720 });
+  });
+
+  test('show the warnings of a rotation', async () => {
+    const labels = ['com.docker.stack.namespace=shop', 'ruche.http.host=shop.test', 'ruche.http.port=80'];
+    const create = 'service create -d --name shop_site --replicas 0 --secret shop_key'.split(' ');
+    const options = labels.flatMap((label) => ['--label', label]);
+    await succeed('docker', ['-H', `unix://${swarm.socketOf('node1')}`, ...create, ...options, 'busybox']);
+    await page.goto(`${endpoint}/ui/secrets/shop_key`);
+    await button('Rotate shop_key').click();
+    await page.locator('dialog textarea').fill('new');
+    await page.locator('dialog [type=submit]').click();
+    await see(/shop_site: the HTTP routes of this service are not served/i);
   });
 
   test('let a viewer read the history, but neither see values nor deploy', async () => {
