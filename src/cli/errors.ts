@@ -262,6 +262,11 @@ export const cliError = defineErrors({
     message: ({ name, cause }: { name: string; cause: unknown }) =>
       `the result of the deployment is unknown (${messageOf(cause)}); the cluster continues it, and you can follow it with: ruche stack wait ${name}`,
   },
+  'stack-volumes-denied': {
+    kind: 'invalid',
+    message: () =>
+      'deleting volumes requires the admin role or the privilege containers, so nothing was removed; to keep the volumes, omit --volumes',
+  },
   'stack-volumes-remain': {
     kind: 'unavailable',
     message: ({ problems }: { problems: readonly string[] }) =>

@@ -107,3 +107,14 @@ test('no policy keeps an upload that the service may no longer use', async () =>
   expect(Changes[0].Fields).toMatchObject([{ Field: 'image', After: `alpine:latest@${digest(1)}` }]);
   await expect(plan(stack({ PullPolicy: 'never' }))).rejects.toThrow('has no image');
 });
+
+test('a check names the missing privileges without resolving a tag, and cannot start a deployment', async () => {
+  const operator = await api.user('olga', { Role: 'operator', Stack: 'shop' });
+  const check = (query: string, body: object) => api.send(operator, 'POST', `${SHOP}/deploy?${query}`, body);
+  const unbuilt = stack({ PullPolicy: 'never' }, 'app:2');
+  const privileged = { Services: [{ Spec: stackService('shop_web', { CapabilityAdd: ['NET_ADMIN'] }) }] };
+  queries = [];
+  expect((await check('dry-run=true&check-only=true', unbuilt)).status).toBe(200);
+  expect((await check('dry-run=true&check-only=true', privileged)).raw).toContain('capability:NET_ADMIN');
+  expect([(await check('check-only=true', unbuilt)).status, queries]).toEqual([400, []]);
+});

@@ -119,7 +119,11 @@ export function stackOperations(ports: ApiPorts): readonly Operation[] {
     {
       id: 'deployStack',
       summary: 'Start the deployment of a new revision',
-      query: planQuery,
+      query: {
+        ...planQuery,
+        'check-only':
+          'With `true`, a dry run only validates and authorizes the request. It neither resolves tags nor predicts whether the tasks fit.',
+      },
       request: stackRequestSchema,
       response: planSchema,
       // A registry may take longer than the deadline of other requests, so the lookups have their own.
@@ -164,9 +168,15 @@ async function deploy(ports: ApiPorts, submit: Submit, exchange: Exchange) {
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
     throw apiError('body-too-large', { limitBytes: MAX_SPEC_BYTES });
   const accepted = await runInSlices(acceptStackRequest(exchange.param('name'), body), exchange.signal);
-  const { request, warnings } = await resolveTags(ports, accepted, exchange.signal);
+  const isCheckOnly = booleanParameter(exchange, 'check-only');
+  if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
+    throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
+  const { request, warnings } = isCheckOnly
+    ? { request: accepted, warnings: [] }
+    : await resolveTags(ports, accepted, exchange.signal);
   return submit(exchange, {
     warnings,
+    skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
       authorizeNetworks(view, context.permissions, request.networks);

@@ -16,6 +16,8 @@ export interface SubmitRequest {
   readonly candidateOf: (view: View, context: CandidateContext) => Candidate;
   readonly timeoutSeconds?: number | undefined;
   readonly forgetsVolumes?: boolean;
+  /** Leaves the prediction out of a dry run. */
+  readonly skipsFit?: boolean;
   readonly warnings?: readonly string[];
 }
 
@@ -77,7 +79,7 @@ async function submit(
   const plan = { ...described, Warnings: [...(request.warnings ?? []), ...described.Warnings] };
   const outdated = () => apiError('stack-plan-outdated', { name: plan.Stack });
   if ((exchange.query.get('plan') ?? plan.Fingerprint) !== plan.Fingerprint) throw outdated();
-  if (isDryRun) return checkFit(plan, planned, signal);
+  if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 
   const { preparations } = planned.candidate;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;

@@ -22,6 +22,12 @@ const catalogImage = Type.Object(
     ID: text('The image ID.'),
     Platform: Type.Optional(Type.String()),
     SizeBytes: Type.Optional(Type.Integer({ description: 'The size of the uncompressed layers.' })),
+    HasOtherGrants: Type.Optional(
+      Type.Boolean({
+        description:
+          "In a list, set if the upload may run only with its user's privileges, and those are not the caller's.",
+      }),
+    ),
     Copies: managerNames,
     Failures: Type.Array(Type.Object({ Node: Type.String(), Reason: Type.String() })),
     Services: Type.Array(Type.String(), { description: 'The services that need the image, now or for a rollback.' }),

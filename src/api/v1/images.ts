@@ -9,6 +9,7 @@ import {
   uploadCreation,
 } from '../../control/index.ts';
 import {
+  equalCanonical,
   type ImageUpload,
   imageUploadId,
   isImageName,
@@ -170,7 +171,11 @@ export function catalogImages(view: View, permissions?: Permissions): CatalogIma
   const uses = visibleUses(view, permissions);
   const images = [...view.list('imageUpload')]
     .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))
-    .flatMap(({ Spec }) => describeUpload(view, Spec, uses));
+    .flatMap(({ Spec, Internal: { Uploader } }) => {
+      const hasOtherGrants = Uploader !== undefined && !equalCanonical(Uploader.Grants, permissions?.grants);
+      const entries = describeUpload(view, Spec, uses);
+      return hasOtherGrants ? entries.map((entry) => ({ ...entry, HasOtherGrants: true })) : entries;
+    });
   const uploaded = new Set(images.map(({ ID }) => ID));
   for (const [ID, all] of uses) {
     if (uploaded.has(ID)) continue;

@@ -6,14 +6,16 @@
  */
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
-import type { CatalogImage, SessionInfo } from '../../api/index.ts';
+import type { CatalogImage } from '../../api/index.ts';
 import { formatBytes, formatList } from '../../base/index.ts';
-import { callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
-import { imageReferenceOf, normalImageTag, Permissions } from '../../model/index.ts';
-import type { Stack, StackService } from '../../stack/index.ts';
+import { imageReferenceOf, normalImageTag } from '../../model/index.ts';
+import { type Stack, type StackService, stackRequestOf } from '../../stack/index.ts';
+import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
 import { plural, printable } from '../output.ts';
+import { stackPath } from '../stack/wait.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
@@ -43,9 +45,11 @@ const TAG_DIGITS = 12;
  */
 export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<Stack> {
   if (stack.services.every(({ build }) => build === undefined)) return stack;
+  await checkPermissions(cluster, stack);
   const targets = targetsOf(stack, await fetchApi<ListedNode[]>(cluster, '/nodes'));
   const builder = await chooseBuilder(cluster, flags, process.env);
-  if (builder.isCluster) await requireBuildPrivilege(cluster);
+  // The manager enforces this too, but only after it has received the context.
+  if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
   const problems = targets.flatMap((target) => problemsOf(target, builder)).map(printable);
   if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
 
@@ -71,11 +75,11 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   return { ...stack, services: stack.services.map((service) => withTag(service, tags.get(service.key))) };
 }
 
-/** The manager enforces this too, but only after it has received the context. A socket has no session. */
-async function requireBuildPrivilege(cluster: DaemonAddress): Promise<void> {
-  const response = await callApi(cluster, '/ruche/v1/session');
-  if (response.ok && !new Permissions((response.body as SessionInfo).User.Grants).allows('images'))
-    throw deployBuildError('deploy-build-denied');
+/** Throws if the user may not deploy the stack. Other errors are left to the plan, because they can depend on the images. */
+async function checkPermissions(cluster: DaemonAddress, stack: Stack): Promise<void> {
+  const path = `${stackPath(stack.name)}/deploy?dry-run=true&check-only=true`;
+  const response = await callApi(cluster, path, { body: stackRequestOf(stack), isRepeatable: true });
+  if (!response.ok && response.status === 403) throw responseError(response);
 }
 
 function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {
@@ -135,7 +139,10 @@ async function isDistributedByCluster({ builder, cluster, signal }: Session): Pr
   return !(info.DriverStatus ?? []).flat().some((text) => text.startsWith('io.containerd.snapshotter'));
 }
 
-/** Reports whether the stack already uses exactly these images under these names, which saves exporting them. */
+/**
+ * Reports whether the stack already uses exactly these images under these names, which saves exporting them. An upload
+ * with other grants does not count, because the services may need privileges that only this user has.
+ */
 async function isInUse(session: Session, names: readonly string[], ids: readonly string[]): Promise<boolean> {
   const { cluster, stack, signal } = session;
   const catalog = await fetchApi<CatalogImage[]>(cluster, '/ruche/v1/images', { signal, since: '0.3' });
@@ -144,7 +151,8 @@ async function isInUse(session: Session, names: readonly string[], ids: readonly
       ({ Name, Stack, Origin }) => Origin === 'upload' && Stack === stack && Name === normalImageTag(name),
     );
     const usable = entries.filter(
-      ({ ID, Copies, Services }) => ids.includes(ID) && Copies.length > 0 && Services.length > 0,
+      ({ ID, Copies, Services, HasOtherGrants }) =>
+        ids.includes(ID) && !HasOtherGrants && Copies.length > 0 && Services.length > 0,
     );
     return entries.length === ids.length && usable.length === ids.length;
   });

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Plan, StackInfo } from '../../api/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
+import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { confirm } from './submit.ts';
@@ -18,6 +19,7 @@ export interface RemoveFlags {
 
 /** Removes a stack and waits for its tasks to stop. Only `volumes` deletes data. */
 export async function removeStack(daemon: DaemonAddress, name: string, { volumes, yes }: RemoveFlags): Promise<void> {
+  if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
   if (volumes && !yes) await confirm(`This deletes the data in the volumes of ${name} on all nodes. Continue?`);
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;

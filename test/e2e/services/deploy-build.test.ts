@@ -12,8 +12,9 @@ const slow = { timeout: 300_000 };
 /** A shell would run the commands in this value. */
 const GREETING = '`id`; "a" --push';
 
-function composeFile(build: object = {}): string {
+function composeFile(build: object = {}, webOptions: object = {}): string {
   const web = {
+    ...webOptions,
     build: { context: 'app', args: { GREETING }, labels: { b: '1', a: '2' }, network: 'none', ...build },
     command: ['sh', '-c', 'trap "exit 0" TERM; sleep 1000 & wait'],
     deploy: { replicas: 2, update_config: { parallelism: 0, monitor: '1s' } },
@@ -109,6 +110,28 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     await write('compose.yaml', composeFile({ platforms: ['linux/amd64', 'linux/arm64'] }));
     expect(await as('operator', 'ruche', ...deployment('shop'))).toMatchObject({ status: 1 });
     expect(await tasksOf('shop')).toBe(tasks);
+  });
+
+  test('after a check of the privileges, and again when the same image gets more of them', slow, async () => {
+    const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'));
+    await write('compose.yaml', composeFile({}, { cap_add: ['NET_ADMIN'] }));
+    const denied = await deployAsOperator();
+    expect(denied).toMatchObject({ status: 1, stderr: expect.stringMatching(/you lack \(capability:NET_ADMIN\)/) });
+    expect(denied.stderr).not.toContain('Building');
+
+    const grant = ['--role', 'operator', '--stack', 'shop', '--allow', 'capability:NET_ADMIN'];
+    await ok('root', 'ruche', 'user', 'grant', 'alice', ...grant);
+    expect(await deployAsOperator()).toMatchObject({ status: 0, stderr: expect.stringContaining('sent 0 of 3') });
+    expect(await deployAsOperator()).toMatchObject({ status: 0, stderr: expect.stringContaining('already has') });
+
+    await write('compose.yaml', composeFile({}, { cap_add: ['SYS_TIME'] }));
+    const manager = ['--socket', swarm.socketOf('node1')];
+    expect(await ok('operator', 'ruche', ...deployment('shop'), ...manager)).toContain('sent 0 of 3');
+  });
+
+  test('and keeps the stack if the operator may not delete its volumes', slow, async () => {
+    const removal = await as('operator', 'ruche', 'stack', 'rm', 'shop', '--volumes', '--yes');
+    expect(removal).toMatchObject({ status: 1, stderr: expect.stringContaining('nothing was removed') });
   });
 
   test('on the cluster, if the client has no Docker', slow, async () => {

@@ -143,7 +143,8 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
   test('an operator who may not use the host name is told so', async () => {
     await edit(1);
     const { status, stderr } = await asOperator(...deployment());
-    expect([status, stderr]).toEqual([1, expect.stringMatching(/cannot deploy shop_web.*host:shop\.test/)]);
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/shop_web requires privileges.*host:shop\.test/)]);
+    expect(stderr).not.toContain('Building');
     await asRoot('user', 'grant', 'alice', '--role', 'operator', '--stack', 'shop', '--allow', 'host:shop.test');
   });
 

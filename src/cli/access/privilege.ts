@@ -1,0 +1,13 @@
+import type { SessionInfo } from '../../api/index.ts';
+import { callApi, type DaemonAddress } from '../../client/index.ts';
+import { Permissions } from '../../model/index.ts';
+
+/**
+ * Reports whether the user is known to lack a privilege, so that a command can stop before its first step. A socket has no
+ * session, and the manager checks every request anyway.
+ */
+export async function lacksPrivilege(daemon: DaemonAddress, privilege: 'images' | 'containers'): Promise<boolean> {
+  const response = await callApi(daemon, '/ruche/v1/session');
+  // The cast follows the documented response format.
+  return response.ok && !new Permissions((response.body as SessionInfo).User.Grants).allows(privilege);
+}
