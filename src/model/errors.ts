@@ -230,8 +230,18 @@ export const modelError = defineErrors({
       `label ${label} has no effect on a ${found}: set it ${whereToSetLabels[expected]}`,
   ),
   'label-value-invalid': invalidArgument(
-    ({ label, value, expected }: { label: string; value: string; expected: string }) =>
-      `label ${label} must be ${expected}, not ${JSON.stringify(value)}`,
+    ({
+      label,
+      value,
+      expected,
+      reason,
+    }: {
+      label: string;
+      value: string;
+      expected: string;
+      reason?: string | undefined;
+    }) =>
+      `label ${label} must be ${expected}, not ${JSON.stringify(value)}${reason === undefined ? '' : `: ${reason}`}`,
   ),
 
   // Nodes, secrets, configs.

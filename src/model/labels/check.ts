@@ -14,7 +14,12 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
     const rule = findLabel(label)?.rule;
     if (rule?.scope === scope) {
       if (rule.type.parse(value) === undefined)
-        throw modelError('label-value-invalid', { label, value, expected: rule.type.expected });
+        throw modelError('label-value-invalid', {
+          label,
+          value,
+          expected: rule.type.expected,
+          reason: rule.type.explain?.(value),
+        });
     } else if (isReservedLabel(label)) {
       if (rule !== undefined) throw modelError('label-wrong-scope', { label, found: scope, expected: rule.scope });
       throw modelError('label-unknown', { label, nearest: nearestLabel(label, scope) });

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type CronSchedule, nextOccurrence, parseCron, previousOccurrence } from './cron.ts';
 
 function schedule(text: string, timeZone?: string): CronSchedule {
@@ -56,6 +56,36 @@ describe('occurrences', () => {
   it('ignores the time zone of the machine', () => {
     vi.stubEnv('TZ', 'America/New_York');
     expect(next('7 3 * * *', '2030-05-01T00:00:00Z')).toBe('2030-05-01T03:07:00.000Z');
+  });
+
+  it('finds the seconds within a minute and across minutes', () => {
+    expect(next('15,45 7 * * * *', '2030-05-01T10:07:15Z')).toBe('2030-05-01T10:07:45.000Z');
+    expect(next('15,45 7 * * * *', '2030-05-01T10:07:45Z')).toBe('2030-05-01T11:07:15.000Z');
+    expect(previous('15,45 7 * * * *', '2030-05-01T10:07:44Z')).toBe('2030-05-01T10:07:15.000Z');
+    expect(previous('15,45 7 * * * *', '2030-05-01T10:07:14Z')).toBe('2030-05-01T09:07:45.000Z');
+  });
+
+  it('follows real time through a repeated hour if only the seconds have a wildcard', () => {
+    expect(next('TZ=Europe/Paris */30 30 2 * * *', '2030-10-27T00:30:30Z')).toBe('2030-10-27T01:30:00.000Z');
+    expect(next('TZ=Europe/Paris * * * * * *', '2030-10-27T00:59:59Z')).toBe('2030-10-27T01:00:00.000Z');
+    expect(next('TZ=Europe/Paris * * * * * *', '2030-10-27T01:00:59Z')).toBe('2030-10-27T01:01:00.000Z');
+  });
+
+  it.each([
+    ['TZ=Europe/Paris * * 2 * 3 0L', undefined],
+    // This hour existed until 2006.
+    ['TZ=America/New_York * * 2 * 3 0#2', undefined],
+    ['TZ=Europe/Paris * * 2 24-31 3 +0', '2041-03-24T01:00:00.000Z'],
+  ])('converts few times for %s, whose hour is skipped by daylight saving', (text, expected) => {
+    const formatToParts = Intl.DateTimeFormat.prototype.formatToParts;
+    let conversions = 0;
+    vi.spyOn(Intl.DateTimeFormat.prototype, 'formatToParts').mockImplementation(function (this: unknown, date) {
+      if (++conversions > 10_000) throw new Error('the search is too long');
+      return formatToParts.call(this, date);
+    });
+    onTestFinished(() => void vi.restoreAllMocks());
+    if (expected === undefined) expect(parseCron(text)).toEqual({ kind: 'invalid', reason: 'it never matches' });
+    else expect(next(text, '2031-01-01T00:00:00Z')).toBe(expected);
   });
 
   it('runs a fixed time once on the days when daylight saving starts and ends', () => {

@@ -1,5 +1,5 @@
 /** Cron expressions. This is the only module that imports croner; see docs/decisions/62-croner.md. */
-import { Cron } from 'croner';
+import { Cron, CronPattern } from 'croner';
 import { type Instant, messageOf } from '../../base/index.ts';
 import type { LabelType } from '../labels/value-types.ts';
 
@@ -22,12 +22,28 @@ const EXPRESSION = /^(@[a-z]+|[0-9a-z*?,/#+ -]+)$/i;
 const TIME_ZONE = /^[a-z][a-z0-9_+/-]{0,63}$/i;
 /** The prefix that cronie and Kubernetes' cron library use. */
 const TIME_ZONE_PREFIX = /^(?:CRON_)?TZ=(\S*) +/;
-/** An expression without a year that never matches after this time never matches at all. */
-const REFERENCE_TIME = Date.UTC(2000, 0, 1);
+/**
+ * The calendar repeats every 28 years, and these are so far ahead that each time zone has its latest rules in all of them. An
+ * expression that matches in none of them never matches. Without this limit, croner would search 400 years.
+ */
+const TRIAL_YEARS = { field: '2101-2128', start: Date.UTC(2101, 0, 1) };
+const SECOND_MS = 1_000;
+const MINUTE_MS = 60_000;
+
+/**
+ * croner examines each matching time of an hour that daylight saving skips, and that is slow in a time zone. It therefore
+ * only finds the minutes, of which an hour has few.
+ */
+interface Compiled {
+  /** Matches the start of each minute that has an occurrence. */
+  readonly minutes: Cron;
+  /** The occurrences within such a minute, in milliseconds and in ascending order. There is at least one. */
+  readonly offsets: readonly number[];
+}
 
 const MAX_CACHED_SCHEDULES = 2_048;
 /** Labels are parsed whenever they are read, and compiling an expression costs far more than looking it up. */
-const compiled = new Map<string, Cron>();
+const compiled = new Map<string, Compiled>();
 
 /**
  * Parses an expression such as `30 2 * * MON-FRI`, `@daily` or `CRON_TZ=Europe/Paris 0 3 * * *`.
@@ -72,15 +88,31 @@ export function isTimeZone(name: string): boolean {
  * A schedule with a wildcard or a step in its time fields follows real time.
  */
 export function nextOccurrence(schedule: CronSchedule, after: Instant): Instant | undefined {
-  return compile(schedule).nextRun(new Date(after))?.getTime();
+  const { minutes, offsets } = compile(schedule);
+  // The search starts with the minute of `after`, whose occurrences may all have passed.
+  let minute = minutes.nextRun(new Date(startOfMinute(after) - SECOND_MS));
+  for (; minute !== null; minute = minutes.nextRun(minute)) {
+    const start = minute.getTime();
+    const offset = offsets.find((each) => start + each > after);
+    if (offset !== undefined) return start + offset;
+  }
+  return undefined;
 }
 
 /** Returns the last scheduled time that is not later than `atOrBefore`. */
 export function previousOccurrence(schedule: CronSchedule, atOrBefore: Instant): Instant | undefined {
+  const { minutes, offsets } = compile(schedule);
   // croner excludes the second of its reference time.
-  const nextSecond = Math.floor(atOrBefore / 1000) * 1000 + 1000;
-  return compile(schedule).previousRuns(1, new Date(nextSecond))[0]?.getTime();
+  let [minute] = minutes.previousRuns(1, new Date(startOfMinute(atOrBefore) + SECOND_MS));
+  for (; minute !== undefined; [minute] = minutes.previousRuns(1, minute)) {
+    const start = minute.getTime();
+    const offset = offsets.findLast((each) => start + each <= atOrBefore);
+    if (offset !== undefined) return start + offset;
+  }
+  return undefined;
 }
+
+const startOfMinute = (time: Instant): Instant => Math.floor(time / MINUTE_MS) * MINUTE_MS;
 
 /** The type of a label whose value is a cron expression. */
 export const cronType: LabelType<CronSchedule> = {
@@ -89,6 +121,10 @@ export const cronType: LabelType<CronSchedule> = {
   parse(text) {
     const parsed = parseCron(text);
     return parsed.kind === 'valid' ? parsed.schedule : undefined;
+  },
+  explain(text) {
+    const parsed = parseCron(text);
+    return parsed.kind === 'invalid' ? parsed.reason : undefined;
   },
 };
 
@@ -103,15 +139,24 @@ function cacheKey({ expression, timeZone }: CronSchedule): string {
 }
 
 /** Without a callback, a `Cron` starts no timer. It throws if the expression is invalid or never matches. */
-function compile(schedule: CronSchedule): Cron {
+function compile(schedule: CronSchedule): Compiled {
   const key = cacheKey(schedule);
   const known = compiled.get(key);
   if (known !== undefined) return known;
+  // `pattern` has any nickname expanded.
+  const { pattern, second } = new CronPattern(schedule.expression, undefined, { mode: '5-or-6-parts' });
+  const offsets = second.flatMap((isSet, index) => (isSet ? index * SECOND_MS : []));
+  const fields = pattern.split(/ +/);
+  // A step that matches only the first second keeps a schedule with a wildcard from counting as a fixed time.
+  const hasWildcardSeconds = fields.length === 6 && /[*?/]/.test(fields[0] ?? '');
+  const eachMinute = [hasWildcardSeconds ? '*/60' : '0', ...fields.slice(-5)].join(' ');
   // A fixed offset avoids the slow time zone conversions.
   const zone = schedule.timeZone === UTC ? { utcOffset: 0 } : { timezone: schedule.timeZone };
-  const cron = new Cron(schedule.expression, { ...zone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' });
-  if (cron.nextRun(new Date(REFERENCE_TIME)) === null) throw new Error('it never matches');
+  const options = { ...zone, fixedTimeRule: 'no-wildcard' } as const;
+  const trial = new Cron(`${eachMinute} ${TRIAL_YEARS.field}`, options);
+  if (trial.nextRun(new Date(TRIAL_YEARS.start)) === null) throw new Error('it never matches');
+  const result = { minutes: new Cron(eachMinute, options), offsets };
   if (compiled.size >= MAX_CACHED_SCHEDULES) compiled.clear();
-  compiled.set(key, cron);
-  return cron;
+  compiled.set(key, result);
+  return result;
 }

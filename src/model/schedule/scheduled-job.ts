@@ -15,7 +15,7 @@ export const MAX_SCHEDULED_COMPLETIONS = 1_000;
 
 /**
  * A run is `canceled` by a user or by the run that replaces it. The last two states have no tasks: `skipped` stands for
- * times at which an earlier run was active, and `missed` for times at which the cluster had no leader.
+ * times at which an earlier run was active, and `missed` for times that no leader handled before the next one.
  */
 export const runStates = ['running', 'succeeded', 'failed', 'canceled', 'skipped', 'missed'] as const;
 export type RunState = (typeof runStates)[number];
