@@ -89,8 +89,8 @@ async function finishRun(daemon: DaemonAddress, service: string, { ServiceID, Nu
 }
 
 /** Prints the log of each task, as `docker service logs --raw` would. Returns whether all of them were complete. */
-async function printLogs(daemon: DaemonAddress, { TaskIDs }: RunInfo): Promise<boolean> {
-  let isComplete = true;
+async function printLogs(daemon: DaemonAddress, { TaskIDs, UnlistedTasks }: RunInfo): Promise<boolean> {
+  let isComplete = UnlistedTasks === undefined;
   for (const id of TaskIDs) {
     if (TaskIDs.length > 1) report(paint('dim', `Task ${printable(id)}:`));
     try {
@@ -103,6 +103,8 @@ async function printLogs(daemon: DaemonAddress, { TaskIDs }: RunInfo): Promise<b
       report(`The log of task ${printable(id)} is incomplete: ${printable(messageOf(error))}`);
     }
   }
+  if (UnlistedTasks !== undefined)
+    report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: docker service logs`);
   return isComplete;
 }
 

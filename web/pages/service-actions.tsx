@@ -15,7 +15,7 @@ type FormProps = { service: Service };
 const update = ({ ID, Version }: Service, spec: ServiceSpec, query = '') =>
   post(`/services/${ID}/update?version=${Version.Index}${query}`, spec);
 
-export function ServiceActions({ service: { ID, Name, Stack, Mode, RunningTasks } }: { service: ServiceSummary }) {
+export function ServiceActions({ service: { ID, Name, Stack, Mode, Run, RunningTasks } }: { service: ServiceSummary }) {
   const [, navigate] = useLocation();
   const denied = denial.operate(Stack);
   const remove = () => request(`/services/${ID}`, { method: 'DELETE' }).then(() => navigate('/services'));
@@ -32,7 +32,11 @@ export function ServiceActions({ service: { ID, Name, Stack, Mode, RunningTasks 
       <Action label="Update" subject={Name} denied={denied}>
         <WithSpec id={ID} form={Update} />
       </Action>
-      <Action label="Restart" subject={Name} denied={denied}>
+      <Action
+        label="Restart"
+        subject={Name}
+        denied={denied ?? (Run && 'A scheduled job is not restarted. Use Run to start it now.')}
+      >
         <WithSpec id={ID} form={Restart} />
       </Action>
       <Action label="Roll back" subject={Name} denied={denied}>

@@ -112,6 +112,13 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     node: Node,
     program: programOf(Entrypoint || Command[0]),
   }),
+  // These share the action `service.update`, which alone would not say what was done.
+  'POST /ruche/v1/services/{id}/runs': () => ({ cron: 'run' }),
+  'POST /ruche/v1/services/{id}/runs/stop': () => ({ cron: 'stop' }),
+  'POST /ruche/v1/services/{id}/rollout/promote': () => ({ canary: 'promote' }),
+  'POST /ruche/v1/services/{id}/rollout/abort': () => ({ canary: 'abort' }),
+  'POST /ruche/v1/services/{id}/rebalance': () => ({ rebalance: 'start' }),
+  'POST /ruche/v1/services/{id}/rebalance/cancel': () => ({ rebalance: 'cancel' }),
   'POST /nodes/{id}/update': ({ Role, Availability }: NodeSpec) => ({ role: Role, availability: Availability }),
   'POST /swarm/update': swarm,
   'POST /networks/{id}/connect': connection,

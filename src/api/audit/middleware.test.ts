@@ -46,6 +46,19 @@ test('records logins, and never a secret, a password or an environment value', a
   for (const secret of ['confidential', btoa('confidential'), PASSWORD]) expect(text).not.toContain(secret);
 });
 
+test('tells the operations on a service from an update of its spec', async () => {
+  const oscar = await api.user('oscar', { Role: 'operator', Stack: 'shop' });
+  for (const path of ['runs', 'runs/stop', 'rollout/promote', 'rollout/abort', 'rebalance/cancel'])
+    await api.send(oscar, 'POST', `/ruche/v1/services/shop_web/${path}`);
+  expect(await records('user=oscar')).toMatchObject([
+    { Details: { cron: 'run' } },
+    { Details: { cron: 'stop' } },
+    { Details: { canary: 'promote' } },
+    { Details: { canary: 'abort' } },
+    { Details: { rebalance: 'cancel' } },
+  ]);
+});
+
 test('records a request whose body is invalid or deeply nested', async () => {
   const admin = await api.user('admin', { Role: 'admin' });
   for (const body of ['{', 'null', `{"Image":${'['.repeat(50_000)}${']'.repeat(50_000)}}`])

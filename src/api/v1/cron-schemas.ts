@@ -18,6 +18,7 @@ const runInfo = named('Run', {
     text(),
     'The newest tasks that are still kept, with their logs. Oldest first. Lists of jobs leave them out.',
   ),
+  UnlistedTasks: optional(integer('The number of older tasks that are kept but are not in `TaskIDs`.')),
 });
 export type RunInfo = Type.Static<typeof runInfo>;
 

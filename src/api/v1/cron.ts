@@ -119,7 +119,8 @@ function describeRun(view: View, run: CronRun, tasks: readonly Task[], now: Inst
   const DurationMs = State === 'running' ? Math.max(0, Math.round(now - Since)) : run.DurationMs;
   const failed = view.get('task', TaskID ?? '');
   const ExitCode = failed?.Status.State === 'failed' ? exitCodeOf(failed) : undefined;
-  const others = tasks.filter((task) => task !== failed).slice(-MAX_LISTED_TASKS);
+  const others = tasks.filter((task) => task !== failed);
+  const UnlistedTasks = others.length - MAX_LISTED_TASKS;
   return {
     Number: run.Number,
     State,
@@ -129,7 +130,9 @@ function describeRun(view: View, run: CronRun, tasks: readonly Task[], now: Inst
     Count,
     ...(Message && { Message }),
     ...(ExitCode !== undefined && { ExitCode }),
-    TaskIDs: tasks.length === 0 ? [] : [...others, ...(failed ? [failed] : [])].map(({ ID }) => ID),
+    TaskIDs:
+      tasks.length === 0 ? [] : [...others.slice(-MAX_LISTED_TASKS), ...(failed ? [failed] : [])].map(({ ID }) => ID),
+    ...(UnlistedTasks > 0 && { UnlistedTasks }),
   };
 }
 

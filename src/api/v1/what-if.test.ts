@@ -53,6 +53,18 @@ test('combines a drain with scaling', async () => {
   expect((await get('nodes/node1/drain-preview')).body).toMatchObject([{ Tasks: 1, Outcome: 'moves' }]);
 });
 
+test('scales an autoscaled service within its bounds', async () => {
+  const get = await serve(2, 2, {
+    Labels: { 'ruche.autoscale.max': '6', 'ruche.autoscale.cpu': '50' },
+    TaskTemplate: { ContainerSpec: { Image: 'web' }, Resources: { Limits: { NanoCPUs: 1e9 } } },
+  });
+  expect((await get('what-if?scale=web=5')).body.Services).toMatchObject([{ Before: 2, After: 5, Started: 3 }]);
+  expect(await get('what-if?scale=web=7')).toMatchObject({
+    status: 400,
+    body: { message: expect.stringContaining('bounds of 1 to 6') },
+  });
+});
+
 test('answers a scenario while others wait for the loss of each node to be tried', async () => {
   const get = await serve(150, 300);
   const finished: string[] = [];

@@ -1,6 +1,14 @@
 import { Semaphore } from '../../base/index.ts';
 import { Forecast, type Prediction, type ReplicaOutcome, type Scenario, updateSpec } from '../../control/index.ts';
-import { isJob, type NodeId, nameOf, type Permissions, type Service, timestamp } from '../../model/index.ts';
+import {
+  autoscalePolicy,
+  isJob,
+  type NodeId,
+  nameOf,
+  type Permissions,
+  type Service,
+  timestamp,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { visibleView } from '../access/visibility.ts';
 import { apiError } from '../errors.ts';
@@ -188,14 +196,21 @@ function parseScaling(view: View, text: string): { readonly service: Service; re
   const service = findObject(view, 'service', name);
   if (service.Spec.Mode?.Replicated === undefined)
     throw apiError('what-if-invalid', { text, expected: 'the replica count of a replicated service' });
-  return { service, replicas: Number(count) };
+  const replicas = Number(count);
+  const policy = autoscalePolicy(service.Spec);
+  if (policy !== undefined && (replicas < policy.min || replicas > policy.max))
+    throw apiError('what-if-invalid', {
+      text,
+      expected: `within the service's autoscaling bounds of ${policy.min} to ${policy.max} replicas`,
+    });
+  return { service, replicas };
 }
 
 function scale(requested: Service, Replicas: number): NonNullable<Scenario['writes']>[number] {
   return (view, { now }) => {
     const service = view.get('service', requested.ID) ?? requested;
     const spec = { ...service.Spec, Mode: { Replicated: { Replicas } } };
-    const update = { spec, credentials: service.Internal.Credentials };
+    const update = { spec, credentials: service.Internal.Credentials, replicas: Replicas };
     return { preconditions: [], changes: [updateSpec(view, service, update, timestamp(now))] };
   };
 }

@@ -211,6 +211,37 @@ test('a count that a person chooses takes effect, but that of a file does not', 
   expect(() => world.send(withReplicas(0, { Runtime: 'container' }))).toThrow('between 2 and 20');
 });
 
+/** Returns the spec as a client reads it from the API, with another image. */
+function readSpec({ web: { Spec } }: ScalingWorld, Image: string): ServiceSpec {
+  const ContainerSpec = { ...Spec.TaskTemplate?.ContainerSpec, Image };
+  return { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec, Runtime: 'container' } };
+}
+
+test('an update that was read before the service grew does not undo the growth', () => {
+  const world = new ScalingWorld();
+  world.feed(MINUTE, 2);
+  const edited = readSpec(world, 'web:2');
+  world.feed(2 * MINUTE, 9);
+  expect([world.send(edited), world.replicas]).toEqual([
+    expect.arrayContaining([expect.stringContaining('has just been autoscaled')]),
+    9,
+  ]);
+  // The new version shows that this client has seen the current count.
+  world.send({ ...readSpec(world, 'web:3'), Mode: { Replicated: { Replicas: 2 } } });
+  expect(world.replicas).toBe(2);
+});
+
+test('a person can scale back to an earlier count, and a rollback still returns to the previous image', () => {
+  const world = new ScalingWorld();
+  world.send(readSpec(world, 'web:2'));
+  world.feed(2 * MINUTE, 2);
+  world.feed(2 * MINUTE, 6);
+  world.send({ ...readSpec(world, 'web:2'), Mode: { Replicated: { Replicas: 2 } } });
+  world.run(MINUTE);
+  world.rollBackService(world.web.ID);
+  expect([world.web.Spec.TaskTemplate?.ContainerSpec?.Image, world.replicas]).toEqual(['web:1', 2]);
+});
+
 test.each([
   [web({}, 'web:1', { TaskTemplate: {} }), 'it has neither; set --reserve-cpu'],
   [

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { acceptServiceSpec, type ServiceMode, type ServiceSpec } from '../../model/index.ts';
 import { isLive } from '../tasks/index.ts';
+import { serviceRollback } from '../writes/index.ts';
 import { MAX_ACTIVE_RUNS, manualRun, requireSchedule, runCancellation } from './runs.ts';
 
 const MINUTE = 60;
@@ -66,6 +67,27 @@ test('a job runs at its times, and not when it is created, updated or rolled bac
   world.run(HOUR + MINUTE);
   expect(world.results).toEqual(['succeeded', 'succeeded']);
   expect(world.entries - entries).toBeLessThan(10);
+});
+
+test('a rollback to a spec without a schedule warns that the job runs now', () => {
+  const world = new CronWorld({});
+  world.updateService(world.id, () => specOf({ schedule: '@daily' }));
+  const { warnings } = serviceRollback(world.view, world.service(world.id), world.clock.now());
+  expect(warnings).toContainEqual(expect.stringContaining('it runs now'));
+});
+
+test.each([
+  ['0 0 30 2 *', 'it never matches'],
+  ['5/10 * * * *', 'Use wildcard'],
+])('the error for the schedule %s gives its reason', (schedule, reason) => {
+  expect(() => specOf({ schedule })).toThrow(reason);
+});
+
+test('a stack rollback to a job without a schedule does not announce a run', () => {
+  const world = new StackWorld();
+  world.deploy([job('report', 'job:1')]);
+  world.deploy([job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '@daily' } })]);
+  expect(world.startRollback().warnings).toEqual([]);
 });
 
 test('an update neither stops nor repeats an active run', () => {

@@ -78,7 +78,7 @@ export function withDueTime(job: ScheduledJob, dueAt: Instant, at: Moment): Sche
       count++
     )
       time = nextOccurrence(schedule, time);
-    const reason = 'the cluster had no leader, or its clock was set forward';
+    const reason = 'the cluster had no leader, the leader was too busy, or its clock was set forward';
     const Message = count === MAX_COUNTED_TIMES ? `${reason}; more times than this may have passed` : reason;
     return withNextTime(withGap(job, { State: 'missed', ScheduledAt: dueAt, Count: count, Message }, at), latest);
   }

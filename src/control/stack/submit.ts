@@ -15,7 +15,7 @@ import { affinityWarnings } from '../affinity/index.ts';
 import { controlError } from '../errors.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { unchanged } from '../runtime/writes.ts';
-import { initialMeta, timeOfDay, type WriteContext } from '../writes/index.ts';
+import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '../writes/index.ts';
 import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { describeJobs } from './failure.ts';
@@ -89,7 +89,11 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   }
   const rehearsal = rehearse(view, changes, options);
   const canaries = origin === 'rollback' ? new Map<string, number>() : rehearsal.canaries;
-  const warnings = [...rehearsal.warnings, ...(origin === 'rollback' ? dataWarnings(view, changes) : [])];
+  // A rollback runs no job, not even one that loses its schedule.
+  const warnings =
+    origin === 'rollback'
+      ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
+      : rehearsal.warnings;
 
   const CreatedAt = timeOfDay(view, now);
   const added: { readonly record: RevisionRecord; readonly content: RevisionContent }[] = [];

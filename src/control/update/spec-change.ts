@@ -55,7 +55,12 @@ export function updateSpec(view: View, service: Service, requested: SpecUpdate, 
   // A new version would start a new rollout, which would not monitor the tasks that this one has already created.
   if (isUnchanged && isRolling(service) && equalCanonical(Credentials, update.credentials))
     return { kind: 'put', table: 'service', object: service };
-  const savesCurrent = !isUnchanged && (service.PreviousSpec === undefined || isRollbackTarget(view, service, now));
+  // A rollback keeps the count of an autoscaled service, so a spec that differs only in that count would be a useless target.
+  const unscaled = withAutoscaledReplicas(update.spec, desiredReplicas(service.Spec));
+  const isOnlyScaled =
+    unscaled !== update.spec && isEquivalentSpec(service.Spec, unscaled) && isSameImage(Image, image);
+  const isSameRelease = isUnchanged || isOnlyScaled;
+  const savesCurrent = !isSameRelease && (service.PreviousSpec === undefined || isRollbackTarget(view, service, now));
   const previous = savesCurrent
     ? { spec: service.Spec, credentials: Credentials, image: Image }
     : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials, image: PreviousImage };
@@ -65,7 +70,7 @@ export function updateSpec(view: View, service: Service, requested: SpecUpdate, 
     : chooseCanary(view, service, { spec: update.spec, image }, stableVersion);
   const updated = withSpecs(service, { ...update, image }, previous, {
     ...(Canary && { Canary }),
-    ...(isUnchanged && !isRolloutFinished(view, service) && { SpecUnfinished: true }),
+    ...(isSameRelease && !isRolloutFinished(view, service) && { SpecUnfinished: true }),
     ...(!savesCurrent && PreviousSpecUnfinished && { PreviousSpecUnfinished }),
   });
   return newVersion(updated, service, now);

@@ -15,7 +15,14 @@ export {
   unusedNetworkRemoval,
 } from './network.ts';
 export { payloadCreation, payloadRemoval, payloadUpdate } from './payload.ts';
-export { type ServiceRequest, serviceCreation, serviceRemoval, serviceRollback, serviceUpdate } from './service.ts';
+export {
+  type ServiceRequest,
+  serviceCreation,
+  serviceRemoval,
+  serviceRollback,
+  serviceUpdate,
+  UNSCHEDULED_WARNING,
+} from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
 export { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';

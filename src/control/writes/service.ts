@@ -68,7 +68,7 @@ export interface ServiceRequest extends KnownImage {
   readonly isAccepted?: true;
 }
 
-const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
+export const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
 const SITES_KEPT_WARNING =
   'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
 const ROTATION_KEPT_WARNING =
@@ -137,13 +137,13 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
-  const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec);
+  const now = timeOfDay(view, context.now);
+  const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec, spec, Date.parse(now));
   const { credentials, skipsCanary } = request;
   const update = { spec, credentials, image, skipsCanary, replicas: scaling?.replicas };
-  const change = updateSpec(view, service, update, timeOfDay(view, context.now));
+  const change = updateSpec(view, service, update, now);
   const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
   warnings.push(...(scaling?.warnings ?? []));
-  if (service.Internal.Cron !== undefined && !isScheduled(spec)) warnings.push(UNSCHEDULED_WARNING);
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
   const transaction = specTransaction(view, service, spec, change);
   const { PreviousSpec: stable, Internal } = change.object;
@@ -233,6 +233,7 @@ function changeWarnings(view: View, service: Service, after: ServiceSpec, kind: 
     ...routeWarnings(view, after),
     ...affinityWarnings(view, after),
     ...certificateWarnings(view, after, service.ID),
+    ...(isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : []),
   ];
 }
 

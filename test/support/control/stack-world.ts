@@ -110,10 +110,14 @@ export class StackWorld extends World {
     return this.finish();
   }
 
-  rollBack(number?: number): RevisionRecord {
+  startRollback(number?: number): Submission {
     const requested = this.stack.History.find((record) => record.Number === number);
     const target = rollbackTarget(this.view, this.stack, requested);
-    this.#submit((context) => candidateOfRevision(this.view, this.stack, target, context));
+    return this.#submit((context) => candidateOfRevision(this.view, this.stack, target, context));
+  }
+
+  rollBack(number?: number): RevisionRecord {
+    this.startRollback(number);
     return this.finish();
   }
 
