@@ -19,6 +19,11 @@ export const ingressError = defineErrors({
     kind: 'unavailable',
     message: ({ action, reason }: { action: string; reason: string }) => `HAProxy failed to ${action}: ${reason}`,
   },
+  'haproxy-directory-private': {
+    kind: 'unavailable',
+    message: ({ user, directory }: { user: string; directory: string }) =>
+      `the user ${user} cannot enter ${directory}: run "chmod o+x" on that directory and those above it, or choose another runDirectory`,
+  },
   'proxy-port-in-use': {
     kind: 'unavailable',
     message: ({ port }: { port: number }) =>

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, open, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type Clock, sleep } from '../base/index.ts';
 import {
   errorCode,
@@ -237,7 +237,7 @@ export class Haproxy {
   }
 
   async #failure(action: string): Promise<Error> {
-    return ingressError('haproxy-failed', { action, reason: firstAlert((await this.read(LOG_FILE)) ?? '') });
+    return failureOf(action, (await this.read(LOG_FILE)) ?? '', this.#directory);
   }
 
   async #createDirectories(): Promise<void> {
@@ -300,4 +300,12 @@ async function requireFreePorts(ports: readonly number[]): Promise<void> {
 function firstAlert(output: string): string {
   const alert = /^\[ALERT\][^:]*: (.*)$/m.exec(output)?.[1];
   return alert ?? (output.trim().split('\n').at(-1) || 'it gave no reason');
+}
+
+/** Returns the error for an action that has failed, from the log of the HAProxy that runs in `directory`. */
+export function failureOf(action: string, log: string, directory: string): Error {
+  const reason = firstAlert(log);
+  if (/initial directory .*Permission denied/.test(reason))
+    return ingressError('haproxy-directory-private', { user: USER, directory: dirname(directory) });
+  return ingressError('haproxy-failed', { action, reason });
 }

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -69,4 +69,11 @@ test('locks a copy of the directory independently', async () => {
   await cp(directory, copy, { recursive: true });
   await (await lockState(copy))();
   await release();
+});
+
+test('a new directory gets its mode despite the umask', async () => {
+  const module = JSON.stringify(join(import.meta.dirname, 'state-lock.ts'));
+  const code = `const { ensureDirectory } = await import(${module}); process.umask(0o077); await ensureDirectory(process.argv[1], { flag: '--run', mode: 0o755 });`;
+  await once(spawn(process.execPath, ['--input-type=module', '-e', code, directory], { stdio: 'inherit' }), 'exit');
+  expect((await stat(directory)).mode & 0o777).toBe(0o755);
 });

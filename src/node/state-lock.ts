@@ -1,4 +1,4 @@
-import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
+import { chmod, type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/index.ts';
 import { tryLock } from '../os/index.ts';
@@ -54,7 +54,9 @@ async function findLockOwner(handle: FileHandle): Promise<number | undefined> {
 /** Creates one of the daemon's directories if necessary. The error suggests `flag` for choosing another path. */
 export async function ensureDirectory(path: string, { flag, mode }: { flag: string; mode: number }): Promise<void> {
   try {
-    await mkdir(path, { recursive: true, mode });
+    const created = await mkdir(path, { recursive: true, mode });
+    // A strict umask would keep HAProxy's user out of the run directory.
+    if (created !== undefined) await chmod(path, mode);
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException; // `mkdir` rejects with a system error.
     const reason = code === 'EEXIST' || code === 'ENOTDIR' ? 'a file exists at that path' : messageOf(cause);

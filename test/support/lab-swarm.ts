@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync } from 'node:fs';
 import { findHost, findLab, hostPaths, type Lab, partitionLab } from '../../src/lab/index.ts';
 import { bridgePort, hostNamespace, labHostAddress, labNamespace } from '../../src/lab/plan/names.ts';
 import { waitForRejoin } from '../../src/lab/swarm.ts';
@@ -80,6 +80,8 @@ export class LabSwarm {
       network,
       configuration,
     });
+    // HAProxy's user must be able to enter the run directory.
+    chmodSync(this.#docker.daemon.directory, 0o711);
     await this.join(host);
   }
 

@@ -1,0 +1,12 @@
+import { expect, test } from 'vitest';
+import { failureOf } from './haproxy.ts';
+
+test.each([
+  [
+    "config : Impossible to get back to initial directory '/root/run/proxy' : Permission denied",
+    'the user haproxy cannot enter /root/run: run "chmod o+x"',
+  ],
+  ['Cannot fork.', 'HAProxy failed to start: Cannot fork.'],
+])('explains the alert %j', (alert, message) => {
+  expect(failureOf('start', `[ALERT]    (7) : ${alert}\n`, '/root/run/proxy').message).toContain(message);
+});
