@@ -3,9 +3,10 @@ import type { Service, Task } from '../model/index.ts';
 import { cliError } from './errors.ts';
 
 /**
- * Returns the container name of a service's running task, preferring the lowest slot. For a task ID, it returns the
- * container ID. Any other name is returned unchanged, for the daemon to resolve as a task or container.
- * Rejects if the service has no running task.
+ * Returns the container name of a service's running task, preferring the lowest slot. If none is running, it uses a
+ * task that still waits for its health check or its readiness probe. For a task ID, it returns the container ID.
+ * Any other name is returned unchanged, for the daemon to resolve as a task or container.
+ * Rejects if the service has no such task.
  */
 export async function pickContainer(daemon: DaemonAddress, name: string): Promise<string> {
   if (!/^[a-zA-Z0-9][\w.-]*$/.test(name)) throw cliError('target-name-invalid', { name });
@@ -18,18 +19,25 @@ export async function pickContainer(daemon: DaemonAddress, name: string): Promis
     if (container.ok || container.status !== 404) return name;
     const task = await callApi(daemon, `/tasks/${name}`);
     if (task.ok) {
-      const { ContainerStatus, State } = (task.body as Task).Status;
-      if (State !== 'running' || ContainerStatus === undefined)
-        throw cliError('target-task-not-running', { name, state: State });
-      return ContainerStatus.ContainerID;
+      const { Status } = task.body as Task;
+      const containerId = startedContainerOf(Status);
+      if (containerId === undefined) throw cliError('target-task-not-running', { name, state: Status.State });
+      return containerId;
     }
     throw cliError('target-unknown', { name });
   }
   const { ID, Spec } = response.body as Service; // The cast follows the Engine API format.
   const filters = new URLSearchParams({ filters: JSON.stringify({ service: [ID] }) });
-  const [task] = (await fetchApi<Array<Omit<Task, 'Slot'> & { Slot?: number }>>(daemon, `/tasks?${filters}`))
-    .filter(({ Status, DesiredState }) => Status.State === 'running' && ['running', 'complete'].includes(DesiredState))
+  const candidates = (await fetchApi<Array<Omit<Task, 'Slot'> & { Slot?: number }>>(daemon, `/tasks?${filters}`))
+    .filter(({ Status, DesiredState }) => startedContainerOf(Status) && ['running', 'complete'].includes(DesiredState))
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || a.ID.localeCompare(b.ID));
+  const task = candidates.find(({ Status }) => Status.State === 'running') ?? candidates[0];
   if (task === undefined) throw cliError('target-has-no-task', { name: Spec.Name ?? name });
   return `${Spec.Name}.${task.Slot || task.NodeID}.${task.ID}`;
+}
+
+/** A task stays in the `starting` state until it is first ready, although its container already runs. */
+function startedContainerOf({ State, ContainerStatus }: Task['Status']): string | undefined {
+  const isStarted = State === 'running' || State === 'starting';
+  return isStarted && ContainerStatus?.ContainerID ? ContainerStatus.ContainerID : undefined;
 }

@@ -4,7 +4,7 @@ import { Link } from 'wouter';
 import { USAGE_MS, useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { bytes, compare, cores, count, sentence } from '../data/format.ts';
-import { isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
+import { acceptsTerminal, isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
 import type {
   ClusterStatus,
   Explanation,
@@ -110,10 +110,10 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
               {task.Error ?? (isActive(task) ? task.Probes?.join('; ') : undefined) ?? task.Message}
             </span>
           ),
-          Open: ({ ID, State }) => (
+          Open: (task) => (
             <span className="links">
-              <Link href={`/tasks/${ID}/logs`}>Logs</Link>
-              {State === 'running' && <Link href={`/tasks/${ID}/terminal`}>Terminal</Link>}
+              <Link href={`/tasks/${task.ID}/logs`}>Logs</Link>
+              {acceptsTerminal(task) && <Link href={`/tasks/${task.ID}/terminal`}>Terminal</Link>}
             </span>
           ),
         }}

@@ -11,7 +11,7 @@ import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../da
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import { isActive, serviceState, taskName, taskState } from '../data/states.ts';
+import { acceptsTerminal, isActive, serviceState, taskName, taskState } from '../data/states.ts';
 import type { Service, ServiceSummary } from '../data/types.ts';
 import { ServiceActions } from './service-actions.tsx';
 import { portsOf, StackLink } from './services.tsx';
@@ -168,7 +168,7 @@ export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
   const task = findTask(id);
   if (task === undefined) return <NotFound what="task" />;
   const [name, path, service] = [taskName(cluster, task), `/tasks/${id}`, cluster.serviceById.get(task.ServiceID)];
-  const denied = denial.operate(task.Stack) ?? (task.State === 'running' ? undefined : 'The task is not running.');
+  const denied = denial.operate(task.Stack) ?? (acceptsTerminal(task) ? undefined : 'The task is not running.');
   const replicas = cluster.tasks.filter(
     ({ ServiceID, Slot, NodeID }) =>
       ServiceID === task.ServiceID && Slot === task.Slot && (Slot > 0 || NodeID === task.NodeID),

@@ -59,8 +59,7 @@ beforeAll(async () => {
   await importImages({ socket: swarm.socketOf('node2') }, { busybox: [] });
   await docker('network create -d overlay --attachable front');
   await docker('run -d --init --name client --network front busybox sleep 9999');
-  await docker('node update --label-add edge=true node1');
-  expect(await ruche('ingress enable --node-label edge=true')).toMatchObject({ status: 0, stderr: '' });
+  expect(await ruche('ingress enable')).toMatchObject({ status: 0, stderr: '' });
   const route = '-l ruche.http.host=shop.test -l ruche.http.port=3000 -l ruche.http.tls=off';
   const flags = `--mode global --network front -p 8080:3000 --hostname {{.Node.Hostname}} --restart-delay 0s ${route}`;
   await create('web', flags, PROBES);
@@ -78,7 +77,7 @@ describe('probes', { timeout: 300_000 }, () => {
     ['node2', 'node1'],
   ])('under load, an unready task on %s gets no new connection, and returns', async (node, other) => {
     const entries = (port: number): Target[] =>
-      (port === 80 ? ['node1'] : swarm.hosts).map((name) => ({
+      swarm.hosts.map((name) => ({
         name: 'shop.test',
         host: labHostAddress(swarm.lab, { name }),
         port,
@@ -164,6 +163,17 @@ describe('probes', { timeout: 300_000 }, () => {
       .poll(() => tasksOf('local'), POLL)
       .toMatch(/(Starting.*not ready: connection refused on port 3000.*){2}/s);
     await docker('service rm plain local');
+  });
+
+  test('ruche exec reaches a task that has never been ready', async () => {
+    const probe = '--container-label ruche.probe.readiness=tcp://:80';
+    await docker(`service create -qd --no-resolve-image --name stuck --init ${probe} busybox sleep 9999`);
+    await expect.poll(() => tasksOf('stuck'), POLL).toMatch(/Starting.*not ready: connection refused/);
+    for (const target of ['stuck', await docker('service ps -q stuck')]) {
+      const args = ['dist/ruche.mjs', 'exec', '--socket', swarm.socketOf('node1'), target, 'echo', 'inside'];
+      expect(await succeed(process.execPath, args)).toBe('inside');
+    }
+    await docker('service rm stuck');
   });
 
   test('a probe cannot reach the node through the host network', async () => {
