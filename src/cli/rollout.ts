@@ -28,8 +28,8 @@ export function registerRollout(program: Command): void {
       );
     });
   const descriptions: Record<Decision, string> = {
-    promote: 'Update the remaining replicas. Exits with 1 unless all of them then run the new version',
-    abort: 'Return the canary to the previous version. Exits with 1 if that fails',
+    promote: 'Update the remaining replicas. Exits with 1 unless all of them are then ready with the new version',
+    abort: 'Return the canary to the previous version. Exits with 1 unless all replicas are then ready with it',
   };
   for (const decision of ['promote', 'abort'] as const)
     withConnection(rollout.command(decision))
@@ -47,7 +47,7 @@ export function registerRollout(program: Command): void {
       });
 }
 
-/** Prints the progress until the rollout ends. Returns whether it has completed in the given direction. */
+/** Prints the progress until the rollout ends. Returns whether it has completed in the given direction with all tasks ready. */
 export async function followRollout(
   daemon: DaemonAddress,
   decided: RolloutStatus,
@@ -57,9 +57,15 @@ export async function followRollout(
     direction === 'forward' ? ['updating', 'completed'] : ['rollback_started', 'rollback_completed'];
   let lastLine = '';
   for (let status = decided; ; ) {
-    const { Rollout, Current, Previous, Version } = status;
+    const { Rollout, Current, Previous, Version, DesiredTasks, ServiceName } = status;
     if (Version !== decided.Version || (Rollout !== undefined && Rollout.State !== inProgress)) {
       const hasSucceeded = Version === decided.Version && Rollout?.State === finished;
+      // With the failure action `continue`, an update completes although its tasks fail.
+      if (hasSucceeded && Current.Ready < DesiredTasks) {
+        const shortfall = `${Rollout.Message}, but only ${Current.Ready} of ${DesiredTasks} tasks are ready`;
+        print(paint('red', printable(`${shortfall}; run: ruche explain ${ServiceName}`)));
+        return false;
+      }
       const wasReplaced = Version !== decided.Version && Rollout?.State.startsWith('rollback') !== true;
       const message = wasReplaced ? 'another update has replaced this one' : (Rollout?.Message ?? '');
       print(paint(hasSucceeded ? 'green' : 'red', printable(message)));

@@ -64,10 +64,6 @@ async function rotate(kind: PayloadKind, name: string, file: string, flags: Rota
 
 /** Prints the progress of a service's update, and returns whether all its tasks run with the new spec in the end. */
 async function waitForUpdate(daemon: DaemonAddress, id: string): Promise<boolean> {
-  const read = () =>
-    retryDuringOutage('update', () => fetchApi<RolloutStatus>(daemon, `/ruche/v1/services/${id}/rollout`));
-  if (!(await followRollout(daemon, await read(), 'forward'))) return false;
-  // With the failure action `continue`, an update completes although its tasks fail.
-  const { Current } = await read();
-  return Current.Failures === 0 || Current.Ready === Current.Tasks;
+  const read = () => fetchApi<RolloutStatus>(daemon, `/ruche/v1/services/${id}/rollout`);
+  return followRollout(daemon, await retryDuringOutage('update', read), 'forward');
 }

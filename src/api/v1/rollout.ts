@@ -88,7 +88,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
   };
   const previous = tasks.filter((task) => isOutdated(view, service, task));
   const current = tasks.filter((task) => !isOutdated(view, service, task));
-  const { Rollout } = summarizeService(view, service);
+  const { Rollout, DesiredTasks } = summarizeService(view, service);
   const promoteAt = promotionTime(view, service);
   const hasPrevious = service.Internal.Canary !== undefined || previous.some(isLive);
   return {
@@ -96,6 +96,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
     ServiceName: nameOf('service', service),
     Version: service.Version.Index,
     ...(Rollout && { Rollout }),
+    DesiredTasks,
     ...(promoteAt !== undefined && { PromotesAt: timestamp(promoteAt + offsetMs) }),
     Current: describe(service.Spec, current),
     ...(hasPrevious && { Previous: describe(service.PreviousSpec, previous) }),

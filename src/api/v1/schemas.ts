@@ -295,6 +295,7 @@ export const rolloutStatusSchema = named('RolloutStatus', {
   ServiceName: text(),
   Version: version,
   Rollout: optional(rollout),
+  DesiredTasks: integer('The number of tasks that the service should have, with any version.'),
   PromotesAt: optional(time('When the canary is promoted if its tasks keep running.')),
   Current: versionStatus,
   Previous: optional(versionStatus),
