@@ -188,7 +188,8 @@ export const controlError = defineErrors({
   },
   'canary-absent': {
     kind: 'conflict',
-    message: ({ service }: { service: string }) => `service ${service} has no canary`,
+    message: ({ service }: { service: string }) =>
+      `service ${service} has no canary; after a promotion, you can return to the previous version with: docker service rollback ${service}`,
   },
   'canary-paused': {
     kind: 'conflict',

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { toImage, toReplicas } from '../../../test/support/control/specs.ts';
 import { StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { canaryPromotion } from '../update/index.ts';
 
@@ -31,6 +32,31 @@ test('an aborted canary fails the deployment', () => {
   world.rollBackService(world.named('api').ID);
   expect(world.finish().State).toBe('rolled-back');
   expect(world.images).toEqual({ api: 'api:1', web: 'web:1' });
+});
+
+test('scaling the service during the wait does not end the deployment', () => {
+  const world = waiting();
+  world.updateService(world.named('api').ID, toReplicas(5));
+  world.run(30);
+  world.apply([canaryPromotion(world.named('api'))]);
+  expect(world.finish().State).toBe('succeeded');
+  expect(world.images).toEqual({ api: 'api:2', web: 'web:2' });
+  expect(world.running(world.named('api').ID)).toHaveLength(5);
+});
+
+test('an abort after scaling still rolls the stack back', () => {
+  const world = waiting();
+  world.updateService(world.named('api').ID, toReplicas(5));
+  world.run(30);
+  world.rollBackService(world.named('api').ID);
+  expect(world.finish().State).toBe('rolled-back');
+  expect(world.images).toEqual({ api: 'api:1', web: 'web:1' });
+});
+
+test('any other change during the wait ends the deployment', () => {
+  const world = waiting();
+  world.updateService(world.named('api').ID, toImage('api:3'));
+  expect(world.finish().State).toBe('failed');
 });
 
 test('a rollback of the stack has no canary', () => {

@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  canarySize,
   desiredReplicas,
   equalCanonical,
   haveSameContainers,
@@ -87,6 +88,13 @@ export function matchesRevision(view: View, stack: string, { Services }: Revisio
 /** Reports whether a service has the spec and the image of a revision. A forced update is no difference. */
 export function matches(live: Service | undefined, desired: RevisionService): boolean {
   return live !== undefined && isEquivalentSpec(live.Spec, specFor(live, desired)) && hasPin(live, desired);
+}
+
+/** Like `matches`, but a service with a canary may have been scaled, because its deployment can wait for hours. */
+export function matchesDuringDeployment(live: Service | undefined, desired: RevisionService): boolean {
+  const Mode = live?.Spec.Mode;
+  if (Mode === undefined || canarySize(desired.Spec) === undefined) return matches(live, desired);
+  return matches(live, { ...desired, Spec: { ...desired.Spec, Mode } });
 }
 
 /**

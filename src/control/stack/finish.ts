@@ -10,7 +10,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { payloadRemoval, serviceRemoval, timeOfDay, unusedNetworkRemoval } from '../writes/index.ts';
 import type { Batch } from './batch.ts';
-import { matches } from './compare.ts';
+import { matchesDuringDeployment } from './compare.ts';
 import { withNote, withResult } from './failure.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from './find.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
@@ -113,7 +113,8 @@ function recordPins(view: View, stack: StoredStack, batch: Batch): void {
   const liveServices = servicesOfStack(view, stack.Spec.Name);
   const Services = Content.Services.map((service) => {
     const live = liveServices.get(nameOfSpec(service.Spec));
-    const Pin = service.Pin === undefined && matches(live, service) ? pinOf(live?.Internal.Image) : undefined;
+    const Pin =
+      service.Pin === undefined && matchesDuringDeployment(live, service) ? pinOf(live?.Internal.Image) : undefined;
     return Pin === undefined ? service : { ...service, Pin };
   });
   if (Services.every((service, index) => service === Content.Services[index])) return;

@@ -13,7 +13,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { serviceRemoval, type WriteContext } from '../writes/index.ts';
 import type { Batch } from './batch.ts';
-import { matches } from './compare.ts';
+import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
 import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
@@ -110,14 +110,20 @@ export class RolloutStep {
     const live = this.#live.get(Name);
     if (State === 'failed' || hasRolledBackItself(live)) return false;
     if (Action === 'remove') return live !== undefined && live.Version.Index !== Version;
-    return State === 'waiting' ? live?.Version.Index !== Version : !matches(live, this.#desiredOf(Name));
+    return State === 'waiting' ? live?.Version.Index !== Version : !this.#hasWrittenSpec(Name, live);
+  }
+
+  /** A rollback of the service or of the stack can change only the replica count, so it needs the exact comparison. */
+  #hasWrittenSpec(name: string, live: Service | undefined): boolean {
+    const isExact = this.#isRollback || hasRolledBackItself(live);
+    return (isExact ? matches : matchesDuringDeployment)(live, this.#desiredOf(name));
   }
 
   #observe(entry: ServiceProgress): void {
     const { Name, StartedAt = 0 } = entry;
     const live = this.#live.get(Name);
     if (live === undefined || entry.Action === 'remove') return;
-    if (!matches(live, this.#desiredOf(Name))) {
+    if (!this.#hasWrittenSpec(Name, live)) {
       this.#set(withState(entry, 'failed', describeFailedUpdate(this.#view, live)));
       return;
     }

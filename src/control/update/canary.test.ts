@@ -86,6 +86,15 @@ describe('during the wait', () => {
     expect(images()).toEqual({ 'web:1': 4 });
   });
 
+  test('scaling does not let a percentage take over stable replicas', () => {
+    const { images, update } = waiting({ 'ruche.update.canary': '50%' });
+    update(toReplicas(12));
+    update((spec) => ({ ...spec, Labels: { ...spec.Labels, team: 'shop' } }));
+    expect(images()).toEqual({ 'web:1': 10, 'web:2': 2 });
+    update(toReplicas(2));
+    expect(images()).toEqual({ 'web:1': 1, 'web:2': 1 });
+  });
+
   test('scaling to zero and back does not promote it', () => {
     const { images, update } = waiting({ 'ruche.update.promote': '5m' });
     update(toReplicas(0), 600);

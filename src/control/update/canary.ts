@@ -10,6 +10,7 @@ import {
   canarySize,
   labelValue,
   nameOf,
+  probeProblem,
   readySince,
   type Service,
   type ServiceImage,
@@ -45,9 +46,16 @@ export function chooseCanary(
   };
   if (!changesContainers(stableVersion)) return undefined;
   const existing = service.Internal.Canary;
+  const isSameVersion = !changesContainers(service.Internal.SpecVersion);
   // Scaling neither starts a canary nor ends one.
-  if (existing === undefined && !changesContainers(service.Internal.SpecVersion)) return undefined;
+  if (existing === undefined && isSameVersion) return undefined;
   const isOccupied = (slot: number) => [...view.tasksOfSlot(service.ID, slot)].some(isLive);
+  const hasSameSetting = service.Spec.Labels?.['ruche.update.canary'] === next.spec.Labels?.['ruche.update.canary'];
+  if (existing !== undefined && isSameVersion && hasSameSetting) {
+    // Scaling must not replace a stable replica with the untried version, so a percentage can only shrink.
+    const occupiedFirst = new Set([...existing.Slots.filter(isOccupied), ...existing.Slots]);
+    return { Slots: [...occupiedFirst].slice(0, Math.max(1, size)) };
+  }
   const Slots: number[] = [];
   // The slots of an earlier canary come first, so that a second attempt replaces the first.
   for (const slot of new Set([
@@ -99,14 +107,15 @@ function waitingMessage(service: Service): string {
 
 /**
  * Returns the store time at which a waiting canary is promoted if its tasks keep running. It is `undefined` if the
- * promotion is manual, or while a task of the canary is not ready. A restart or a loss of readiness therefore
- * starts the wait again.
+ * promotion is manual, or while a task of the canary is not ready or its node cannot run its probes. Each of these, and
+ * a restart, starts the wait again.
  */
 export function promotionTime(view: View, service: Service): Instant | undefined {
   const waitMs = labelValue(service.Spec, 'ruche.update.promote');
   const { Canary: canary } = service.Internal;
   if (waitMs === 'manual' || canary?.IsWaiting !== true) return undefined;
-  const serves = (task: Task) => isLive(task) && isKnownReady(view, task) && !isDirty(view, service, task);
+  const isProvenReady = (task: Task) => isKnownReady(view, task) && probeProblem(task.Status) === undefined;
+  const serves = (task: Task) => isLive(task) && isProvenReady(task) && !isDirty(view, service, task);
   let latestStart: Instant | undefined;
   for (const slot of canary.Slots) {
     const tasks = [...view.tasksOfSlot(service.ID, slot)].filter(({ DesiredState }) => DesiredState !== 'remove');

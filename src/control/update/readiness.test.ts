@@ -65,6 +65,20 @@ test('a canary is not promoted while it is not ready, and its wait then starts a
   expect(world.service(ID).Internal.Canary).toBeUndefined();
 });
 
+test('a canary is not promoted while its node cannot run its probe, and its wait then starts again', () => {
+  const Labels = { 'ruche.update.canary': '1', 'ruche.update.promote': '1m' };
+  const { world, ID, newTask } = running(3, { Labels });
+  world.updateService(ID, toImage('web:2'));
+  world.run(30);
+  world.agents.reportReadiness(newTask(), { State: 'passing', Message: 'the probe helper failed', CannotRun: true });
+  world.run(300);
+  world.agents.setReady(newTask(), true);
+  world.run(55);
+  expect(world.service(ID).Internal.Canary).toBeDefined();
+  world.run(10);
+  expect(world.service(ID).Internal.Canary).toBeUndefined();
+});
+
 test.each([0, 1, 2])('scaling down removes the task that is not ready (%i)', (index) => {
   const { world, ID } = running(3);
   const unready = world.running(ID)[index] as Task;

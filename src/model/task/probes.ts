@@ -64,7 +64,8 @@ export function reportedAt(task: Task, status: TaskStatus, now: Instant): TaskIn
   const internal = observedAt(task, status.State, now);
   if (status.State !== 'running') return internal;
   if (failsReadiness(status)) return { ...internal, FirstUnreadyAt: internal.FirstUnreadyAt ?? now };
-  const isReadyAgain = task.Status.State === 'running' && failsReadiness(task.Status);
+  // The time in which a probe could not run does not count as time in which the task was ready.
+  const isReadyAgain = task.Status.State === 'running' && probeProblem(task.Status) !== undefined;
   return isReadyAgain ? { ...internal, ReadyAgainAt: now } : internal;
 }
 

@@ -2,6 +2,7 @@ import type { Cancel } from '../../../src/base/index.ts';
 import {
   type NodeId,
   observedAt,
+  type ProbeStatus,
   reportedAt,
   type Task,
   type TaskId,
@@ -69,11 +70,15 @@ export class FakeAgents {
   }
 
   /** Reports that a task runs, and passes or fails its readiness probe. */
-  setReady({ ID }: Task, isReady: boolean): void {
-    const task = this.#world.view.get('task', ID) as Task;
+  setReady(task: Task, isReady: boolean): void {
     const Readiness = isReady
       ? ({ State: 'passing', Message: 'HTTP status 200' } as const)
       : ({ State: 'failing', Message: 'HTTP status 503' } as const);
+    this.reportReadiness(task, Readiness);
+  }
+
+  reportReadiness({ ID }: Task, Readiness: ProbeStatus): void {
+    const task = this.#world.view.get('task', ID) as Task;
     const Status: TaskStatus = { ...task.Status, State: 'running', Probes: { Readiness } };
     const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now()) };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
