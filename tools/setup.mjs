@@ -47,7 +47,7 @@ const packages = {
     ['prometheus-alertmanager', 'runs in the monitoring example', ['/usr/bin/prometheus-alertmanager']],
     ['tmux', 'provides a terminal for the tests of ruche top', ['/usr/bin/tmux']],
     ['rsyslog', 'collects logs in tests', ['/usr/sbin/rsyslogd']],
-    ['systemd', 'provides the journal for the tests of its log driver', ['/lib/systemd/systemd-journald']],
+    ['systemd', 'boots test servers, and provides the journal for its log driver', ['/lib/systemd/systemd-journald']],
     ['ngrep', 'captures traffic in the network demo', ['/usr/bin/ngrep']],
     ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
     ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],

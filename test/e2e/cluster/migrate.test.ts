@@ -224,7 +224,10 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
   test('moves to a new machine with the embedded engine', async () => {
     await follow(manager, 'Move to new machines', 0);
     await eventually(worker.dockerd, 'docker ps -q -f name=pg_db').toBe('');
-    for (const step of [1, 2]) await follow(manager, 'Move to new machines', step);
+    await follow(manager, 'Move to new machines', 1);
+    // The service "files" must run on old2, which has no replacement.
+    const output = await follow(manager, 'Move to new machines', 2);
+    expect(output.match(/(?<=^warning: )\S+(?= cannot be placed)/gm)).toEqual(['files']);
     await eventually(newMachine, psql('TABLE notes')).toBe('1\n2');
   });
 });

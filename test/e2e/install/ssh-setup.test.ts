@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { importBusybox } from '../../support/busybox.ts';
+import { succeed } from '../../support/command.ts';
 import { buildPackages, INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
 import type { TrafficCalls } from '../../support/traffic/client.ts';
 import { startClient } from '../../support/traffic/traffic.ts';
@@ -22,7 +23,9 @@ const env = { DOCKER_CONTEXT: 'ruche' };
 let machines: Machines;
 const packages = (name: string) => join(machines.directory, name);
 const create = () => `cluster create --packages ${packages('current')} ${first} ${second} ${third}`;
-const upgrade = () => `cluster upgrade --packages ${packages('next')}`;
+const signed = () =>
+  `--packages ${packages(`site/${NEXT_VERSION}`)} --packages-key ${packages('site/ruche-keyring.gpg')}`;
+const upgrade = () => `cluster upgrade ${signed()}`;
 const docker = (args: string) => machines.succeed(['docker', ...args.split(' ')], { env });
 const nodes = async (format: string) => (await docker(`node ls --format ${format}`)).split('\n');
 const replicas = () => docker('service ls --format {{.Replicas}}');
@@ -34,12 +37,21 @@ async function ruche(args: string, status = 0): Promise<string> {
   return result.stderr + result.stdout;
 }
 
+/** Publishes the next version with a new key. */
+async function release(): Promise<void> {
+  const script = `mkdir -m 700 "$GNUPGHOME"; trap 'gpgconf --kill gpg-agent' EXIT
+    gpg --batch --passphrase '' --quick-generate-key release@example.org ed25519 sign
+    "$0" tools/release.ts --key release@example.org --packages ${packages('next')} --output ${packages('site')}`;
+  await succeed('sh', ['-ec', script, process.execPath], { env: { GNUPGHOME: packages('gnupg') } });
+}
+
 beforeAll(async () => {
   machines = await Machines.start(SERVERS.length);
   await Promise.all([
     buildPackages(packages('current'), '--format', 'deb'),
     buildPackages(packages('next'), '--format', 'deb', '--version', NEXT_VERSION),
   ]);
+  await release();
 }, INSTALL_TIMEOUT_MS);
 afterAll(() => machines?.stop());
 
@@ -62,6 +74,12 @@ test('reports an unsupported system and a full disk before it installs anything'
   await machines.on(3, 'umount /var/tmp');
   expect(output).toContain(`${second}: this system is not supported; Ruche needs systemd`);
   expect(output).toContain(`${third}: the disk at /var/tmp has only 1 MiB free`);
+  expect(await machines.on(1, 'command -v ruche || true')).toBe('');
+});
+
+test('installs no unsigned packages when it is given a key', async () => {
+  const output = await ruche(`${create()} --packages-key ${packages('site/ruche-keyring.gpg')}`, 1);
+  expect(output).toContain('they are not signed');
   expect(await machines.on(1, 'command -v ruche || true')).toBe('');
 });
 
@@ -96,7 +114,10 @@ test('completes the cluster, serves the dashboard and logs in', slow, async () =
   const get = [process.execPath, '-e', 'console.log(await (await fetch(process.argv[1])).text())', link];
   expect(await machines.succeed(get, { env: { NODE_TLS_REJECT_UNAUTHORIZED: '0' } })).toContain('/ui/assets/main-');
 
-  expect(await ruche(create())).toMatch(/Password: +unchanged/);
+  const loginEnd = (text: string) => Date.parse(/logged in as .* until (\S+)\./.exec(text)?.[1] ?? '');
+  const repeated = await ruche(create());
+  expect(repeated).toMatch(/Password: +unchanged/);
+  expect(loginEnd(repeated)).toBeGreaterThanOrEqual(loginEnd(output));
   await machines.succeed([...RUCHE, 'login', address(1), '-u', 'admin', '--password-file', '-'], { input });
 });
 
@@ -151,8 +172,19 @@ test('removes a manager after draining it, and adds it again as a worker', slow,
   expect(await nodes('{{.Hostname}}')).toEqual(['server1', 'server2']);
   await expect.poll(replicas, patient).toBe('3/3');
 
-  expect(await ruche(`node add --packages ${packages('next')} ${third}`)).not.toContain('warning');
+  expect(await ruche(`cluster create ${signed()} ${third}`, 1)).toMatch(/context .*ruche.* another cluster/);
+  await expect(machines.on(3, 'ruche network doctor')).rejects.toThrow('this machine is in no cluster');
+
+  expect(await ruche(`node add ${signed()} ${third}`)).not.toContain('warning');
   expect(await nodes('{{.Hostname}},{{.Status}},{{.Availability}},{{.ManagerStatus}}')).toContain(
     'server3,Ready,Active,',
   );
+});
+
+test('apt installs the release from its signed repository', slow, async () => {
+  const source = `deb [signed-by=${packages('site/ruche-keyring.gpg')}] file:${packages('site/apt')} stable main`;
+  const apt = 'apt-get -qy -o APT::Sandbox::User=root';
+  await machines.on(3, `echo '${source}' >/etc/apt/sources.list; ${apt} --error-on=any update; dpkg --remove ruche`);
+  await machines.on(3, `${apt} --no-install-recommends install ruche; systemctl is-active ruche`);
+  expect(await machines.on(3, 'ruche --version')).toBe(NEXT_VERSION);
 });

@@ -4,7 +4,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeCgroups } from '../../../src/lab/processes.ts';
-import { ownerName } from '../../../src/node/index.ts';
 import { type CommandOptions, run, succeed, waitFor } from '../command.ts';
 
 export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
@@ -13,10 +12,12 @@ export const INSTALL_TIMEOUT_MS = 300_000;
 /** Builds packages for this machine's architecture into `output`. */
 export async function buildPackages(output: string, ...flags: string[]): Promise<void> {
   const args = ['tools/package.ts', '--fast', '--arch', ARCHITECTURE, '--output', output, ...flags];
-  await succeed(process.execPath, args, { timeoutMs: INSTALL_TIMEOUT_MS });
+  // With the memory limit that the tests set for the docker CLI, esbuild would spend its time on garbage collection.
+  const env = { GOGC: '100', GOMEMLIMIT: 'off' };
+  await succeed(process.execPath, args, { env, timeoutMs: INSTALL_TIMEOUT_MS });
 }
 
-/** Servers named `server1` and so on, which run only sshd, and a workstation on the same network. */
+/** Servers named `server1` and so on, which run systemd and sshd, and a workstation on the same network. */
 export class Machines {
   readonly directory: string;
   /** The command prefix that runs a program on the workstation. */
@@ -68,9 +69,10 @@ export class Machines {
 
   async stop(): Promise<void> {
     for (const [name, server] of this.#servers) {
-      if (server.kill('SIGKILL')) await once(server, 'close');
+      if (server.kill('SIGKILL')) await once(server, 'exit');
+      // This waits for the server's processes, which end with its first one.
+      await removeCgroups([`${this.#namespace}-${name}`]);
       await succeed('ip', ['netns', 'delete', `${this.#namespace}-${name}`]);
-      await removeCgroups([ownerName(join(this.directory, name, 'state'))]);
     }
     await succeed('ip', ['netns', 'delete', this.#namespace]);
     await rm(this.directory, { recursive: true, maxRetries: 5 });
@@ -103,9 +105,12 @@ export class Machines {
     await this.succeed(`ip link add ${name} up master lan type veth peer name eth0 netns ${namespace}`.split(' '));
     const input = `link set lo up\nlink set eth0 up\naddress add ${address}/24 dev eth0\nroute add default via ${Machines.address(254)}\n`;
     await succeed('ip', ['-n', namespace, '-batch', '-'], { input });
-    const isolate = [`--net=/run/netns/${namespace}`, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc'];
-    const boot = [join(import.meta.dirname, 'boot.sh'), join(this.directory, name), name, join(this.directory, 'key')];
-    this.#servers.set(name, spawn('nsenter', [...isolate, ...boot], { stdio: ['ignore', 'pipe', 'inherit'] }));
+    const unshare = ['unshare', '--uts', '--ipc', '--pid', '--kill-child', '--mount-proc'];
+    const isolate = [`--net=/run/netns/${namespace}`, ...unshare];
+    // The server's cgroup has the name of its directory, by which the test runner finds it after an interrupted run.
+    const directory = join(this.directory, namespace);
+    const boot = [join(import.meta.dirname, 'boot.sh'), directory, name, join(this.directory, 'key')];
+    this.#servers.set(name, spawn('nsenter', [...isolate, ...boot], { stdio: ['ignore', 'ignore', 'inherit'] }));
     await waitFor(
       `${name} accepts SSH`,
       async () => (await this.run(['ssh', `root@${address}`, 'true'])).status === 0,
