@@ -4,6 +4,7 @@ import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
+import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
@@ -134,11 +135,11 @@ async function swarmInfo(daemon: DaemonAddress) {
 interface JoinDetails {
   readonly NodeID: string;
   readonly Address: string;
-  readonly JoinTokens: Readonly<Record<'Worker' | 'Manager', string>>;
+  readonly JoinTokens: JoinTokens;
 }
 
 async function joinDetails(daemon: DaemonAddress): Promise<JoinDetails> {
-  const { JoinTokens } = await fetchApi<Pick<JoinDetails, 'JoinTokens'>>(daemon, '/swarm');
+  const JoinTokens = await readJoinTokens(daemon);
   const { NodeID } = await swarmInfo(daemon);
   const { ManagerStatus } = await fetchApi<{ ManagerStatus: { Addr: string } }>(daemon, `/nodes/${NodeID}`);
   return { NodeID, Address: ManagerStatus.Addr, JoinTokens };

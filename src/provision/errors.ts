@@ -15,6 +15,10 @@ export const provisionError = defineErrors({
     message: ({ keyFile, reason }: { keyFile: string; reason: string }) =>
       `cannot verify the packages with the key ${keyFile}, so nothing was installed: ${reason}`,
   },
+  'join-tokens-hidden': {
+    kind: 'forbidden',
+    message: () => 'permission denied: adding a node requires the admin role; to see your roles, run: ruche whoami',
+  },
   'machine-failed': {
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) => `${name}: ${reason}`,

@@ -7,6 +7,7 @@ import { isLoopbackAddress, type Node } from '../model/index.ts';
 import { type Peer, verifyDataPath } from './data-path.ts';
 import { provisionError } from './errors.ts';
 import { type CheckedMachine, checkMachine, install, runningVersion, startDaemon } from './install.ts';
+import { readJoinTokens } from './join-tokens.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
 import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, SSH_LABEL, updateNode } from './nodes.ts';
 import type { Packages } from './packages.ts';
@@ -35,7 +36,6 @@ interface Candidate extends CheckedMachine {
 }
 
 interface SwarmDetails {
-  readonly JoinTokens: { readonly Worker: string };
   readonly DataPathPort: number;
   readonly DefaultAddrPool?: readonly string[];
 }
@@ -77,6 +77,8 @@ export async function addNodes(
   targets: readonly string[],
   options: JoinOptions & { readonly role: string },
 ): Promise<void> {
+  // This rejects a user who cannot add nodes before anything is installed.
+  await readJoinTokens(cluster);
   const nodes = await listNodes(cluster);
   const candidates = await checkCandidates(session, targets, options);
   const others = nodes
@@ -203,7 +205,8 @@ async function joinAll(
   managers: readonly Candidate[],
   existing: readonly Peer[],
 ): Promise<void> {
-  const { JoinTokens, DataPathPort } = await fetchApi<SwarmDetails>(cluster, '/swarm');
+  const { Worker: JoinToken } = await readJoinTokens(cluster);
+  const { DataPathPort } = await fetchApi<SwarmDetails>(cluster, '/swarm');
   const RemoteAddrs = (await listNodes(cluster)).flatMap(({ ManagerStatus }) => ManagerStatus?.Addr ?? []);
   const advice = `open ${portOf(RemoteAddrs[0])}/tcp on the managers and ${DataPathPort}-${DataPathPort + 2}/udp between all nodes`;
   const waitUntilHealthy = ({ target }: Machine, id: string) =>
@@ -214,15 +217,13 @@ async function joinAll(
     const { machine } = candidate;
     if ((await machine.membership()).LocalNodeState === 'inactive') {
       machine.report(`joining the cluster as ${candidate.address}`);
-      await machine
-        .call('/swarm/join', { ...nodeFields(candidate), RemoteAddrs, JoinToken: JoinTokens.Worker })
-        .catch((error) => {
-          throw provisionError('condition-not-reached', {
-            failure: 'a node could not join',
-            reason: messageOf(error),
-            advice,
-          });
+      await machine.call('/swarm/join', { ...nodeFields(candidate), RemoteAddrs, JoinToken }).catch((error) => {
+        throw provisionError('condition-not-reached', {
+          failure: 'a node could not join',
+          reason: messageOf(error),
+          advice,
         });
+      });
     }
     const { NodeID: id } = await machine.membership();
     await waitUntilHealthy(machine, id);

@@ -127,6 +127,19 @@ test('no manager reports the exit code of an exec whose manager has died', { tim
   await restore('node1');
 });
 
+test('an operator is told that adding a node requires the admin role', async () => {
+  await writeFile(join(directory, 'SHA256SUMS'), `${'0'.repeat(64)}  ruche_1.0.0_amd64.deb\n`);
+  for (const command of ['join-token worker', 'node add root@127.0.0.1:1'])
+    expect((await attempt(`${RUCHE} ${command}`)).stderr).toContain('adding a node requires the admin role');
+});
+
+test('ruche user grant names the privileges that it removes', async () => {
+  await root(`${RUCHE} user grant alice --role operator --stack shop --allow port:443`);
+  expect(await root(`${RUCHE} user grant alice --role operator --stack shop 2>&1`)).toContain(
+    'no longer has these privileges: port:443.',
+  );
+});
+
 test('the docker CLI works through one name for all managers', { timeout: TIMEOUT_MS }, async () => {
   const hosts = swarm.managers.map((name) => `${labHostAddress(swarm.lab, { name })} swarm.test\n`);
   await writeFile(join(directory, 'hosts'), hosts.join(''));
