@@ -222,6 +222,11 @@ export const cliError = defineErrors({
     kind: 'unavailable',
     message: () => 'the output of the command may be incomplete, because its manager or its container has stopped',
   },
+  'exec-stream-failed': {
+    kind: 'unavailable',
+    message: ({ cause }: { cause: unknown }) =>
+      `the output of the command may be incomplete, and the command may still run: ${messageOf(cause)}`,
+  },
   'exec-session-ended': { kind: 'unavailable', message: () => 'the session ended while the command was still running' },
   'explain-name-invalid': {
     kind: 'invalid',

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { RucheError } from '../base/index.ts';
 import { callApi, fetchApi, responseError, upgradeApi } from '../client/index.ts';
 import { BROKEN_PIPE_STATUS, connectStandardStreams } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -59,6 +60,9 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
     hasInput: interactive,
     path: `/exec/${Id}`,
     onBrokenPipe: () => process.exit(BROKEN_PIPE_STATUS),
+  }).catch((cause: unknown) => {
+    const isExplained = cause instanceof RucheError && cause.code !== 'manager-silent';
+    throw isExplained ? cause : cliError('exec-stream-failed', { cause });
   });
   const inspected = await callApi(daemon, `/exec/${Id}/json`);
   // The instance is unknown if the manager that relayed its output has stopped.

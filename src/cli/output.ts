@@ -12,6 +12,11 @@ export function printable(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/\p{Cc}+/gu, ' ');
 }
 
+/** Like `printable`, but keeps the line breaks. */
+export function printableLines(text: string): string {
+  return text.split(/\r*\n/).map(printable).join('\n');
+}
+
 export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -6,6 +6,7 @@ import { messageOf } from '../base/index.ts';
 import { fetchApi, upgradeApi } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { printable } from './output.ts';
 import { pickContainer } from './tasks.ts';
 
 interface ForwardFlags extends ConnectionOptions {
@@ -70,7 +71,7 @@ async function forwardPorts(name: string, words: readonly string[], flags: Forwa
 /** Serves one connection. A failure is printed and resets only that connection. */
 async function relay(client: Socket, connecting: Promise<Duplex>): Promise<void> {
   const fail = (error: unknown) => {
-    process.stderr.write(`ruche: ${messageOf(error)}\n`);
+    process.stderr.write(`ruche: ${printable(messageOf(error))}\n`);
     if (!client.destroyed) client.resetAndDestroy();
   };
   // A reset is a normal way for a client to leave.

@@ -1,5 +1,6 @@
 import { Command } from 'commander';
 import { messageOf } from '../base/index.ts';
+import { printableLines } from './output.ts';
 import { version } from './version.ts';
 
 /** Returns the `ruche` command without subcommands. */
@@ -16,6 +17,6 @@ export function runProgram(program: Command): void {
   program.parseAsync().catch((error: unknown) => {
     process.exitCode = 1;
     // Exit explicitly, because handles left open by a failed start would keep the process alive.
-    process.stderr.write(`ruche: ${messageOf(error)}\n`, () => process.exit());
+    process.stderr.write(`ruche: ${printableLines(messageOf(error))}\n`, () => process.exit());
   });
 }

@@ -42,6 +42,11 @@ export interface Failover {
    * @throws {RucheError} `managers-unreachable`, or the error for an unknown CA.
    */
   choose(): Promise<RemoteAddress>;
+  /**
+   * Calls `onSilence` if a manager that `choose` has returned stops responding. A frozen daemon closes no connection, and
+   * its kernel still responds to TCP keepalives. Returns a function that ends the watch.
+   */
+  watch(manager: RemoteAddress, onSilence: () => void): () => void;
 }
 
 /** The port of an endpoint that is given as a bare host. */

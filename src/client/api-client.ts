@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { RucheError } from '../base/index.ts';
 import { errorCode } from '../os/index.ts';
-import { type DaemonAddress, type Failover, formatAddress } from './address.ts';
+import { type DaemonAddress, type Failover, formatAddress, type RemoteAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
 import { clientError } from './errors.ts';
 import type { StreamTransport } from './live/transport.ts';
@@ -19,6 +19,9 @@ const TIMEOUT_MS = 30_000;
 const MAX_READ_ATTEMPTS = 3;
 /** The status of a manager that has no leader or is stopping. */
 const UNAVAILABLE = 503;
+
+/** Matches the codes of OpenSSL for a certificate that no trusted CA has issued to a server. */
+const UNVERIFIED_ISSUER = /^UNABLE_TO_|SELF_SIGNED_|^INVALID_PURPOSE$/;
 
 /** An API response: the parsed body, or the error status and message. */
 export type ApiResponse =
@@ -33,6 +36,8 @@ export interface ApiRequestOptions {
   readonly method?: 'POST' | 'PUT' | 'DELETE';
   /** The deadline for the whole request, or 0 for none. The default is 30 seconds. */
   readonly timeoutMs?: number;
+  /** The default is no limit. */
+  readonly maxResponseBytes?: number;
   /**
    * The release that added the endpoint, such as `0.3`. `fetchApi` then reports status 404 as a daemon that is too old,
    * so the endpoint must not use that status itself.
@@ -41,6 +46,9 @@ export interface ApiRequestOptions {
   /** Marks a `POST` that changes nothing, such as a dry run, so that it is repeated on another manager like a read. */
   readonly isRepeatable?: boolean;
 }
+
+/** Prepares a request so that it fails if its manager stops responding. */
+type RequestGuard = (req: ClientRequest) => void;
 
 const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
@@ -57,7 +65,7 @@ export async function callApi(
   const { body, method, signal, isRepeatable = body === undefined && method === undefined } = options;
   const failover = failoverOf(daemon);
   if (failover === undefined) return callOnce(daemon, path, options);
-  if (!isRepeatable) return write(daemon, (manager) => callOnce(manager, path, options));
+  if (!isRepeatable) return write(daemon, (manager, guard) => callOnce(manager, path, options, guard));
   const call = async (manager: DaemonAddress) => {
     const watch = watchManager(failover, manager, signal);
     return callOnce(manager, path, { ...options, signal: watch.signal }).finally(watch.stop);
@@ -68,10 +76,12 @@ export async function callApi(
 async function callOnce(
   daemon: DaemonAddress,
   path: string,
-  { body, signal, method, timeoutMs = TIMEOUT_MS }: ApiRequestOptions,
+  { body, signal, method, timeoutMs = TIMEOUT_MS, maxResponseBytes = Number.POSITIVE_INFINITY }: ApiRequestOptions,
+  guard?: RequestGuard,
 ): Promise<ApiResponse> {
   const options = { path, ...(signal && { signal }), ...(body !== undefined && postJson), ...(method && { method }) };
   const response = await send(daemon, options, (req) => {
+    guard?.(req);
     const expire = () => req.destroy(clientError('daemon-request-timeout', { timeoutMs }));
     const timer = timeoutMs > 0 ? setTimeout(expire, timeoutMs).unref() : undefined;
     req.once('close', () => clearTimeout(timer));
@@ -79,11 +89,20 @@ async function callOnce(
   });
   const status = response.statusCode ?? 0;
   try {
-    const received = await text(response);
+    const received = await text(limited(response, maxResponseBytes));
     if (status < 200 || status >= 300) return { ok: false, status, message: errorMessage(received) };
     return { ok: true, body: received === '' ? undefined : JSON.parse(received) };
   } catch (cause) {
     throw unreachable(daemon, cause);
+  }
+}
+
+async function* limited(chunks: AsyncIterable<Buffer>, maxBytes: number): AsyncGenerator<Buffer> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) throw clientError('response-too-large', { maxBytes });
+    yield chunk;
   }
 }
 
@@ -168,7 +187,7 @@ export async function downloadTo(file: string, daemon: DaemonAddress, path: stri
     // An existing partial file belongs to another download.
     const existed = error instanceof Error && 'code' in error && error.code === 'EEXIST';
     if (!existed) await rm(partial, { force: true });
-    throw error;
+    throw errorCode(error) === 'ECONNRESET' ? clientError('download-incomplete', { file, cause: error }) : error;
   }
 }
 
@@ -182,7 +201,9 @@ interface ProgressLine {
 export async function uploadTo(daemon: DaemonAddress, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
   const response = await sendWrite(daemon, options, (req) => pipeline(archive, req));
-  const received = await text(response);
+  const received = await text(response).catch((cause: unknown) => {
+    throw clientError('daemon-unreachable', { address: formatAddress(daemon), cause, mayHaveRun: true });
+  });
   if (response.statusCode !== 200) throw rejectionOf(response, received);
   const lines = received
     .split('\n')
@@ -212,6 +233,10 @@ const failoverOf = (daemon: DaemonAddress) => (typeof daemon === 'string' ? unde
 const isConnectionFailure = (error: unknown): error is RucheError =>
   error instanceof RucheError && error.code === 'daemon-unreachable';
 
+/** Returns whether `callApi` has failed because its deadline passed. */
+export const isTimeout = (error: unknown): boolean =>
+  isConnectionFailure(error) && error.cause instanceof RucheError && error.cause.code === 'daemon-request-timeout';
+
 /**
  * Runs a request that is safe to repeat, and moves to another manager if it fails.
  *
@@ -235,21 +260,36 @@ async function read<T>(
       if (signal?.aborted || !isConnectionFailure(error)) throw error;
       manager = await failover.choose();
       // A broken connection deserves another attempt on the same manager, but a slow request does not.
-      const hasTimedOut = error.cause instanceof RucheError && error.cause.code === 'daemon-request-timeout';
-      if (manager === tried && hasTimedOut) throw error;
+      if (manager === tried && isTimeout(error)) throw error;
     }
   }
   return attempt(manager);
 }
 
 /** Runs a request once. With failover, it first finds a manager that responds, so that an unknown outcome is rare. */
-async function write<T>(daemon: DaemonAddress, attempt: (manager: DaemonAddress) => Promise<T>): Promise<T> {
-  const manager = await failoverOf(daemon)?.choose();
-  if (manager === undefined) return attempt(daemon);
-  return attempt(manager).catch((error: unknown) => {
+async function write<T>(
+  daemon: DaemonAddress,
+  attempt: (manager: DaemonAddress, guard?: RequestGuard) => Promise<T>,
+): Promise<T> {
+  const failover = failoverOf(daemon);
+  if (failover === undefined) return attempt(daemon);
+  const manager = await failover.choose();
+  return attempt(manager, (req) => failOnSilence(failover, manager, req)).catch((error: unknown) => {
     if (!isConnectionFailure(error)) throw error;
     throw clientError('daemon-unreachable', { address: formatAddress(manager), cause: error.cause, mayHaveRun: true });
   });
+}
+
+/** Covers the request, the body of its response, and the stream that an upgrade leaves open. */
+function failOnSilence(failover: Failover, manager: RemoteAddress, req: ClientRequest): void {
+  let connection: ClientRequest | Duplex = req;
+  const stop = failover.watch(manager, () => connection.destroy(clientError('manager-silent')));
+  req.once('upgrade', (_response, socket) => {
+    connection = socket;
+    req.off('close', stop);
+    socket.once('close', stop);
+  });
+  req.once('close', stop);
 }
 
 /** Returns a signal that also aborts when another manager is chosen. A frozen manager would not end a request itself. */
@@ -266,7 +306,12 @@ function watchManager(failover: Failover, manager: DaemonAddress, outer: AbortSi
 }
 
 const sendWrite: typeof send = (daemon, options, writeBody) =>
-  write(daemon, (manager) => send(manager, options, writeBody));
+  write(daemon, (manager, guard) =>
+    send(manager, options, (req) => {
+      guard?.(req);
+      return writeBody(req);
+    }),
+  );
 
 /** Resolves when the response headers arrive. A later `writeBody` failure is ignored, as the response explains it. */
 function send(
@@ -286,7 +331,7 @@ function send(
 function unreachable(daemon: DaemonAddress, cause: unknown): RucheError {
   if (typeof daemon === 'string' && errorCode(cause) === 'EACCES')
     return clientError('socket-denied', { path: daemon, group: groupOfSocket(daemon), cause });
-  const isUnknownCa = cause instanceof Error && 'code' in cause && /^UNABLE_TO_|^SELF_SIGNED_/.test(String(cause.code));
+  const isUnknownCa = cause instanceof Error && 'code' in cause && UNVERIFIED_ISSUER.test(String(cause.code));
   const details = { address: formatAddress(daemon), cause };
   if (!isUnknownCa) return clientError('daemon-unreachable', details);
   const hasToken = typeof daemon !== 'string' && daemon.token !== undefined;

@@ -29,6 +29,15 @@ export const clientError = defineErrors({
     kind: 'invalid',
     message: ({ name, expected }: { name: string; expected: string }) => `${name} is invalid; it must be ${expected}`,
   },
+  'endpoint-unrecognized': {
+    kind: 'unavailable',
+    message: ({ host, reason }: { host: string; reason: string }) =>
+      `${host} does not respond like the endpoint of a Ruche manager (${reason}); use an address that "ruche endpoint show" prints`,
+  },
+  'response-too-large': {
+    kind: 'unavailable',
+    message: ({ maxBytes }: { maxBytes: number }) => `its response has more than ${maxBytes} bytes`,
+  },
   'fingerprint-unusable': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>
@@ -66,7 +75,12 @@ export const clientError = defineErrors({
     kind: 'unavailable',
     message: () => "lost the connection to the task's node, so the output is incomplete",
   },
-  'feed-silent': { kind: 'unavailable', message: () => 'the manager stopped responding' },
+  'download-incomplete': {
+    kind: 'unavailable',
+    message: ({ file }: { file: string; cause: unknown }) =>
+      `the download was cut off, so ${file} was not written; check the cluster with "ruche status", and try again`,
+  },
+  'manager-silent': { kind: 'unavailable', message: () => 'the manager stopped responding' },
   'feed-closed': { kind: 'unavailable', message: () => 'the manager closed the connection' },
   'ssh-connection-failed': { kind: 'unavailable', message: ({ reason }: { reason: string }) => reason },
   'context-unknown': {

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -9,11 +9,12 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { issueServerCertificate, newAuthority } from '../../test/support/ca/endpoint.ts';
-import { dockerAddress, formatAddress } from './address.ts';
-import { callApi, fetchApi, streamTransport } from './api-client.ts';
+import { type DaemonAddress, dockerAddress, formatAddress } from './address.ts';
+import { callApi, downloadTo, fetchApi, putBytes, streamTransport, upgradeApi, uploadTo } from './api-client.ts';
 import { LoginContext } from './context.ts';
+import { fingerprintOf } from './endpoint-ca.ts';
 import { type FailoverTiming, withFailover, withoutFailover } from './failover.ts';
-import { fingerprintOf, tokenAddress } from './token-address.ts';
+import { tokenAddress } from './token-address.ts';
 
 const SESSION = '/ruche/v1/session';
 const TOKEN = 'ruche_secret';
@@ -29,6 +30,9 @@ async function startManager(name: string, URLs: string[], hosts = ['127.0.0.1'],
     hasLeader: true,
     isFrozen: false,
     ready: Promise.resolve(),
+    probes: 0,
+    serveCa: ((_request, response) => response.end(JSON.stringify({ CACertificate: ca }))) as RequestListener,
+    maxProbes: Number.POSITIVE_INFINITY,
     /** The requests other than probes and downloads of the CA. */
     requests: [] as string[],
     tokens: [] as unknown[],
@@ -37,11 +41,16 @@ async function startManager(name: string, URLs: string[], hosts = ['127.0.0.1'],
   const server = createServer(await issueServerCertificate(issuer, hosts), async (request, response) => {
     await state.ready;
     if (request.headers.authorization !== undefined) state.tokens.push(request.headers.authorization);
-    if (state.isFrozen) return;
+    if (request.url === SESSION) state.probes++;
+    if (state.isFrozen || state.probes > state.maxProbes) return;
     if (request.url === SESSION) return void response.end(JSON.stringify({ URLs, HasLeader: state.hasLeader }));
-    if (request.url === '/ruche/v1/login') return void response.end(JSON.stringify({ CACertificate: ca }));
+    if (request.url === '/ruche/v1/login') return state.serveCa(request, response);
     state.requests.push(`${request.method} ${request.url}`);
     state.handle(request, response);
+  });
+  server.on('upgrade', (_request, socket) => {
+    socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
+    socket.on('error', () => socket.destroy()).resume();
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const stop = () => void server.close().closeAllConnections();
@@ -182,6 +191,51 @@ test('a stream fails when its manager freezes, and the next one opens on another
   expect(await text(await open())).toBe('"b"');
 });
 
+/** Returns a client that probes its only manager often. The probes time out only once `freeze` has been called. */
+async function connectWatchfully() {
+  const a = await startManager('a', []);
+  const timing = { ...patient, checkIntervalMs: 10 };
+  const daemon = withFailover((await tokenAddress(variables(a))) ?? '', () => undefined, timing);
+  const freeze = () => {
+    // A probe that is on its way still has the long deadline.
+    a.maxProbes = a.probes + 1;
+    timing.probeTimeoutMs = 20;
+  };
+  return { a, daemon, freeze };
+}
+
+const bytes = () => Readable.from([Buffer.from('data')]);
+
+test.each<[string, (daemon: DaemonAddress) => Promise<unknown>]>([
+  ['a write without a deadline', (daemon) => fetchApi(daemon, '/x', { body: {}, timeoutMs: 0 })],
+  ['the upload of a layer', (daemon) => putBytes(daemon, '/x', bytes(), new AbortController().signal)],
+  ['the upload of an archive', (daemon) => uploadTo(daemon, '/x', bytes())],
+])('%s fails if its manager freezes', async (_request, send) => {
+  const { a, daemon, freeze } = await connectWatchfully();
+  a.handle = freeze;
+  await expect(send(daemon)).rejects.toThrow(/stopped responding.*may have taken effect/);
+});
+
+test('a download fails and leaves no file if its manager freezes', async () => {
+  const { a, daemon, freeze } = await connectWatchfully();
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-download-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  a.handle = (_request, response) => response.write('half', freeze);
+  await expect(downloadTo(join(directory, 'file'), daemon, '/x', {})).rejects.toThrow('file was not written');
+  expect(await readdir(directory)).toEqual([]);
+});
+
+test('an upgraded stream outlasts the leader of its manager, but fails if the manager freezes', async () => {
+  const { a, daemon, freeze } = await connectWatchfully();
+  const socket = await upgradeApi(daemon, '/exec');
+  a.hasLeader = false;
+  const { probes } = a;
+  await expect.poll(() => a.probes, { timeout: 30_000 }).toBeGreaterThan(probes + 3);
+  expect(socket.destroyed).toBe(false);
+  freeze();
+  await expect(text(socket)).rejects.toThrow('stopped responding');
+});
+
 const variables = (...managers: readonly Manager[]) => ({
   RUCHE_URL: managers.map(({ host }) => `https://${host}`).join(),
   RUCHE_TOKEN: `${TOKEN}\n`,
@@ -213,6 +267,41 @@ test('a token is never sent to an unverified server', async () => {
   for (const RUCHE_FINGERPRINT of ['', fingerprintOf(other.certificate)])
     await expect(readWith({ ...variables(genuine), RUCHE_FINGERPRINT })).rejects.toThrow('the token was not sent');
   expect([genuine.tokens, impostor.tokens, misnamed.tokens]).toEqual([[], [], []]);
+});
+
+test('a self-signed certificate is reported as unverified, and not as a network problem', async () => {
+  const { certificate: cert, privateKey: key } = await newAuthority();
+  const server = createServer({ cert, key });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const RUCHE_URL = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await expect(readWith({ RUCHE_URL, RUCHE_TOKEN: TOKEN })).rejects.toThrow('the token was not sent');
+});
+
+test('a token does not follow a redirect, or the list of managers, to an unverified server', async () => {
+  const { a, b, URLs } = await startCluster();
+  const impostor = await startManager('impostor', URLs, ['127.0.0.1'], await newAuthority());
+  a.handle = (_request, response) => response.writeHead(307, { location: `https://${impostor.host}/x` }).end();
+  const daemon = withFailover((await tokenAddress(variables(a))) ?? '', () => undefined, {
+    ...patient,
+    checkIntervalMs: 60_000,
+  });
+  expect(await callApi(daemon, '/x')).toMatchObject({ status: 307 });
+  a.stop();
+  b.stop();
+  await expect(fetchApi(daemon, '/x')).rejects.toThrow(`cannot verify the certificate of tcp://${impostor.host}`);
+  expect(impostor.tokens).toEqual([]);
+});
+
+test.each([
+  ['<html>', 'its response is not JSON'],
+  ['null', 'its response is not an object'],
+  ['{"CACertificate": "junk"}', 'its CA certificate is invalid'],
+  [' '.repeat(100_000), 'its response has more than'],
+])('names what is wrong with the response of an unverified server (%#)', async (body, reason) => {
+  const server = await startManager('server', []);
+  server.serveCa = (_request, response) => response.end(body);
+  await expect(readWith(variables(server))).rejects.toThrow(reason);
 });
 
 test.each([

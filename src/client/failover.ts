@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { messageOf, RucheError } from '../base/index.ts';
 import { type DaemonAddress, type Failover, parseEndpoint, type RemoteAddress } from './address.ts';
-import { callApi } from './api-client.ts';
+import { callApi, isTimeout } from './api-client.ts';
 import { hostOf } from './connect.ts';
 import { clientError } from './errors.ts';
 
@@ -18,7 +18,7 @@ export interface FailoverTiming {
   /** How long a manager without a leader waits for a better one. */
   readonly fallbackMs: number;
   readonly probeTimeoutMs: number;
-  /** How often the manager is checked while a read is open. */
+  /** How often the manager is checked while a request is open. */
   readonly checkIntervalMs: number;
 }
 
@@ -32,6 +32,11 @@ const defaultTiming: FailoverTiming = {
 
 /** The limit for the addresses that a cluster reports, because all of them may be tried at once. */
 const MAX_ADDRESSES = 32;
+
+/** A manager is silent after this many probes in a row have timed out. One also times out if the client was suspended. */
+const MAX_MISSED_PROBES = 2;
+
+const SESSION_PATH = '/ruche/v1/session';
 
 /** The fields of the API's `Session` that this client reads. A daemon of version 0.2.0 has neither. */
 interface Session {
@@ -79,6 +84,7 @@ class ManagerChoice implements Failover {
   readonly #home: URL;
   /** The same address always has the same object, so that its connections are reused. */
   readonly #candidates = new Map<string, Candidate>();
+  readonly #watches = new Map<RemoteAddress, SilenceWatch>();
   #urls: readonly URL[];
   #chosen: Candidate | undefined;
   #choosing: Promise<RemoteAddress> | undefined;
@@ -107,6 +113,12 @@ class ManagerChoice implements Failover {
         this.#choosing = undefined;
       });
     return this.#choosing;
+  }
+
+  watch(manager: RemoteAddress, onSilence: () => void): () => void {
+    const watch = this.#watches.get(manager) ?? new SilenceWatch(manager, this.#timing);
+    this.#watches.set(manager, watch);
+    return watch.add(onSilence);
   }
 
   /** Returns the first manager that has a leader, or else any manager that responds. */
@@ -181,7 +193,7 @@ class ManagerChoice implements Failover {
   /** A manager that rejects the credential has no session. The command's own request then reports the reason. */
   async #probe(candidate: Candidate, signal: AbortSignal): Promise<Answer> {
     const timeoutMs = this.#timing.probeTimeoutMs;
-    const response = await callApi(candidate.address, '/ruche/v1/session', { signal, timeoutMs });
+    const response = await callApi(candidate.address, SESSION_PATH, { signal, timeoutMs });
     return { candidate, session: response.ok ? (response.body as Session) : undefined };
   }
 
@@ -211,6 +223,47 @@ class ManagerChoice implements Failover {
       if (!this.#hasReportedContextError)
         this.#report(`Warning: cannot update the docker context "${context.name}": ${messageOf(error)}`);
       this.#hasReportedContextError = true;
+    }
+  }
+}
+
+/** Probes one manager while any request depends on it. Any response counts, because `exec` works without a leader. */
+class SilenceWatch {
+  readonly #manager: RemoteAddress;
+  readonly #timing: FailoverTiming;
+  readonly #listeners = new Set<() => void>();
+  #probing: AbortController | undefined;
+
+  constructor(manager: RemoteAddress, timing: FailoverTiming) {
+    this.#manager = manager;
+    this.#timing = timing;
+  }
+
+  /** Returns a function that removes the listener. */
+  add(listener: () => void): () => void {
+    if (this.#listeners.size === 0) {
+      this.#probing = new AbortController();
+      void this.#probeUntil(this.#probing.signal);
+    }
+    this.#listeners.add(listener);
+    return () => {
+      this.#listeners.delete(listener);
+      if (this.#listeners.size === 0) this.#probing?.abort();
+    };
+  }
+
+  async #probeUntil(signal: AbortSignal): Promise<void> {
+    let missedProbes = 0;
+    while (!signal.aborted) {
+      try {
+        await delay(this.#timing.checkIntervalMs, undefined, { signal, ref: false });
+        await callApi(this.#manager, SESSION_PATH, { signal, timeoutMs: this.#timing.probeTimeoutMs });
+        missedProbes = 0;
+      } catch (error) {
+        // A daemon that refuses a connection has stopped, which the open requests notice themselves.
+        missedProbes = isTimeout(error) ? missedProbes + 1 : 0;
+      }
+      if (missedProbes >= MAX_MISSED_PROBES) for (const listener of this.#listeners) listener();
     }
   }
 }

@@ -15,7 +15,8 @@ export {
 } from './api-client.ts';
 export { LoginContext } from './context.ts';
 export { demultiplex } from './demultiplex.ts';
+export { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';
 export { withFailover, withoutFailover } from './failover.ts';
 export { followFeed } from './live/feed.ts';
 export { type LogLine, mergeLogLines, readLog } from './live/logs.ts';
-export { fingerprintOf, tokenAddress } from './token-address.ts';
+export { tokenAddress } from './token-address.ts';

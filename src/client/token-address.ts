@@ -1,15 +1,9 @@
 /** The address of a pipeline, which has environment variables instead of a login. */
-import { hash, X509Certificate } from 'node:crypto';
 import { RucheError } from '../base/index.ts';
 import { parseEndpoint, type RemoteAddress } from './address.ts';
-import { callApi, responseError } from './api-client.ts';
+import { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';
 import { clientError } from './errors.ts';
 import { noManagerError } from './failover.ts';
-
-const CA_TIMEOUT_MS = 15_000;
-
-/** Returns the fingerprint of the first certificate in a PEM text, as `ruche endpoint show` prints it. */
-export const fingerprintOf = (pem: string): string => `sha256:${hash('sha256', new X509Certificate(pem).raw)}`;
 
 /**
  * Returns the cluster that `RUCHE_URL`, `RUCHE_TOKEN` and `RUCHE_FINGERPRINT` select, or `undefined` if neither of the first
@@ -44,20 +38,15 @@ export async function tokenAddress(
   return { url, alternatives, token, tls: { ca, rejectUnauthorized: true } };
 }
 
-/** Asks all addresses at once. These requests are unverified, so they carry no token, and only the CA is used. */
+/** Asks all addresses at once. */
 async function downloadCa(urls: readonly URL[], fingerprint: string): Promise<string> {
   const finished = new AbortController();
   const failures = new Map<string, unknown>();
   const download = async (url: URL) => {
-    const options = { signal: finished.signal, timeoutMs: CA_TIMEOUT_MS };
-    const response = await callApi({ url, tls: { rejectUnauthorized: false } }, '/ruche/v1/login', options);
-    if (!response.ok)
-      throw responseError({ status: response.status, message: `it responded with status ${response.status}` });
-    const { CACertificate } = (response.body ?? {}) as { readonly CACertificate?: string };
-    if (CACertificate === undefined) throw clientError('fingerprint-unusable', { host: url.host });
-    if (fingerprintOf(CACertificate) !== fingerprint) throw clientError('fingerprint-differs', { host: url.host });
-    // The fingerprint covers only the first certificate, so any others are dropped.
-    return new X509Certificate(CACertificate).toString();
+    const ca = await downloadEndpointCa(url, finished.signal);
+    if (ca === undefined) throw clientError('fingerprint-unusable', { host: url.host });
+    if (fingerprintOf(ca) !== fingerprint) throw clientError('fingerprint-differs', { host: url.host });
+    return ca;
   };
   const downloads = urls.map((url) =>
     download(url).catch((error: unknown) => {

@@ -5,7 +5,14 @@ import { createServer } from 'node:http';
 import { type Command, Option } from 'commander';
 import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
-import { type DaemonAddress, fetchApi, fingerprintOf, LoginContext, parseEndpoint } from '../../client/index.ts';
+import {
+  type DaemonAddress,
+  downloadEndpointCa,
+  fetchApi,
+  fingerprintOf,
+  LoginContext,
+  parseEndpoint,
+} from '../../client/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
@@ -85,14 +92,12 @@ async function chooseCa(
   { caFile, fingerprint }: LoginFlags,
   context: LoginContext,
 ): Promise<string | undefined> {
-  const { CACertificate } = await fetchApi<LoginOptions>({ url, tls: { rejectUnauthorized: false } }, LOGIN);
-  if (caFile !== undefined) return readCaFile(caFile, CACertificate);
-  if (CACertificate === undefined) {
+  const ca = await downloadEndpointCa(url);
+  if (caFile !== undefined) return readCaFile(caFile, ca);
+  if (ca === undefined) {
     if (fingerprint === undefined) return undefined;
     throw cliError('login-fingerprint-unusable');
   }
-  // The fingerprint covers only the first certificate, so any others are dropped.
-  const ca = new X509Certificate(CACertificate).toString();
   const actual = fingerprintOf(ca);
   const known = context.trustedCa();
   if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;

@@ -62,7 +62,7 @@ export async function followFeed<Message extends Envelope<Identified>>(
   };
   const read = async (active: AbortSignal) => {
     const connection = new AbortController();
-    const watch = () => setTimeout(() => connection.abort(clientError('feed-silent')), SILENCE_MS);
+    const watch = () => setTimeout(() => connection.abort(clientError('manager-silent')), SILENCE_MS);
     let watchdog = watch();
     try {
       const { chunks } = await transport.open(feedPath(kinds, cursor), AbortSignal.any([active, connection.signal]));
