@@ -46,7 +46,7 @@ test('records logins, and never a secret, a password or an environment value', a
   for (const secret of ['confidential', btoa('confidential'), PASSWORD]) expect(text).not.toContain(secret);
 });
 
-test('tells the operations on a service from an update of its spec', async () => {
+test('distinguishes the operations on a service from an update of its spec', async () => {
   const oscar = await api.user('oscar', { Role: 'operator', Stack: 'shop' });
   for (const path of ['runs', 'runs/stop', 'rollout/promote', 'rollout/abort', 'rebalance/cancel'])
     await api.send(oscar, 'POST', `/ruche/v1/services/shop_web/${path}`);

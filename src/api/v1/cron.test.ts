@@ -4,7 +4,7 @@ import { job, StackWorld } from '../../../test/support/control/stack-world.ts';
 import { findViolation } from '../../model/index.ts';
 import { scheduledJobSchema } from './cron-schemas.ts';
 
-test('a run says how many of its tasks are not listed', async () => {
+test('a run reports how many of its tasks are not listed', async () => {
   const world = new StackWorld();
   const Mode = { ReplicatedJob: { TotalCompletions: 60, MaxConcurrent: 60 } };
   world.deploy([job('report', 'job:1', { Mode, Labels: { 'ruche.cron.schedule': '30 * * * *' } })]);

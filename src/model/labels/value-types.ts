@@ -8,7 +8,7 @@ export interface LabelType<T> {
   readonly expected: string;
   /** Returns `undefined` if the text is invalid. */
   readonly parse: (text: string) => T | undefined;
-  /** Says what is wrong with an invalid text, for types where `expected` does not make that obvious. */
+  /** Describes what is wrong with an invalid text, for types where `expected` does not make that obvious. */
   readonly explain?: (text: string) => string | undefined;
 }
 

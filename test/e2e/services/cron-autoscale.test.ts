@@ -92,6 +92,7 @@ describe('scheduled jobs', { timeout: 600_000 }, () => {
   test('the dashboard starts a run and links to its log', async () => {
     await docker('service update --no-resolve-image --env-add CODE=0 report');
     await page.goto(`${dashboard.origin}/ui/services/report`);
+    expect(await page.getByRole('button', { name: 'Restart report' }).getAttribute('aria-disabled')).toBe('true');
     await page.getByRole('button', { name: 'Run report' }).click();
     await page.locator('dialog [type=submit]').click();
     await page.getByText('Last run succeeded').waitFor();
@@ -148,6 +149,14 @@ describe('autoscaling', { timeout: 900_000 }, () => {
     await page.goto(`${dashboard.origin}/ui/services/web`);
     await page.getByText('The dashed line shows the replicas').first().waitFor();
     await expectAccessible(page);
+  });
+
+  test('the form of the dashboard says what scaling will do', async () => {
+    await page.getByRole('button', { name: 'Scale web' }).click();
+    await page.getByRole('spinbutton', { name: 'Replicas' }).fill('3');
+    await page.locator('dialog [type=submit]').click();
+    await page.getByText('It gets 3 now').waitFor();
+    expect(await replicas()).toBe(3);
   });
 
   test('docker service scale says what will happen', async () => {
