@@ -42,6 +42,13 @@ docker stack deploy --resolve-image never -c dockercoins.yml coins
 docker service create -d --no-resolve-image --name files --init --network host --secret binary --config greeting \\
   --constraint node.id==$(docker node inspect old2 --format {{.ID}}) busybox sleep 9999`;
 const SPECS = `for kind in service secret config node; do docker $kind inspect --format '{{.ID}} {{json .Spec}}' $(docker $kind ls -q); done`;
+/** A stopped Swarm node sometimes leaves its overlay networks behind. Until a reboot, they occupy the IDs that Ruche assigns. */
+const REMOVE_VXLAN_DEVICES = `for namespace in "$0"/run/netns/*; do
+  mountpoint -q "$namespace" || continue
+  for link in $(nsenter --net="$namespace" ip -brief link show type vxlan | sed 's/[@ ].*//'); do
+    nsenter --net="$namespace" ip link delete "$link"
+  done
+done`;
 const IMPORT = 'ruche migrate import swarm.export --passphrase-file passphrase';
 
 describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_000 }, () => {
@@ -86,8 +93,10 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
     let output = '';
     for (const line of script.split(/(?<!\|)\n/)) {
       if (line.startsWith('systemctl stop')) await dockerd.shutDown();
-      else if (line === 'systemctl reboot') await dockerd.restart();
-      else if (line.startsWith('systemctl disable')) {
+      else if (line === 'systemctl reboot') {
+        await succeed('sh', ['-ec', REMOVE_VXLAN_DEVICES, dockerd.directory]);
+        await dockerd.restart();
+      } else if (line.startsWith('systemctl disable')) {
         await machine.ruche?.dispose();
         machine.ruche = undefined;
       } else output += await shell(machine.ruche ?? dockerd, line);
