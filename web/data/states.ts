@@ -12,10 +12,10 @@ export interface State {
 const endStates = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
 export const hasEnded = ({ State }: TaskSummary) => endStates.has(State);
 export const hasFailed = ({ State }: TaskSummary) => State === 'failed' || State === 'rejected';
-/** Reports whether a task runs or is meant to. */
 /** A task is `starting` until it is first ready, and people need a terminal to find out why it is not. */
 export const acceptsTerminal = ({ State }: TaskSummary) => State === 'running' || State === 'starting';
 
+/** Reports whether a task runs or is meant to. */
 export const isActive = (task: TaskSummary) =>
   !hasEnded(task) && task.DesiredState !== 'shutdown' && task.DesiredState !== 'remove';
 

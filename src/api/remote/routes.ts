@@ -15,6 +15,9 @@ import type { ExecRegistry } from './execs.ts';
 import { forward } from './forward.ts';
 import { type ContainerLocation, type ContainerLocator, subjectOf } from './locator.ts';
 
+/** The routes that start an exec instance: Docker's raw stream, and the WebSocket of the dashboard's terminal. */
+const EXEC_START_PATHS: ReadonlySet<string> = new Set(['/exec/{id}/start', '/exec/{id}/ws']);
+
 /** Makes a route for containers, exec instances or volumes work for all nodes. Other routes are unchanged. */
 export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, route: Route): Route {
   if (route.resource === 'volume') return withNodeParameter(ports, route);
@@ -59,8 +62,9 @@ async function trackExec(
 ): Promise<ApiResponse> {
   const { route, identity, caller } = exchange;
   const id = exchange.param('id');
+  const isStart = EXEC_START_PATHS.has(route.path);
   if (caller.kind === 'node') {
-    if (route.path === '/exec/{id}/start') execs.recordRelayedStart(id);
+    if (isStart) execs.recordRelayedStart(id);
     return response;
   }
   if (route.path === '/exec/{id}/json' && execs.mayBeRelayedElsewhere(id)) {
@@ -71,7 +75,7 @@ async function trackExec(
   if (location === undefined) return response;
   if (route.path === '/containers/{id}/exec')
     execs.add(String(documentOf(response).Id), { ...location, ...(identity && { principal: principalOf(identity) }) });
-  return route.path === '/exec/{id}/start' ? execs.recordStart(id, response) : response;
+  return isStart ? execs.recordStart(id, response) : response;
 }
 
 /** Sends a request to the node that its `node` parameter names. */
