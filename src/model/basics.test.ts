@@ -61,9 +61,12 @@ describe('names', () => {
     expect(() => checkSecretName(undefined)).toThrow('name must be provided');
   });
 
-  test('generated names are valid', () => {
+  test('generated names are valid and unique, also when there are more services than pairs of words', () => {
     const random = new SeededRandom(7);
-    for (let index = 0; index < 200; index++) expect(() => checkDnsName(randomName(random))).not.toThrow();
+    const names = new Set<string>();
+    for (let index = 0; index < 10_000; index++) names.add(randomName(random, (name) => names.has(name)));
+    expect(names.size).toBe(10_000);
+    for (const name of names) checkDnsName(name);
   });
 
   test('a task name uses the slot, or the node ID if the task has no slot', () => {

@@ -41,9 +41,15 @@ const surnames = (
   'planck poincare ramanujan raman ritchie roentgen shannon tesla turing viete volta watt weil wirth'
 ).split(' ');
 
-/** Generates an `adjective_surname` name for a service that was created without one. */
-export function randomName(random: Random): string {
-  return `${adjectives[random.below(adjectives.length)]}_${surnames[random.below(surnames.length)]}`;
+/**
+ * Generates an `adjective_surname` name for a service that was created without one. If `isTaken` reports that the name
+ * is in use, the name gets the lowest number from 2 on that makes it unique.
+ */
+export function randomName(random: Random, isTaken: (name: string) => boolean): string {
+  const base = `${adjectives[random.below(adjectives.length)]}_${surnames[random.below(surnames.length)]}`;
+  let name = base;
+  for (let number = 2; isTaken(name); number++) name = `${base}${number}`;
+  return name;
 }
 
 /** Returns the name that Swarm clients display for a task. It is also the container's name, and is never reused. */

@@ -81,11 +81,12 @@ const ROTATION_KEPT_WARNING =
  */
 export function serviceCreation(view: View, request: ServiceRequest, context: WriteContext): Write {
   const id = newId(context.random) as ServiceId; // The cast only brands the new ID.
-  const name = request.spec.Name || randomName(context.random);
+  const isTaken = (candidate: string) => view.byName('service', candidate).length > 0;
+  const name = request.spec.Name || randomName(context.random, isTaken);
   const accepted = request.isAccepted
     ? request.spec
     : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
-  if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
+  if (isTaken(name)) throw controlError('service-name-taken', { name });
   const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
