@@ -21,6 +21,8 @@ const patient = { timeout: 120_000, interval: 500 };
 const env = { DOCKER_CONTEXT: 'ruche' };
 
 let machines: Machines;
+/** The administrator's password, which `ruche cluster create` prints once. */
+let password: string;
 const packages = (name: string) => join(machines.directory, name);
 const create = () => `cluster create --packages ${packages('current')} ${first} ${second} ${third}`;
 const signed = () =>
@@ -35,6 +37,11 @@ async function ruche(args: string, status = 0): Promise<string> {
   const result = await machines.run([...RUCHE, ...args.split(' ')], { env });
   expect(result.status, result.stderr).toBe(status);
   return result.stderr + result.stdout;
+}
+
+async function logIn(server: number): Promise<void> {
+  const login = ['login', address(server), '-u', 'admin', '--password-file', '-'];
+  await machines.succeed([...RUCHE, ...login], { input: password });
 }
 
 /** Publishes the next version with a new key. */
@@ -110,7 +117,8 @@ test('completes the cluster, serves the dashboard and logs in', slow, async () =
     'Active,Reachable',
     'Active,Reachable',
   ]);
-  const [, link = '', input = ''] = /Dashboard: +(\S+).*Password: +(\S+)/s.exec(output) ?? [];
+  const [, link = '', printedPassword = ''] = /Dashboard: +(\S+).*Password: +(\S+)/s.exec(output) ?? [];
+  password = printedPassword;
   const get = [process.execPath, '-e', 'console.log(await (await fetch(process.argv[1])).text())', link];
   expect(await machines.succeed(get, { env: { NODE_TLS_REJECT_UNAUTHORIZED: '0' } })).toContain('/ui/assets/main-');
 
@@ -118,7 +126,7 @@ test('completes the cluster, serves the dashboard and logs in', slow, async () =
   const repeated = await ruche(create());
   expect(repeated).toMatch(/Password: +unchanged/);
   expect(loginEnd(repeated)).toBeGreaterThanOrEqual(loginEnd(output));
-  await machines.succeed([...RUCHE, 'login', address(1), '-u', 'admin', '--password-file', '-'], { input });
+  await logIn(1);
 });
 
 test('an upgrade stops at the first node that does not come back', slow, async () => {
@@ -155,7 +163,7 @@ test('upgrades under load without a failed request or a replaced task', slow, as
   expect(await nodes('{{.EngineVersion}}')).toEqual(
     SERVERS.map(() => expect.stringContaining(`ruche.${NEXT_VERSION}`)),
   );
-  expect(await docker('service ps -q web')).toBe(tasks);
+  expect(await docker('service ps -q web'), await docker('service ps --no-trunc web')).toBe(tasks);
 });
 
 test('a repeated upgrade only starts and unlocks a stopped manager', slow, async () => {
@@ -167,7 +175,10 @@ test('a repeated upgrade only starts and unlocks a stopped manager', slow, async
 });
 
 test('removes a manager after draining it, and adds it again as a worker', slow, async () => {
-  expect(await ruche('node remove server1', 1)).toContain('you are connected through this manager');
+  // The upgrades have restarted every manager, so the client may have moved to any of them.
+  const connected = await docker('info --format {{.Name}}');
+  expect(await ruche(`node remove ${connected}`, 1)).toContain('you are connected through this manager');
+  await logIn(1);
   await ruche('node remove server3');
   expect(await nodes('{{.Hostname}}')).toEqual(['server1', 'server2']);
   await expect.poll(replicas, patient).toBe('3/3');
