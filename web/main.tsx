@@ -20,6 +20,7 @@ import { Login } from './pages/login.tsx';
 import { ClusterMap } from './pages/map.tsx';
 import { NetworkPage, Networks } from './pages/networks.tsx';
 import { NodePage, Nodes } from './pages/nodes.tsx';
+import { Notifications } from './pages/notifications.tsx';
 import { Overview } from './pages/overview.tsx';
 import { PayloadPage, Payloads } from './pages/payloads.tsx';
 import { ServicePage, TaskPage } from './pages/service.tsx';
@@ -65,6 +66,7 @@ function Pages({ user }: { user: UserInfo }) {
       <Route path="/users/:name">{({ name }) => <UserPage name={name} />}</Route>
       <Route path="/tokens" component={Tokens} />
       <Route path="/audit" component={Audit} />
+      <Route path="/notifications" component={Notifications} />
       <Route path="/account">{() => <Account user={user} />}</Route>
       <Route>
         <NotFound what="page" />

@@ -391,6 +391,11 @@ export const apiError = defineErrors({
     message: () =>
       'forms are not supported: put parameters in the URL, and set Content-Type to application/json or application/x-tar',
   },
+  'destination-test-failed': {
+    kind: 'conflict',
+    message: ({ name, node, reason }: { name: string; node: string; reason: string }) =>
+      `${node} could not send a test to ${name}, because ${reason}`,
+  },
   'query-invalid': {
     kind: 'invalid',
     message: ({ name, value, expected }: { name: string; value: string; expected: string }) =>

@@ -5,6 +5,7 @@
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
  * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks, and `volumes/` backs up and restores data.
+ * - `notifications/` manages the destinations of notifications, and finds what to report to them.
  * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
@@ -29,6 +30,8 @@ export { type ApiListener, checkListener, secureListener, socketGroupId } from '
 export { engineVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
 export { RequestQueue } from './http/request-queue.ts';
+export { readFindings } from './notifications/findings.ts';
+export type { DestinationInfo, DestinationRequest, DestinationTest } from './notifications/schemas.ts';
 export type {
   ApiEvent,
   ApiPorts,

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
-import type { ImageResolver } from '../control/index.ts';
+import type { ImageResolver, SendDelivery } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
 import type {
   Cluster,
@@ -323,6 +323,7 @@ export interface ApiPorts {
   readonly imageCopies?: () => ImagesPort | undefined;
   readonly registries?: RegistriesPort;
   readonly volumes?: VolumesPort;
+  readonly sendNotification?: SendDelivery;
   readonly engineInfo: EngineInfoPort;
   readonly engine?: EngineBackend;
   readonly containers?: ContainersPort;

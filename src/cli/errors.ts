@@ -132,6 +132,15 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ option }: { option: string }) => `the standard input is not a terminal; use ${option}`,
   },
+  'destination-name-invalid': {
+    kind: 'invalid',
+    message: () =>
+      'the first argument must be the name of a destination, with up to 63 letters, digits, dots, hyphens and underscores',
+  },
+  'destination-url-twice': {
+    kind: 'invalid',
+    message: () => 'give the URL as an argument or with --url-file, not both',
+  },
   'registry-invalid': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>

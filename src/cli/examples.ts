@@ -48,6 +48,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche registry ls': ['ruche registry ls'],
   'ruche registry logout': ['ruche registry logout --stack shop registry.example.com:5000'],
+  'ruche notify add': [
+    'ruche notify add ops --cluster-name production --url-file slack-webhook.txt',
+    'ruche notify add shop-team --stack shop --format ntfy https://push.example.com/shop',
+    'ruche notify add monitor --format heartbeat --interval 5m --url-file heartbeat-url.txt',
+  ],
+  'ruche notify test': ['ruche notify test ops'],
   'ruche ingress renew': ['ruche ingress renew shop.example.com'],
   'ruche ingress ca': ['ruche ingress ca > ingress-ca.pem'],
   'ruche endpoint enable': [

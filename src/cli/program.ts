@@ -15,6 +15,7 @@ import { registerImage } from './image.ts';
 import { registerIngress } from './ingress.ts';
 import { registerMembership } from './membership.ts';
 import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node-commands.ts';
+import { registerNotify } from './notify.ts';
 import { registerPortForward } from './port-forward.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRegistry } from './registry.ts';
@@ -66,6 +67,7 @@ function buildProgram(node: NodeCommands): Command {
   registerTop(program);
   registerExplain(program);
   registerWhatIf(program);
+  registerNotify(program);
   node.registerDoctor(program);
   node.registerNetwork(program);
 

@@ -173,6 +173,15 @@ export const controlError = defineErrors({
     message: ({ limit }: { limit: number }) =>
       `a stack can have at most ${limit} uploaded image names: remove some with "ruche image rm"`,
   },
+  'destination-name-taken': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `destination ${name} already exists: to change it, use --replace`,
+  },
+  'too-many-destinations': {
+    kind: 'conflict',
+    message: ({ limit }: { limit: number }) =>
+      `a cluster can have at most ${limit} destinations: remove some with "ruche notify rm"`,
+  },
   'too-many-registry-logins': {
     kind: 'conflict',
     message: ({ limit }: { limit: number }) =>

@@ -110,6 +110,17 @@ export {
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
+export {
+  type Delivery,
+  deliveryJob,
+  deliveryOf,
+  deliveryProblems,
+  destinationWrite,
+  type Findings,
+  type ObservedProblem,
+  problemCheckJob,
+  type SendDelivery,
+} from './notifications/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';

@@ -16,6 +16,7 @@ import {
   BackupSchedule,
   backupPort,
   ContainerApiSocket,
+  createNotifier,
   ensureDirectory,
   localContainers,
   lockState,
@@ -110,15 +111,17 @@ async function start(
   const volumes = await openNodeVolumes(context, node);
   shutdown.add('volume operations', () => volumes.close());
 
+  const notifier = createNotifier(context.clock);
   const swarm = await SwarmNode.open({
     ...context,
     node,
-    jobs: volumes.jobs,
+    jobs: [...volumes.jobs, ...notifier.jobs],
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });
   shutdown.add('swarm node', () => swarm.stop());
   volumes.attach(swarm);
+  notifier.attach(swarm);
 
   const { clock, wall, random } = context;
   const audit = new AuditLog({ directory: join(configuration.stateDirectory, 'audit'), clock, log });
@@ -141,6 +144,7 @@ async function start(
     containers: localContainers(node.engine),
     tunnels: swarm,
     volumes: volumes.port,
+    sendNotification: notifier.send,
     nodeAttachments: node.network.status.nodeEndpoints,
     timeRequest: collector.timeRequest,
   });

@@ -336,6 +336,17 @@ export {
 } from './node/node.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
 export {
+  type ClusterProblem,
+  coversStack,
+  DESTINATION_NAME,
+  type Destination,
+  type DestinationFormat,
+  destinationFormats,
+  destinationId,
+  type Notification,
+  type NotificationEvent,
+} from './notification/destination.ts';
+export {
   type CronSchedule,
   cronType,
   isTimeZone,

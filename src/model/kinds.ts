@@ -9,6 +9,7 @@ import type { ApiObject } from './json/api-form.ts';
 import type { Kind, RelatedObjects } from './kind.ts';
 import { networkKind } from './network/kind.ts';
 import { nodeKind } from './node/kind.ts';
+import { destinationKind } from './notification/destination.ts';
 import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
 import { stackRevisionKind } from './stack/revision.ts';
@@ -52,6 +53,7 @@ const registry = {
   backupRecord: backupRecordKind,
   volumeRestore: volumeRestoreKind,
   volumeHold: volumeHoldKind,
+  destination: destinationKind,
 };
 
 type Registry = typeof registry;

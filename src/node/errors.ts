@@ -21,6 +21,8 @@ export const nodeError = defineErrors({
     message: ({ address }: { address: string }) =>
       `the Docker Engine of this node would let other hosts reach a port on ${address}: attach the service to an overlay network, or upgrade to Docker 28`,
   },
+  /** The reason completes a sentence that ends in "because". */
+  'webhook-failed': { kind: 'unavailable', message: ({ reason }: { reason: string }) => reason },
   'acme-failed': {
     kind: 'unavailable',
     message: ({ server, reason }: { server: string; reason: string }) => `the order at ${server} failed: ${reason}`,

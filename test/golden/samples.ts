@@ -366,6 +366,29 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Spec: { Registry: 'example.com', Stack: 'shop', Username: 'user', Helper: 'helper' },
     Internal: { Revision: 1, RegistryAuth: 'auth', Problem: 'problem' },
   },
+  destination: {
+    ID: 'destination:ops',
+    ...meta,
+    Spec: { Name: 'ops', Format: 'slack', Stacks: ['shop'], ClusterName: 'production', IntervalMs: 60_000 },
+    Internal: {
+      Revision: 1,
+      Url: 'https://example.com/hook',
+      Open: [{ Key: 'stack/shop', Message: 'message', Stack: 'shop', StartedAt: meta.CreatedAt }],
+      ReportedFailures: ['key'],
+      Outbox: [
+        {
+          ID: 'id',
+          Events: [
+            { Type: 'problem-ended', Key: 'key', Message: 'message', Time: meta.CreatedAt, StartedAt: meta.CreatedAt },
+          ],
+          OmittedEvents: 1,
+          OpenProblems: 1,
+        },
+      ],
+      DeliveredAt: meta.CreatedAt,
+      Failure: { Reason: 'reason', Since: 1 },
+    },
+  },
   backupRepository: {
     ID: 'backup-repository',
     ...meta,

@@ -27,6 +27,7 @@ const sections: readonly Section[] = [
   { group: 'Access', href: '/users', label: 'Users', icon: 'user', key: 'u' },
   { group: 'Access', href: '/tokens', label: 'Tokens', icon: 'token', key: 't' },
   { group: 'Access', href: '/audit', label: 'Audit log', icon: 'audit', key: 'a' },
+  { group: 'Access', href: '/notifications', label: 'Notifications', icon: 'bell', key: 'b' },
 ];
 
 export const visibleSections = () => sections.filter(({ group }) => group !== 'Access' || permissions().isAdmin);

@@ -105,6 +105,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   // The handlers of these lists filter their own responses.
   imageUpload: { list: anyUser, create: image.uploadImage, update: image.changeUpload, delete: image.changeUpload },
   registryLogin: { list: anyUser, create: image.loginToRegistry, delete: image.logoutFromRegistry },
+  destination: { list: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },
   backupRepository: { read: adminOnly, update: adminOnly, delete: adminOnly },
   // These handlers filter their own responses, and they call the functions of `backup-rules.ts`.
   volumeLocation: { list: anyUser },

@@ -21,6 +21,8 @@ import {
 } from '../../model/index.ts';
 import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
+import type { DestinationRequest } from '../notifications/schemas.ts';
+import { maskUrl, parseWebhookUrl } from '../notifications/urls.ts';
 import type { RegistryLoginRequest, UploadRequest } from '../v1/image-schemas.ts';
 import type { RunRequestBody } from '../v1/runs.ts';
 import type { RepositoryRequest, RestoreRequest } from '../volumes/schemas.ts';
@@ -146,6 +148,11 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     helper: Helper,
   }),
   'DELETE /ruche/v1/registries/{id}': parameters('stack'),
+  'POST /ruche/v1/destinations': ({ URL = '', Format, Stacks, Replace }: Partial<DestinationRequest>) => {
+    const url = parseWebhookUrl(URL);
+    return { url: url && maskUrl(url), format: Format, stacks: Stacks?.join(','), replace: Replace || undefined };
+  },
+  'POST /ruche/v1/destinations/{id}/test': () => ({ test: true }),
   'POST /ruche/v1/backup-repository': ({ Password, Retention, ClusterSchedule }: RepositoryRequest) => ({
     password: Password && 'set',
     retention:

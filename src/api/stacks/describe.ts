@@ -1,5 +1,6 @@
 import { contentOf, latestRecord, matchesRevision, servicesOfStack } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   type Deployment,
   httpRoutes,
   isJob,
@@ -122,7 +123,7 @@ function urlsOf(view: View, stack: string): string[] {
 }
 
 /** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
-export function stackProblems(view: View, permissions: Permissions | undefined) {
+export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
   return Array.from(view.list('stack')).flatMap((stack) => {
     const { Name } = stack.Spec;
     const { State, Number: revision } = latestRecord(stack);
@@ -130,7 +131,11 @@ export function stackProblems(view: View, permissions: Permissions | undefined) 
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
     const advice = `see "ruche stack history ${Name}", and deploy it again or roll it back`;
-    return { Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`, Stack: Name };
+    return {
+      Key: `stack/${Name}`,
+      Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
+      Stack: Name,
+    };
   });
 }
 

@@ -185,5 +185,7 @@ test('the status reports a stack that a failed deployment has left behind', asyn
   await api.root('POST', `${SHOP}/deploy`, { ...unplaceable, TimeoutSeconds: 1 });
   expect(await finish()).toMatchObject({ State: 'failed' });
   const { Warnings } = await api.root('GET', '/ruche/v1/status');
-  expect(Warnings).toEqual([{ Stack: 'shop', Message: expect.stringContaining('revision 1 of stack shop failed') }]);
+  expect(Warnings).toEqual([
+    { Key: 'stack/shop', Stack: 'shop', Message: expect.stringContaining('revision 1 of stack shop failed') },
+  ]);
 });

@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { manualRun, requireSchedule, runCancellation } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   type CronRun,
   type CronState,
   clockOffsetMs,
@@ -140,23 +141,24 @@ type Warning = ClusterStatus['Warnings'][number];
 
 /** Returns the jobs whose last run has failed as `problems`, and those that have left out a time as `warnings`. */
 export function cronProblems(view: View, permissions: Permissions | undefined, now: Instant) {
-  const [problems, warnings]: [Warning[], Warning[]] = [[], []];
+  const [problems, warnings]: [ClusterProblem[], Warning[]] = [[], []];
   const timeOfDay = now + clockOffsetMs(view);
   for (const job of visibleJobs(view, permissions)) {
     const { Cron } = requireSchedule(job).Internal;
     const [name, Stack] = [nameOf('service', job), stackOf(job)];
-    const report = (target: Warning[], Message: string) => target.push({ Message, ...(Stack && { Stack }) });
+    const scope = Stack && { Stack };
+    const report = (kind: string, Message: string) => problems.push({ Key: `${kind}/${job.ID}`, Message, ...scope });
+    const warn = (Message: string) => warnings.push({ Message, ...scope });
     const result = Cron.Runs.findLast(({ State }) => State === 'succeeded' || State === 'failed');
     if (result?.State === 'failed')
       report(
-        problems,
+        'cron-run',
         `run ${result.Number} of ${name} failed (${result.Message}): see "ruche cron logs ${name} ${result.Number}"`,
       );
     const gap = recentGap(Cron);
     if (gap !== undefined) {
       const runs = gap.Count === 1 ? 'its run' : `${gap.Count} runs from`;
-      report(
-        warnings,
+      warn(
         `${name} ${gap.State} ${runs} ${gap.Count === 1 ? 'at ' : ''}${timestamp(gap.ScheduledAt ?? 0)}, because ${gap.Message}`,
       );
     }
@@ -164,7 +166,7 @@ export function cronProblems(view: View, permissions: Permissions | undefined, n
     const anchor = Math.max(lastTime, Date.parse(job.UpdatedAt));
     if (Cron.NextAt !== undefined && isWithheld(job, Cron.NextAt, anchor, timeOfDay))
       report(
-        problems,
+        'cron-clock',
         `the clock was set back, so ${name} does not run before ${timestamp(Cron.NextAt)}: to run it earlier, set and then remove the label ruche.cron.suspend=true`,
       );
   }

@@ -9,6 +9,7 @@ import {
   uploadCreation,
 } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   equalCanonical,
   type ImageUpload,
   imageUploadId,
@@ -219,8 +220,11 @@ type Warnings = ClusterStatus['Warnings'];
  *
  * @returns `problems` are failures that degrade the cluster. `warnings` are images that have one copy without a failure.
  */
-export function imageWarnings(view: View, permissions?: Permissions): { problems: Warnings; warnings: Warnings } {
-  const problems: Warnings = [];
+export function imageWarnings(
+  view: View,
+  permissions?: Permissions,
+): { problems: ClusterProblem[]; warnings: Warnings } {
+  const problems: ClusterProblem[] = [];
   const singles: CatalogImage[] = [];
   for (const image of catalogImages(view, permissions)) {
     const { Name, Stack, ID, Copies, Failures, Services } = image;
@@ -228,13 +232,13 @@ export function imageWarnings(view: View, permissions?: Permissions): { problems
     if (Services.length === 0 || Copies.length > 1 || view.get('replicatedImage', ID) === undefined) continue;
     const [failure] = Failures;
     const cause = failure === undefined ? '' : ` (${failure.Node}: ${failure.Reason})`;
-    const scope = Stack !== undefined && { Stack };
+    const identity = { Key: `image/${Stack ?? ''}/${ID}`, ...(Stack !== undefined && { Stack }) };
     if (Copies.length === 0) {
       const advice = 'bring back a node that has it, or build or upload it again and update the service with --force';
       const Message = `image ${Name} of ${formatList(Services)} has no copy on an available manager${cause}: ${advice}`;
-      problems.push({ Message, ...scope });
+      problems.push({ Message, ...identity });
     } else if (failure !== undefined) {
-      problems.push({ Message: `image ${Name} has only one copy, on ${Copies[0]}${cause}`, ...scope });
+      problems.push({ Message: `image ${Name} has only one copy, on ${Copies[0]}${cause}`, ...identity });
     } else singles.push(image);
   }
   const advice = availableManagers(view).length === 1 ? 'add managers, or use a registry' : 'see "ruche image ls"';

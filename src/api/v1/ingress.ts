@@ -8,6 +8,7 @@ import {
   missingIngressAddress,
 } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   httpRoutes,
   INGRESS,
   INGRESS_CA_ID,
@@ -31,7 +32,7 @@ import { commit, consistentView } from '../swarm/manager-access.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
 import type { Operation } from './openapi.ts';
-import { type ClusterStatus, certificateStatusSchema, type IngressStatus, ingressStatusSchema } from './schemas.ts';
+import { certificateStatusSchema, type IngressStatus, ingressStatusSchema } from './schemas.ts';
 
 type NodeStatus = IngressStatus['Nodes'][number];
 type RouteStatus = IngressStatus['Routes'][number];
@@ -95,24 +96,33 @@ export function ingressStatus(view: View, visible: View): IngressStatus {
 }
 
 /** Returns what is wrong with the ingress, for `ruche status`. Missing tasks and nodes that are down are shown elsewhere. */
-export function ingressProblems(view: View, visible: View): ClusterStatus['Warnings'] {
+export function ingressProblems(view: View, visible: View): ClusterProblem[] {
   const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible);
   if (!Enabled)
     return Array.from(
       Map.groupBy(Routes, ({ Stack }) => Stack),
       ([Stack, routes]) => {
         const hosts = formatList([...new Set(routes.map(({ Host }) => Host))]);
-        return { Message: `no proxy serves ${hosts}: run "ruche ingress enable"`, ...(Stack && { Stack }) };
+        const Key = `ingress/disabled/${Stack ?? ''}`;
+        return { Key, Message: `no proxy serves ${hosts}: run "ruche ingress enable"`, ...(Stack && { Stack }) };
       },
     );
-  const warnings: ClusterStatus['Warnings'] = Problem === undefined ? [] : [{ Message: Problem }];
+  const warnings: ClusterProblem[] = Problem === undefined ? [] : [{ Key: 'ingress', Message: Problem }];
   const failing = Nodes.filter(({ State }) => State === 'failing');
   for (const [problem, nodes] of Map.groupBy(failing, (node) => node.Problem))
-    warnings.push({ Message: `the HTTP proxy is failing on ${formatList(nodes.map(({ Name }) => Name))}: ${problem}` });
+    warnings.push({
+      Key: 'ingress/proxy',
+      Message: `the HTTP proxy is failing on ${formatList(nodes.map(({ Name }) => Name))}: ${problem}`,
+    });
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
   for (const { Host, Stack, Certificate } of onePerHost)
-    if (Certificate?.Problem) warnings.push({ Message: `${Host}: ${Certificate.Problem}`, ...(Stack && { Stack }) });
+    if (Certificate?.Problem)
+      warnings.push({
+        Key: `certificate/${Host}`,
+        Message: `${Host}: ${Certificate.Problem}`,
+        ...(Stack && { Stack }),
+      });
   return warnings;
 }
 

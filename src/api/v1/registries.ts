@@ -1,5 +1,6 @@
 import { controlError, registryLoginCreation } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   LEVEL_0_3,
   type Permissions,
   parseRegistryHost,
@@ -28,7 +29,6 @@ import {
 } from './image-schemas.ts';
 import { requestedStack, stackParameter } from './images.ts';
 import type { Operation } from './openapi.ts';
-import type { ClusterStatus } from './schemas.ts';
 
 export function registryOperations(ports: ApiPorts): readonly Operation[] {
   return [
@@ -119,10 +119,11 @@ function registryLogins(view: View, permissions: Permissions | undefined): Regis
 }
 
 /** Describes the logins whose credential helper fails, for `ruche status`. */
-export function registryProblems(view: View, permissions?: Permissions): ClusterStatus['Warnings'] {
+export function registryProblems(view: View, permissions?: Permissions): ClusterProblem[] {
   return registryLogins(view, permissions)
     .filter(({ Problem }) => Problem !== undefined)
     .map(({ Registry, Stack, Problem }) => ({
+      Key: `registry/${Stack ?? ''}/${Registry}`,
       Message: `the leader cannot refresh the credentials for ${Registry}: ${Problem}`,
       ...(Stack && { Stack }),
     }));

@@ -6,6 +6,7 @@ import { userOperations } from '../access/users.ts';
 import { auditOperation } from '../audit/route.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
+import { notificationOperations } from '../notifications/routes.ts';
 import type { ApiPorts } from '../ports.ts';
 import { stackOperations } from '../stacks/routes.ts';
 import type { ChangeHistory } from '../swarm/events/history.ts';
@@ -46,6 +47,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...runOperations(ports),
     ...imageOperations(ports),
     ...registryOperations(ports),
+    ...notificationOperations(ports),
     ...volumeOperations(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),

@@ -410,7 +410,15 @@ export const statusSchema = named('ClusterStatus', {
     Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem) })),
   }),
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
-  Warnings: list(named('Warning', { Message: text(), Stack: stack })),
+  Warnings: list(
+    named('Warning', {
+      Message: text(),
+      Stack: stack,
+      Key: optional(
+        text('Present if the warning makes the cluster degraded. It stays the same while the cause lasts.'),
+      ),
+    }),
+  ),
 });
 export type ClusterStatus = Type.Static<typeof statusSchema>;
 

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatList, type Instant } from '../../base/index.ts';
-import { addressWarning, toleratedConditions } from '../../control/index.ts';
+import { addressWarning, deliveryProblems, toleratedConditions } from '../../control/index.ts';
 import {
   conditionsOf,
   conditionTraits,
@@ -38,6 +38,7 @@ import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './
 import { rebalanceWarnings } from './rebalance.ts';
 import { registryProblems } from './registries.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
+import { statusProblems } from './status-problems.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
 
@@ -83,21 +84,8 @@ export async function clusterStatus(
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const backups = backupWarnings(view, manager.storeNow(), permissions);
   const cron = cronProblems(view, permissions, manager.storeNow());
-  const isDegraded =
-    backups.problems.length > 0 ||
-    cron.problems.length > 0 ||
-    stacks.length > 0 ||
-    brokenPaths.length > 0 ||
-    ingress.length > 0 ||
-    imageFailures.length > 0 ||
-    Quorum.Managers.some(({ Reachable }) => !Reachable) ||
-    // A drained node is out of service on purpose.
-    Attention.some((node) => node.Availability !== 'drain' && (node.State !== 'ready' || node.Conditions.length > 0)) ||
-    Services.Unconverged.length > 0 ||
-    Rollouts.some(({ Rollout }) => Rollout?.State.endsWith('paused'));
-  return {
-    ClusterID: view.cluster()?.ID ?? '',
-    Health: hasQuorum ? (isDegraded ? 'degraded' : 'healthy') : 'unavailable',
+  const deliveries = permissions?.viewsAllStacks === false ? [] : deliveryProblems(view, manager.storeNow());
+  const report: Omit<ClusterStatus, 'ClusterID' | 'Health'> = {
     FeatureLevel: view.cluster()?.Internal.FeatureLevel ?? 0,
     Quorum,
     Nodes: {
@@ -108,8 +96,9 @@ export async function clusterStatus(
     Services,
     Rollouts,
     Warnings: [
-      ...brokenPaths.map((Message) => ({ Message })),
+      ...brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
       ...ingress,
+      ...deliveries,
       ...rebalanceWarnings(view, permissions, manager.storeNow()),
       ...stacks,
       ...backups.problems,
@@ -123,6 +112,8 @@ export async function clusterStatus(
       ...warnings(view, Quorum.Managers.length, manager.storeNow()),
     ],
   };
+  const healthWithQuorum = statusProblems(report).length > 0 ? 'degraded' : 'healthy';
+  return { ClusterID: view.cluster()?.ID ?? '', Health: hasQuorum ? healthWithQuorum : 'unavailable', ...report };
 }
 
 function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {

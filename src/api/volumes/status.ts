@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { type BackupState, backupStateOf, backupSubjects, findRepository } from '../../control/index.ts';
 import {
+  type ClusterProblem,
   clockOffsetMs,
   describeVolumes,
   isRestoreFinished,
@@ -70,25 +71,36 @@ export function backupWarnings(
   view: View,
   now: Instant,
   permissions: Permissions | undefined,
-): { readonly problems: Warnings; readonly notes: Warnings } {
-  const problems: Warnings = [];
+): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
+  const problems: ClusterProblem[] = [];
   const notes: Warnings = [];
-  for (const { Name, Stack, Schedule, State, Problem } of backupStatuses(view, now, permissions)) {
+  for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of backupStatuses(
+    view,
+    now,
+    permissions,
+  )) {
     // Without a schedule, the user has asked for the backup and has seen its error.
     if (Problem === undefined || Schedule === undefined) continue;
     const verb = State === 'failed' ? 'has failed' : State === 'overdue' ? 'is overdue' : 'cannot run';
-    problems.push({ Message: `the backup of ${Name} ${verb}: ${Problem}`, ...(Stack && { Stack }) });
+    problems.push({
+      Key: `backup/${ServiceID}`,
+      Message: `the backup of ${Name} ${verb}: ${Problem}`,
+      ...(Stack && { Stack }),
+    });
   }
   const maintenanceError = findRepository(view)?.Internal.Maintenance?.Error;
   if (maintenanceError !== undefined && (permissions?.viewsAllStacks ?? true))
-    problems.push({ Message: `the backup repository could not be pruned and checked: ${maintenanceError}` });
+    problems.push({
+      Key: 'backup-repository',
+      Message: `the backup repository could not be pruned and checked: ${maintenanceError}`,
+    });
   for (const restore of view.list('volumeRestore')) {
     const { ID, Spec, Status } = restore;
     if (isRestoreFinished(restore) || permissions?.views(Spec.Stack) === false) continue;
     const what = `restore ${ID} of ${describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name))} on ${Spec.Hostname}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };
     if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
-    else problems.push({ Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
+    else problems.push({ Key: `restore/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
   }
   return { problems, notes };
 }

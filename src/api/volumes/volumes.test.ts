@@ -126,7 +126,7 @@ test('reports an overdue backup in the status of its stack only', async () => {
   await expect(api.root('POST', '/services/create', { ...spec, Labels })).rejects.toThrow();
   await api.root('POST', '/services/create', { ...spec, Labels: { ...Labels, 'ruche.backup.command': 'dump' } });
   const later = (api.swarm.manager()?.storeNow() ?? 0) + 3_600_000;
-  expect(backupWarnings(view(), later, undefined).problems).toEqual([
+  expect(backupWarnings(view(), later, undefined).problems).toMatchObject([
     { Stack: 'blog', Message: expect.stringContaining('the backup of blog_db is overdue') },
   ]);
   expect(backupWarnings(view(), later, new Permissions([{ Role: 'viewer', Stack: 'shop' }])).problems).toEqual([]);

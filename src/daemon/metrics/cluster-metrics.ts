@@ -6,6 +6,7 @@ import { volumeBackupMetrics } from './backup-metrics.ts';
 import { imageMetrics } from './image-metrics.ts';
 import { certificateMetrics } from './ingress-metrics.ts';
 import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
+import { notificationMetrics } from './notification-metrics.ts';
 import { serviceMetrics } from './service-metrics.ts';
 import type { Metric, Sample } from './text-format.ts';
 
@@ -32,6 +33,7 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     ...addressMetrics(manager.view()),
     ...certificateMetrics(manager.view()),
     ...imageMetrics(manager.view()),
+    ...notificationMetrics(manager.view()),
     ...volumeBackupMetrics(manager.view(), manager.storeNow()),
     gauge('ruche_agent_sessions', 'Number of agent sessions on this manager', sessions),
     durations(

@@ -1,0 +1,109 @@
+import { type Command, Option } from 'commander';
+import type { DestinationInfo, DestinationRequest, DestinationTest } from '../api/index.ts';
+import { fetchApi } from '../client/index.ts';
+import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
+import { apiCommand, type CommonFlags, parseSeconds, print } from './access/flags.ts';
+import { prompt, readSecret } from './access/prompt.ts';
+import { resolveDaemon } from './connection.ts';
+import { cliError } from './errors.ts';
+import { collect } from './options.ts';
+import { alignColumns, plural } from './output.ts';
+
+const PATH = '/ruche/v1/destinations';
+
+interface AddFlags extends CommonFlags {
+  readonly urlFile?: string;
+  readonly format?: DestinationFormat;
+  readonly stack?: readonly string[];
+  readonly clusterName?: string;
+  readonly interval?: string;
+  readonly replace?: true;
+}
+
+export function registerNotify(program: Command): void {
+  const notify = program.command('notify').description('Send problems and failed deployments to webhooks');
+  apiCommand(notify, 'add <name> [url]', 'Add a destination for notifications or heartbeats (default URL: prompt)')
+    .option('--url-file <file>', 'Read the URL from a file, or from the standard input for -')
+    .addOption(
+      new Option('--format <format>', "What to send (default: by the URL's host, or else json)").choices(
+        destinationFormats,
+      ),
+    )
+    .option('--stack <name>', 'Send only the problems and deployments of this stack (repeatable)', collect)
+    .option('--cluster-name <name>', 'What messages call the cluster (default: its ID)')
+    .option('--interval <duration>', 'Time between heartbeats (default: 1m)')
+    .option('--replace', 'Replace the URL and all options of an existing destination')
+    .action(add);
+  apiCommand(notify, 'ls', 'List the destinations, and whether they work').action(list);
+  apiCommand(notify, 'test <name>', 'Send a test message to a destination').action(sendTest);
+  apiCommand(notify, 'rm <name>', 'Remove a destination').action(remove);
+}
+
+/** The error does not quote the name, because it may be a URL in the wrong place. */
+function checkName(name: string): string {
+  if (!DESTINATION_NAME.test(name)) throw cliError('destination-name-invalid');
+  return name;
+}
+
+async function readUrl(argument: string | undefined, file: string | undefined): Promise<string> {
+  if (argument !== undefined && file !== undefined) throw cliError('destination-url-twice');
+  if (file !== undefined) return await readSecret(file);
+  return argument ?? (await prompt('URL: ', '--url-file', { isHidden: true }));
+}
+
+async function add(name: string, url: string | undefined, flags: AddFlags): Promise<void> {
+  const { format, stack, clusterName, interval, replace } = flags;
+  const daemon = await resolveDaemon(flags);
+  const body: DestinationRequest = {
+    Name: checkName(name),
+    ...(format !== undefined && { Format: format }),
+    ...(stack !== undefined && { Stacks: [...stack] }),
+    ...(clusterName !== undefined && { ClusterName: clusterName }),
+    ...(interval !== undefined && { IntervalSeconds: parseSeconds('--interval', interval) }),
+    ...(replace && { Replace: true }),
+    URL: (await readUrl(url, flags.urlFile)).trim(),
+  };
+  const added = await fetchApi<DestinationInfo>(daemon, PATH, { body, since: '0.3' });
+  const outcome =
+    added.Format === 'heartbeat'
+      ? `The leader now requests ${added.MaskedURL} every ${added.IntervalSeconds} s.`
+      : `Notifications now go to ${added.MaskedURL} in the format ${added.Format}.`;
+  print(flags, added, outcome, `To try it, run: ruche notify test ${name}`);
+}
+
+async function list(flags: CommonFlags): Promise<void> {
+  const destinations = await fetchApi<DestinationInfo[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
+  const rows = destinations.map(({ Name, Format, IntervalSeconds, MaskedURL, Stacks, State, DeliveredAt }) => [
+    Name,
+    Format === 'heartbeat' ? `heartbeat (${IntervalSeconds} s)` : Format,
+    MaskedURL,
+    Format === 'heartbeat' ? '-' : Stacks.join(',') || '(all)',
+    State,
+    DeliveredAt === undefined ? '-' : formatTime(DeliveredAt),
+  ]);
+  const table = alignColumns([['NAME', 'FORMAT', 'URL', 'STACKS', 'STATE', 'LAST MESSAGE'], ...rows]);
+  print(flags, destinations, ...table, ...destinations.flatMap(describeFailure));
+}
+
+const formatTime = (time: string) => `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`;
+
+function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): string[] {
+  if (Failure === undefined) return [];
+  const retried = QueuedEvents === 0 ? '' : ` and has ${plural(QueuedEvents, 'event')} to send`;
+  return [
+    '',
+    `${Name} has been failing since ${formatTime(Failure.Since)}, because ${Failure.Reason}.`,
+    `The leader keeps trying${retried}. To change the URL, use "ruche notify add --replace".`,
+  ];
+}
+
+async function sendTest(name: string, flags: CommonFlags): Promise<void> {
+  const path = `${PATH}/${checkName(name)}/test`;
+  const result = await fetchApi<DestinationTest>(await resolveDaemon(flags), path, { body: {} });
+  print(flags, result, `${name} accepted a test from ${result.Node}.`);
+}
+
+async function remove(name: string, flags: CommonFlags): Promise<void> {
+  const path = `${PATH}/${checkName(name)}`;
+  print(flags, await fetchApi(await resolveDaemon(flags), path, { method: 'DELETE' }), `Removed ${name}.`);
+}

@@ -1,0 +1,28 @@
+import { readFindings, type SwarmControl } from '../../api/index.ts';
+import type { Clock } from '../../base/index.ts';
+import { deliveryJob, type Findings, type LeaderJob, problemCheckJob, type SendDelivery } from '../../manager/index.ts';
+
+export interface Notifier {
+  readonly jobs: readonly LeaderJob[];
+  readonly send: SendDelivery;
+  /** Connects the jobs to the node that runs them. */
+  attach(swarm: SwarmControl): void;
+}
+
+/** The destinations are checked at the same time, so a reading of this age serves all of them. */
+const SHARED_READING_MS = 1_000;
+
+/** Creates the leader jobs for notifications with their real I/O. They do nothing until a destination exists. */
+export function createNotifier(clock: Clock): Notifier {
+  const swarm = Promise.withResolvers<SwarmControl>();
+  let reading: { readonly startedAt: number; readonly findings: Promise<Findings> } | undefined;
+  const read = async () => {
+    const control = await swarm.promise;
+    if (reading === undefined || clock.now() - reading.startedAt > SHARED_READING_MS)
+      reading = { startedAt: clock.now(), findings: readFindings(control) };
+    return await reading.findings;
+  };
+  const send: SendDelivery = async (delivery, signal) =>
+    (await import('./webhook.ts')).sendWebhook(clock, delivery, signal);
+  return { jobs: [problemCheckJob(read), deliveryJob(send)], send, attach: swarm.resolve };
+}
