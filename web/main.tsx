@@ -14,6 +14,7 @@ import type { UserInfo } from './data/types.ts';
 import { sectionOf } from './navigation/sections.ts';
 import { Sidebar } from './navigation/sidebar.tsx';
 import { Audit } from './pages/audit.tsx';
+import { History } from './pages/history.tsx';
 import { Images } from './pages/images.tsx';
 import { Ingress } from './pages/ingress.tsx';
 import { Login } from './pages/login.tsx';
@@ -53,6 +54,7 @@ function Pages({ user }: { user: UserInfo }) {
       <Route path="/tasks/:id/:tab?">{({ id, tab }) => <TaskPage id={id} tab={tab} />}</Route>
       <Route path="/nodes" component={Nodes} />
       <Route path="/nodes/:id">{({ id }) => <NodePage id={id} />}</Route>
+      <Route path="/history" component={History} />
       <Route path="/images" component={Images} />
       <Route path="/ingress" component={Ingress} />
       <Route path="/networks" component={Networks} />

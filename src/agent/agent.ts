@@ -1,4 +1,4 @@
-import { type Clock, messageOf, type Random, withTimeout } from '../base/index.ts';
+import { type Clock, messageOf, type Random, withServiceNames, withTimeout } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, Engine } from '../engine/index.ts';
 import {
   type CertificateUpdate,
@@ -152,7 +152,10 @@ class NodeAgent implements Agent {
   #engineDescription: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
-    const { bootId, clock, engine, files, log, network = noNetwork, nodeId, random } = options;
+    const { bootId, clock, engine, files, network = noNetwork, nodeId, random } = options;
+    const log = withServiceNames(options.log, ['debug', 'info', 'warn', 'error'], ({ taskId }) =>
+      taskId === undefined ? undefined : this.#taskManager.serviceNameOf(taskId as TaskId),
+    );
     this.#options = options;
     this.#queue = new WorkQueue(engine.startParallelism, clock);
     const source = () => this.#taskManager.state;

@@ -396,6 +396,11 @@ export const apiError = defineErrors({
     message: ({ name, node, reason }: { name: string; node: string; reason: string }) =>
       `${node} could not send a test to ${name}, because ${reason}`,
   },
+  'history-name-unknown': {
+    kind: 'notFound',
+    message: ({ object, name }: { object: string; name: string }) =>
+      `there is no ${object} ${JSON.stringify(name)}, and the history has no matching entries of an earlier one`,
+  },
   'query-invalid': {
     kind: 'invalid',
     message: ({ name, value, expected }: { name: string; value: string; expected: string }) =>

@@ -6,6 +6,7 @@
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
  * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks, and `volumes/` backs up and restores data.
  * - `notifications/` manages the destinations of notifications, and finds what to report to them.
+ * - `history/` keeps the failures, deployments and node changes of the cluster on each manager's disk.
  * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
@@ -26,6 +27,10 @@ export { AuditLog } from './audit/log.ts';
 export type { AuditRecord, AuditReport } from './audit/schemas.ts';
 export { type DashboardBuild, dashboardFile } from './dashboard/files.ts';
 export { apiError } from './errors.ts';
+export { History, type HistoryHealth } from './history/history.ts';
+export { fetchExcerpt } from './history/peers.ts';
+export type { HistoryEntry, HistoryReport } from './history/schemas.ts';
+export { describeCircumstances, describeIncomplete, describeLog } from './history/wording.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export { engineVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';

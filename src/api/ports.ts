@@ -22,6 +22,7 @@ import type {
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
 import type { AuditLog } from './audit/log.ts';
 import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
+import type { History } from './history/history.ts';
 import type { Middleware } from './http/pipeline.ts';
 import type { RouteHandlers } from './http/route.ts';
 import type { VolumesPort } from './volumes/port.ts';
@@ -123,6 +124,8 @@ export interface SwarmControl {
   manager(): ManagerPort | undefined;
   /** Returns what this node has found out about itself, which the cluster may have been unable to store. */
   ownHealth?(): OwnHealth | undefined;
+  /** Returns this manager's durable history of the cluster. */
+  history?(): History | undefined;
   /** Creates a swarm with this node as its only manager. Resolves with the node ID once the manager is serving. */
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
   /** Makes this node the only manager, keeping its copy of the cluster state. Resolves with the node ID. */

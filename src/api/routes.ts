@@ -2,6 +2,7 @@ import type { EndpointListener } from './access/endpoint-listener.ts';
 import { dashboardRoutes } from './dashboard/files.ts';
 import { terminalRoute } from './dashboard/terminal.ts';
 import { engineRoutes } from './engine-routes.ts';
+import { historyTransferRoute } from './history/routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
 import { portForwardRoute } from './remote/routes.ts';
@@ -37,6 +38,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...pluginRoutes,
     portForwardRoute(ports),
     volumeTransferRoute(ports),
+    historyTransferRoute(ports),
     ...dashboardRoutes,
     terminalRoute(engine),
     ...engine,

@@ -30,5 +30,6 @@ export {
 } from './errors.ts';
 export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
 export { IdMap } from './id-map.ts';
+export { withServiceNames } from './log-fields.ts';
 export type { Random } from './random.ts';
 export { FRAME_HEADER_BYTES, FrameParser, frameStreams, readFrameHeader } from './stream-frames.ts';

@@ -85,7 +85,7 @@ function toRow(record: AuditRecord): string[] {
 }
 
 /** Converts a date, or a duration before now, to RFC 3339. */
-function parseTime(text: string): string {
+export function parseTime(text: string): string {
   const age = parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
   const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
   const instant = age === undefined ? date : Date.now() - nanosToMs(age);

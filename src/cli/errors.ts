@@ -237,6 +237,10 @@ export const cliError = defineErrors({
       `the output of the command may be incomplete, and the command may still run: ${messageOf(cause)}`,
   },
   'exec-session-ended': { kind: 'unavailable', message: () => 'the session ended while the command was still running' },
+  'history-name-empty': {
+    kind: 'invalid',
+    message: () => 'the name of the service is empty; leave it out to see the history of all services',
+  },
   'explain-name-invalid': {
     kind: 'invalid',
     message: ({ name }: { name: string }) => `${JSON.stringify(name)} is not a valid service name or task ID`,

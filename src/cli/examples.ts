@@ -117,6 +117,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche status': ['ruche status', 'ruche status --json | jq .Quorum'],
   'ruche top': ['ruche top', 'ruche top --context production'],
   'ruche explain': ['ruche explain web', 'ruche explain web.2', 'ruche explain --json web | jq .Problems'],
+  'ruche history': [
+    'ruche history --since 1d',
+    'ruche history shop_web --kind failure',
+    'ruche history --node node2 --since 2030-01-31T02:00 --until 2030-01-31T04:00',
+  ],
   'ruche rollout status': ['ruche rollout status web'],
   'ruche rollout promote': ['ruche rollout promote web'],
   'ruche rollout abort': ['ruche rollout abort web'],

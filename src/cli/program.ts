@@ -11,6 +11,7 @@ import { registerDeploy } from './deploy.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
+import { registerHistory } from './history.ts';
 import { registerImage } from './image.ts';
 import { registerIngress } from './ingress.ts';
 import { registerMembership } from './membership.ts';
@@ -66,6 +67,7 @@ function buildProgram(node: NodeCommands): Command {
   registerStatus(program);
   registerTop(program);
   registerExplain(program);
+  registerHistory(program);
   registerWhatIf(program);
   registerNotify(program);
   node.registerDoctor(program);

@@ -39,8 +39,7 @@ export interface ApiRequestOptions {
   /** The default is no limit. */
   readonly maxResponseBytes?: number;
   /**
-   * The release that added the endpoint, such as `0.3`. `fetchApi` then reports status 404 as a daemon that is too old,
-   * so the endpoint must not use that status itself.
+   * The release that added the endpoint, such as `0.3`. `fetchApi` then reports an unknown path as a daemon that is too old.
    */
   readonly since?: string;
   /** Marks a `POST` that changes nothing, such as a dry run, so that it is repeated on another manager like a read. */
@@ -110,7 +109,7 @@ async function* limited(chunks: AsyncIterable<Buffer>, maxBytes: number): AsyncG
 export async function fetchApi<T>(daemon: DaemonAddress, path: string, options?: ApiRequestOptions): Promise<T> {
   const response = await callApi(daemon, path, options);
   if (response.ok) return response.body as T;
-  if (response.status === 404 && options?.since !== undefined)
+  if (response.status === 404 && response.message === 'page not found' && options?.since !== undefined)
     throw clientError('daemon-too-old', { address: formatAddress(daemon), release: options.since });
   throw responseError(response);
 }

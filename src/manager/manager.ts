@@ -101,6 +101,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly onRemoved?: () => void;
   /** Called when a snapshot has replaced the contents of `view`, so commit listeners have missed some commits. */
   readonly onRestored?: () => void;
+  /** Like a listener of `watch`, but it also receives the commits that are replayed from the Raft log during startup. */
+  readonly onApplied?: (commit: Commit, view: View) => void;
   readonly nextTurn?: NextTurn;
   /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
   readonly queryManager?: QueryManager;
@@ -132,6 +134,8 @@ export interface ManagerStats {
 export async function startManager(options: ManagerOptions): Promise<Manager> {
   const yieldTurn = options.nextTurn ?? nextTurn;
   const store = new Store();
+  const { onApplied } = options;
+  if (onApplied !== undefined) watchSafely(store, options.log, (commit) => onApplied(commit, store));
   const machine = new StoreStateMachine(store, yieldTurn, options.runs);
   const storeClock = new StoreClock(options.clock, store);
   const { promise: removal, resolve: onRemoved } = Promise.withResolvers<void>();
@@ -167,6 +171,16 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
     throw error;
   }
   return manager;
+}
+
+function watchSafely(store: Store, log: ManagerLog, listener: (commit: Commit) => void): Cancel {
+  return store.onCommit((commit) => {
+    try {
+      listener(commit);
+    } catch (error) {
+      log.error({ index: commit.index, error: messageOf(error) }, 'watcher failed');
+    }
+  });
 }
 
 interface ManagerDependencies {
@@ -375,13 +389,7 @@ export class Manager {
    * not block or throw. Its exceptions are caught and logged, because an error during apply would terminate the daemon.
    */
   watch(listener: (commit: Commit) => void): Cancel {
-    return this.#store.onCommit((commit) => {
-      try {
-        listener(commit);
-      } catch (error) {
-        this.#logger.error({ index: commit.index, error: messageOf(error) }, 'watcher failed');
-      }
-    });
+    return watchSafely(this.#store, this.#logger, listener);
   }
 
   leadership(): Leadership {

@@ -1,21 +1,23 @@
 import { EventEmitter, once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { Agent, type RequestOptions, request } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { History } from '../../src/api/history/history.ts';
 import type { Exchange } from '../../src/api/http/exchange.ts';
 import { json } from '../../src/api/http/response.ts';
 import type { Route } from '../../src/api/http/route.ts';
 import { type ApiPorts, AuditLog, createApi } from '../../src/api/index.ts';
 import type { ApiEvent } from '../../src/api/ports.ts';
 import { routeTable } from '../../src/api/routes.ts';
+import { requireManager } from '../../src/api/swarm/manager-access.ts';
 import { STACK_LABEL } from '../../src/api/swarm/stacks.ts';
 import { assert } from '../../src/base/index.ts';
 import type { ContainerInspect } from '../../src/engine/index.ts';
-import type { Grant } from '../../src/model/index.ts';
+import type { Grant, NodeId } from '../../src/model/index.ts';
 import { OneNodeSwarm } from '../conformance/harness/one-node-swarm.ts';
 import { createRequester } from '../conformance/harness/request.ts';
 import { createPorts } from '../conformance/harness/start-api.ts';
@@ -51,7 +53,17 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
   const directory = await mkdtemp(join(tmpdir(), 'ruche-access-'));
   const clock = new ManualClock();
   const random = new SeededRandom(1);
-  const swarm = new OneNodeSwarm(clock, random, 'vm');
+  const history = await History.open({
+    directory: join(directory, 'history'),
+    nodeId: 'vm' as NodeId,
+    clock,
+    log: { warn: (fields, event) => assert(false, event, { fields }) },
+    replaceFile: writeFile,
+    readTail: async ({ ID }) => [`log of ${ID}`],
+    fetchExcerpt: () => Promise.reject(new Error('there is no other manager')),
+  });
+  const swarm = Object.assign(new OneNodeSwarm(clock, random, 'vm'), { history: () => history });
+  swarm.onApplied = (commit, view) => history.record(commit, view);
   const state = {
     routes: [] as readonly Route[],
     last: undefined as Exchange | undefined,
@@ -124,6 +136,7 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
     );
   };
   await root('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' });
+  history.start(requireManager(swarm));
   const port = await freePort();
   const { CACertificate: ca } = await root('POST', '/ruche/v1/endpoint', { Enabled: true, Port: port });
   for (const stack of ['shop', 'blog']) {
@@ -177,6 +190,7 @@ export async function startAccessApi(wrapRoute = (route: Route) => route, extraP
       await swarm.leave();
       await api.close(0);
       await audit.close();
+      await history.close();
       await checkAudited().finally(() => rm(directory, { recursive: true }));
     },
   };

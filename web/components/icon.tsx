@@ -24,6 +24,7 @@ const paths = {
   token: 'M3 16a5 5 0 1 0 10 0 5 5 0 1 0-10 0M12 12l9-9M17 7l3 3',
   audit: 'M4 6h.1M4 12h.1M4 18h.1M9 6h11M9 12h11M9 18h7',
   bell: 'M4 18h16l-2-3v-5a6 6 0 0 0-12 0v5zM10 21h4',
+  history: 'M3 12a9 9 0 1 0 18 0 9 9 0 1 0-18 0M12 7v5l3.5 2',
   search: 'M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l5 5',
   menu: 'M4 6h16M4 12h16M4 18h16',
   action: 'M13 2 4 14h7l-1 8 10-12h-7z',

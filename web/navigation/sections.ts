@@ -18,6 +18,7 @@ const sections: readonly Section[] = [
   { group: 'Cluster', href: '/stacks', label: 'Stacks', icon: 'stack', key: 'd', objects: (it) => it.stacks },
   { group: 'Cluster', href: '/services', label: 'Services', icon: 'services', key: 's', objects: (it) => it.services },
   { group: 'Cluster', href: '/nodes', label: 'Nodes', icon: 'nodes', key: 'n', objects: (it) => it.nodes },
+  { group: 'Cluster', href: '/history', label: 'History', icon: 'history', key: 'h' },
   { group: 'Resources', href: '/ingress', label: 'Ingress', icon: 'ingress', key: 'i' },
   { group: 'Resources', href: '/networks', label: 'Networks', icon: 'network', key: 'w' },
   { group: 'Resources', href: '/secrets', label: 'Secrets', icon: 'secret', key: 'e' },

@@ -1,5 +1,6 @@
 import { Action } from '../components/action.tsx';
 import { Badge, Bar, Card, NotFound, Notice, Page, Search, Stat, Table, useMatcher } from '../components/basics.tsx';
+import { Timeline } from '../components/history.tsx';
 import { HostControls } from '../components/lab.tsx';
 import { Managers, NodeLink, Tasks, Usage } from '../components/objects.tsx';
 import { RebalanceAction } from '../components/rebalance.tsx';
@@ -116,6 +117,7 @@ export function NodePage({ id }: { id: string }) {
       </div>
       <Usage path={`/nodes/${node.ID}`} />
       <Tasks tasks={tasks} />
+      <Timeline filter={{ node: node.ID }} args={['--node', node.Name]} />
     </Page>
   );
 }

@@ -4,6 +4,7 @@ import { AutoscaledUsage } from '../components/autoscale.tsx';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { CanaryCard } from '../components/canary.tsx';
 import { Diff } from '../components/diff.tsx';
+import { Timeline } from '../components/history.tsx';
 import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
 import { RunsCard } from '../components/runs.tsx';
@@ -79,6 +80,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
             </>
           ),
           logs: <Logs name={Name} sources={[path]} command={`docker service logs -f ${Name}`} />,
+          history: <Timeline filter={{ service: ID }} args={[Name]} />,
           events: <Events serviceId={ID} />,
           spec: <Spec service={service} />,
         }}

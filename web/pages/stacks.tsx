@@ -1,6 +1,7 @@
 import { Link } from 'wouter';
 import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
 import { Deployments } from '../components/deployments.tsx';
+import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
 import { useCluster } from '../data/cluster.ts';
@@ -84,6 +85,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
         views={{
           services: <ServiceTable services={services} />,
           deployments: summaries === undefined ? <Loading error={error} /> : deployments,
+          history: <Timeline filter={{ stack }} args={['--stack', stack]} />,
           tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
           logs: (
             <Logs

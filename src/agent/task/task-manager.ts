@@ -9,6 +9,7 @@ import {
   isTerminal,
   type NetworkId,
   type NodeId,
+  SERVICE_NAME_LABEL,
   TASK_LEASE_MS,
   type TaskId,
   type TaskStatus,
@@ -186,6 +187,12 @@ export class TaskManager {
     const machine = this.#entries.get(taskId)?.machine;
     const remembered = this.#containers.isListed ? undefined : machine?.status.ContainerStatus?.ContainerID;
     return machine?.container?.id ?? (remembered || undefined);
+  }
+
+  /** Returns the name of a task's service. The container has it for a task that is no longer assigned. */
+  serviceNameOf(taskId: TaskId): string | undefined {
+    const template = this.#entries.get(taskId)?.template;
+    return template?.ServiceName ?? this.#containers.get(taskId)?.Config.Labels?.[SERVICE_NAME_LABEL];
   }
 
   /** Resumes the tasks that were waiting for a manager. */

@@ -33,6 +33,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   const { path, resource, verb } = route;
   if (path === '/' || path.startsWith('/ui') || path.startsWith('/ruche/v1/login')) return 'anonymous';
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
+  if (path === '/ruche/v1/history') return 'viewer';
   if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
   if (resource === 'imageUpload' || resource === 'registryLogin') return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'volumeLocation' || resource === 'backupRecord') return 'viewer';

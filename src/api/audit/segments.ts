@@ -7,14 +7,23 @@ export interface Retention {
   readonly segments: number;
 }
 
+export interface SegmentOptions {
+  /** Whether `append` waits until its lines are on the disk. */
+  readonly isDurable?: boolean;
+  /** Receives the lines of a segment before it is deleted for lack of space. If it rejects, the segment stays. */
+  readonly beforeOverflow?: (lines: readonly string[]) => Promise<void>;
+}
+
 /** Stores lines in the numbered files of a directory, and deletes the oldest file when there are too many. */
 export class SegmentedFile {
   readonly #directory: string;
   readonly #retention: Retention;
+  readonly #options: SegmentOptions;
   /** The segment that receives lines. It is unknown before the first write and after a failed one. */
   #tail: { readonly number: number; readonly bytes: number } | undefined;
 
-  constructor(directory: string, retention: Retention) {
+  constructor(directory: string, retention: Retention, options: SegmentOptions = {}) {
+    this.#options = options;
     this.#directory = directory;
     this.#retention = retention;
   }
@@ -26,18 +35,33 @@ export class SegmentedFile {
     let { number, bytes } = tail ?? (await this.#findTail());
     if (bytes >= this.#retention.segmentBytes) {
       [number, bytes] = [number + 1, 0];
-      for (const old of (await this.#numbers()).slice(this.#retention.segments - 1)) await rm(this.#path(old));
+      for (const old of (await this.#numbers()).slice(this.#retention.segments - 1)) {
+        await this.#options.beforeOverflow?.(await this.#lines(old));
+        await rm(this.#path(old));
+      }
     }
     // A crash or a full disk may have left an incomplete line.
     const text = `${tail === undefined && bytes > 0 ? '\n' : ''}${lines.join('\n')}\n`;
-    await appendFile(this.#path(number), text, { mode: 0o600 });
+    await appendFile(this.#path(number), text, { mode: 0o600, flush: this.#options.isDurable === true });
     this.#tail = { number, bytes: bytes + Buffer.byteLength(text) };
   }
 
   /** Yields the lines of each segment, starting with the newest segment. A line can be incomplete. */
   async *read(): AsyncGenerator<string[]> {
-    for (const number of await this.#numbers())
-      yield (await readFile(this.#path(number), 'utf8').catch(ifMissing(''))).split('\n').filter(Boolean);
+    for (const number of await this.#numbers()) yield await this.#lines(number);
+  }
+
+  /** Deletes the oldest segments for as long as their lines satisfy the predicate. It must not overlap with `append`. */
+  async deleteWhile(isExpired: (lines: readonly string[]) => boolean): Promise<void> {
+    for (const number of (await this.#numbers()).reverse()) {
+      if (!isExpired(await this.#lines(number))) return;
+      this.#tail = undefined;
+      await rm(this.#path(number));
+    }
+  }
+
+  async #lines(number: number): Promise<string[]> {
+    return (await readFile(this.#path(number), 'utf8').catch(ifMissing(''))).split('\n').filter(Boolean);
   }
 
   async #findTail(): Promise<{ number: number; bytes: number }> {

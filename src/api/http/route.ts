@@ -13,6 +13,7 @@ export type Resource =
   | 'snapshot'
   | 'event'
   | 'audit'
+  | 'history'
   /** The caller's own login. */
   | 'session'
   /** The node and its engine as a whole: ping, version, info and disk usage. */

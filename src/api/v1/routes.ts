@@ -4,6 +4,7 @@ import type { EndpointListener } from '../access/endpoint-listener.ts';
 import { loginOperations } from '../access/login.ts';
 import { userOperations } from '../access/users.ts';
 import { auditOperation } from '../audit/route.ts';
+import { historyOperation } from '../history/routes.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import { notificationOperations } from '../notifications/routes.ts';
@@ -42,6 +43,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ingressOperation(ports),
     certificateRenewalOperation(ports),
     auditOperation(ports),
+    historyOperation(ports),
     ...stackOperations(ports),
     ...rotationOperations(ports),
     ...runOperations(ports),

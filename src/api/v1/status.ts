@@ -18,6 +18,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { ignoredUploads } from '../access/image-rules.ts';
 import { visibleView } from '../access/visibility.ts';
+import { historyWarnings } from '../history/routes.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts, ManagerPort } from '../ports.ts';
@@ -52,9 +53,9 @@ export function statusOperation({ swarm }: ApiPorts): Operation {
     response: statusSchema,
     route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal, identity }) => {
       const hasQuorum = await tryCatchUp(swarm, signal);
-      return json(
-        await clusterStatus(requireManager(swarm), hasQuorum, signal, swarm.ownHealth?.(), identity?.permissions),
-      );
+      const own = swarm.ownHealth?.();
+      const status = await clusterStatus(requireManager(swarm), hasQuorum, signal, own, identity?.permissions);
+      return json({ ...status, Warnings: [...status.Warnings, ...historyWarnings(swarm)] });
     }),
   };
 }

@@ -8,7 +8,7 @@ import { latestRecord } from './find.ts';
 import { withDeployment } from './progress.ts';
 
 /** The limits keep the stack small, because a rollback writes it at every step. */
-const MAX_LINES = 20;
+export const FAILURE_LOG_LINES = 20;
 const MAX_LINE_CHARACTERS = 400;
 
 const READ_TIMEOUT_MS = 4_000;
@@ -46,21 +46,21 @@ export function failureLogJob(read: LogTailReader): LeaderJob<Task, readonly str
     changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
     input: (view, id) => view.get('task', requestedTask(view.get('stack', id)) ?? ''),
     dueAt: () => 0,
-    perform: (task, signal) => read(task, MAX_LINES, signal),
+    perform: (task, signal) => read(task, FAILURE_LOG_LINES, signal),
     record(view, id, outcome) {
       const stack = view.get('stack', id);
       if (stack === undefined || requestedTask(stack) === undefined) return undefined;
       const FailureLog: FailureLog =
         outcome.kind === 'succeeded'
-          ? { State: 'read', Lines: outcome.result.slice(-MAX_LINES).map(storedLine) }
+          ? { State: 'read', Lines: outcome.result.slice(-FAILURE_LOG_LINES).map(storedLogLine) }
           : { State: 'unavailable', Reason: describeResolutionFailure(outcome.error) };
       return putIfUnchanged('stack', withDeployment(stack, { FailureLog }));
     },
   };
 }
 
-/** A container wrote the line. Its colors are dropped, and it must not control the terminal of whoever deploys. */
-function storedLine(line: string): string {
+/** A container wrote the line. Its colors are dropped, and it must not control the terminal of whoever reads it. */
+export function storedLogLine(line: string): string {
   const plain = line.replaceAll(/\p{Cc}\[[\d;]*m/gu, '').trimEnd();
   const short = plain.length > MAX_LINE_CHARACTERS ? `${plain.slice(0, MAX_LINE_CHARACTERS)}...` : plain;
   return sanitizeLine(short.toWellFormed());

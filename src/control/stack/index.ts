@@ -18,7 +18,7 @@ export {
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 export { anonymousVolumeWarnings, asRevisionService, dataLeftBehind, manualChanges, taskEffects } from './effects.ts';
 export { cancelDeployment } from './failure.ts';
-export { failureLogJob, type LogTailReader } from './failure-log.ts';
+export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
 export { contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { predictFit } from './fit.ts';
 export { stackLoop } from './loop.ts';

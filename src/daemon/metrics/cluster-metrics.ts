@@ -5,7 +5,7 @@ import type { View } from '../../store/index.ts';
 import { volumeBackupMetrics } from './backup-metrics.ts';
 import { imageMetrics } from './image-metrics.ts';
 import { certificateMetrics } from './ingress-metrics.ts';
-import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
+import { byNodeState, byTaskState, counter, durations, gauge, type ScrapeInput } from './metric.ts';
 import { notificationMetrics } from './notification-metrics.ts';
 import { serviceMetrics } from './service-metrics.ts';
 import type { Metric, Sample } from './text-format.ts';
@@ -35,6 +35,12 @@ export function clusterMetrics({ member, metrics }: ScrapeInput): Metric[] {
     ...imageMetrics(manager.view()),
     ...notificationMetrics(manager.view()),
     ...volumeBackupMetrics(manager.view(), manager.storeNow()),
+    gauge(
+      'ruche_history_gaps',
+      "Number of periods that are missing from this manager's history",
+      member?.history?.gaps,
+    ),
+    counter('ruche_history_write_failures_total', 'Failed writes of the history', member?.history?.writeFailures),
     gauge('ruche_agent_sessions', 'Number of agent sessions on this manager', sessions),
     durations(
       'ruche_task_scheduling_seconds',

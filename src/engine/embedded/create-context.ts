@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, type Random, Semaphore } from '../../base/index.ts';
+import { type Clock, type Random, Semaphore, withServiceNames } from '../../base/index.ts';
+import { SERVICE_NAME_LABEL } from '../../model/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import { AutoRemover } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
@@ -81,23 +82,27 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
   });
   await launcher.killStale();
   for (const path of Object.values(directories)) await mkdir(path, { recursive: true, mode: 0o700 });
+  const containers = new ContainerTable();
+  const log = withServiceNames(options.log, ['info', 'warn', 'error'], ({ container }) =>
+    typeof container === 'string' ? containers.get(container)?.record.create.Labels?.[SERVICE_NAME_LABEL] : undefined,
+  );
   return {
     clock,
     random: options.random,
-    log: options.log,
+    log,
     host,
     runDirectory,
     secretsDirectory: options.secretsDirectory,
     resolveBindSource: options.resolveBindSource,
     files,
     journal: new Journal(directories.containers, files),
-    containers: new ContainerTable(),
+    containers,
     volumes: new Volumes({
       directory: join(stateDirectory, 'volumes'),
       clock,
       random: options.random,
       launcher,
-      log: options.log,
+      log,
     }),
     images: options.images,
     runc: new Runc({ path: host.runcPath, root: directories.runc, launcher }),
@@ -106,7 +111,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     exits: new ExitDirectory(directories.exits, directories.runc),
     events: new EventHub(clock, options.log),
     logDefaults,
-    logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log: options.log }),
+    logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log }),
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
     startProbe: new StartProbe(join(stateDirectory, 'start-probe')),
     autoRemover: new AutoRemover(),

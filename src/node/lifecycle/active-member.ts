@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { type Agent, agentError, createAgent, type ProbeCounts, type SessionClusterInfo } from '../../agent/index.ts';
-import type { ImagesPort } from '../../api/index.ts';
+import type { History, HistoryHealth, ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
@@ -69,6 +69,7 @@ export interface MemberReport {
   readonly probeCounts?: ProbeCounts | undefined;
   /** Set once the manager component has started. */
   readonly manager: Manager | undefined;
+  readonly history?: HistoryHealth | undefined;
   /** Whether the manager's store is up to date with the cluster. */
   readonly isCurrent: boolean;
   readonly certificateExpiry: Instant;
@@ -297,6 +298,10 @@ export class ActiveMember {
     return this.#component?.manager;
   }
 
+  get history(): History | undefined {
+    return this.#component?.history;
+  }
+
   /** True if the cluster has demoted this manager and its manager component has not been stopped yet. */
   get isDemoted(): boolean {
     return this.#roles.desiredRole === 'worker' && this.#member.role === 'manager' && !this.#roles.isResigning;
@@ -331,6 +336,7 @@ export class ActiveMember {
       sessionProblem: this.#agent === undefined ? 'the agent is starting' : this.#agent.sessionProblem,
       probeCounts: this.#agent?.probeCounts,
       manager: this.manager,
+      history: this.history?.health,
       isCurrent: this.#component?.isCurrent === true,
       certificateExpiry,
       rootCertificates: this.#identity.roots(),

@@ -47,7 +47,8 @@ export function createLeaderJobs(
   ];
 }
 
-function tailReader(logs: TaskLogs): LogTailReader {
+/** Returns a function that reads the last lines of a task's log. */
+export function tailReader(logs: TaskLogs): LogTailReader {
   return async (task, tail, signal) => {
     let lines: string[] = [];
     for await (const batch of logs(task, { stdout: true, stderr: true, follow: false, tail }, signal)) {

@@ -1,3 +1,4 @@
+import { fetchExcerpt, History } from '../../api/index.ts';
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
 import {
   type ImageResolver,
@@ -8,6 +9,7 @@ import {
   type UsageReader,
 } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
+import { replaceFile } from '../../os/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
@@ -16,7 +18,8 @@ import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
-import { createLeaderJobs, type TaskLogs } from './leader-jobs.ts';
+import { openApiTunnel } from './api-tunnels.ts';
+import { createLeaderJobs, type TaskLogs, tailReader } from './leader-jobs.ts';
 import type { Member } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
@@ -47,6 +50,7 @@ export interface ManagerComponentOptions {
 interface Running extends Pick<ManagerComponentOptions, 'identity' | 'peers' | 'onCurrent'> {
   readonly clock: Clock;
   readonly manager: Manager;
+  readonly history: History;
   readonly thread: RaftThread;
   readonly peerTracker: PeerTracker;
   readonly syncStore: () => Promise<void>;
@@ -84,6 +88,7 @@ export class ManagerComponent {
     const { peers, identity, onCommit, managers } = options;
     const { clock, log } = context;
     let running: Running | undefined;
+    const history = await openHistory(context, options);
     const thread = await startThread(context, options, () => running?.syncStore());
     const connections = combinedDisconnector(peers, thread);
     const onRestored = () => {
@@ -92,7 +97,8 @@ export class ManagerComponent {
     };
     try {
       identity.useLog(thread);
-      const manager = await openManager(context, options, thread, onRestored);
+      const manager = await openManager(context, options, thread, history, onRestored);
+      history.start(manager);
       const peerTracker = new PeerTracker(manager.view(), managers, (peerState) => thread.setPeerState(peerState));
       const syncStore = coalescedReadBarrier(() => manager.readBarrier(), clock);
       manager.watch((commit) => peerTracker.onCommit(commit));
@@ -101,9 +107,10 @@ export class ManagerComponent {
       trackFeatureLevel(manager, options.member, { persist: options.persist, log });
       const autolock = new AutolockReconciler({ identity, manager, clock, log });
       const { onCurrent } = options;
-      running = { clock, identity, peers, onCurrent, manager, thread, peerTracker, syncStore, autolock };
+      running = { clock, identity, peers, onCurrent, manager, history, thread, peerTracker, syncStore, autolock };
       return new ManagerComponent(running);
     } catch (error) {
+      await history.close();
       await thread.close();
       throw error;
     }
@@ -111,6 +118,10 @@ export class ManagerComponent {
 
   get manager(): Manager {
     return this.#running.manager;
+  }
+
+  get history(): History {
+    return this.#running.history;
   }
 
   get isCurrent(): boolean {
@@ -138,7 +149,7 @@ export class ManagerComponent {
     this.#hasStopped = true;
     this.#cancel();
     await this.#running.autolock.stop();
-    await this.manager.stop();
+    await this.manager.stop().finally(() => this.#running.history.close());
   }
 
   /** Closes the Raft thread and its listener. Resolves when the peers have closed their last connection. */
@@ -211,10 +222,27 @@ function startThread(
   });
 }
 
+function openHistory(
+  { clock, log }: MemberContext,
+  { member: { nodeId }, directory, peers, taskLogs }: ManagerComponentOptions,
+): Promise<History> {
+  return History.open({
+    nodeId,
+    clock,
+    log,
+    directory: directory.historyDirectory,
+    replaceFile,
+    readTail: tailReader(taskLogs),
+    fetchExcerpt: (manager, range, signal) =>
+      fetchExcerpt(clock, (inner) => openApiTunnel(peers, nodeId, manager, inner), range, signal),
+  });
+}
+
 function openManager(
   { clock, wall, random, log, fatal, metrics, version, jobs = [] }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
   thread: RaftThread,
+  history: History,
   onRestored: () => void,
 ): Promise<Manager> {
   const { nodeId, forceNewCluster = false, epoch = nextEpoch(1, wall.now()) } = member;
@@ -224,6 +252,7 @@ function openManager(
     credentials: () => identity.identity(),
     isSnapshotRequested: () => identity.keys.olderDataKeys !== undefined,
     onSnapshot: () => {
+      history.onSnapshotWritten();
       identity
         .onSnapshot()
         .catch((error: unknown) => log.warn({ error: messageOf(error) }, 'failed to discard the older data keys'));
@@ -240,6 +269,7 @@ function openManager(
     ...startup,
     ...snapshots,
     ...hooks,
+    onApplied: (commit, view) => history.record(commit, view),
     jobs: [...createLeaderJobs(wall, taskLogs, imageResolver, readTaskUsage), ...jobs],
   });
 }

@@ -47,8 +47,17 @@ export class SwarmDirectory {
     return (await this.#listLogDirectory()).some(isLogFileName);
   }
 
-  /** Removes the Raft log durably, so that a new log cannot find parts of it after a crash. */
+  /** A manager's history of the cluster. */
+  get historyDirectory(): string {
+    return join(this.path, 'history');
+  }
+
+  /**
+   * Removes the Raft log durably, so that a new log cannot find parts of it after a crash. The history goes with it,
+   * because it refers to the indexes of that log, and because a worker must not keep the log lines of all stacks.
+   */
   async removeLog(): Promise<void> {
+    await rm(this.historyDirectory, { recursive: true, force: true });
     const names = await this.#listLogDirectory();
     // Keep the directory itself, because it may be a mount point.
     for (const name of names) await rm(join(this.logDirectory, name), { recursive: true, force: true });

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { agentError } from '../../agent/index.ts';
-import type { ImagesPort } from '../../api/index.ts';
+import type { History, ImagesPort } from '../../api/index.ts';
 import {
   apiError,
   type LogsPort,
@@ -121,6 +121,10 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
   manager(): Manager | undefined {
     const manager = this.#supervisor.member?.manager;
     return manager?.view().cluster() === undefined ? undefined : manager;
+  }
+
+  history(): History | undefined {
+    return this.#supervisor.member?.history;
   }
 
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId> {

@@ -11,7 +11,7 @@ import { changeUnlockKey, parseCustomRoot, parseJoinToken } from '../../../src/c
 import { ingressNetwork } from '../../../src/manager/bootstrap.ts';
 import type { Cluster, ClusterId, NetworkId, Node, NodeId, NodeRole, SwarmSpec } from '../../../src/model/index.ts';
 import { featureLevels, newId, timestamp } from '../../../src/model/index.ts';
-import type { Commit } from '../../../src/store/index.ts';
+import type { Commit, View } from '../../../src/store/index.ts';
 import { MemoryManager } from './memory-manager.ts';
 
 const pem = '-----BEGIN CERTIFICATE-----\nMIIBajCCARCgAwIBAgIU\n-----END CERTIFICATE-----\n';
@@ -19,6 +19,8 @@ const tlsInfo = { TrustRoot: pem, CertIssuerSubject: 'MBMxETAPBgNVBAMTCHN3YXJtLW
 
 /** An in-memory `SwarmControl` for a single-manager swarm. It replaces the daemon's certificate and disk handling. */
 export class OneNodeSwarm implements SwarmControl {
+  /** Receives every commit, including the one that creates the cluster. */
+  onApplied: ((commit: Commit, view: View) => void) | undefined;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #hostname: string;
@@ -45,6 +47,7 @@ export class OneNodeSwarm implements SwarmControl {
     const ingressId = newId(this.#random) as NetworkId;
     const manager = new MemoryManager(this.#clock, this.#random, node.ID);
     manager.watch((commit) => {
+      this.onApplied?.(commit, manager.view());
       for (const listener of this.#listeners) listener(commit);
     });
     await manager.update(() => ({

@@ -189,6 +189,14 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Changes of revision 3', viewer).click();
     await see('~ environment.VERSION: (hidden)', viewer);
     expect(await viewer.getByText(/Show the values|Deploy a new revision/).count()).toBe(0);
+  });
+
+  test('show the failed migration and its log in the timeline', async () => {
+    await page.goto(`${endpoint}/ui/stacks/shop/history?kind=failure`);
+    const entry = page.getByRole('listitem').filter({ hasText: 'task: non-zero exit (3)' }).first();
+    await entry.getByText('Last log lines').click();
+    expect(await entry.locator('pre').textContent()).toBe(HOSTILE);
+    await expectAccessible(page);
     expect(pageErrors).toEqual([]);
   });
 });

@@ -148,10 +148,15 @@ export class StatusUpdater {
   /** Logs a warning, once per session, if the report is for another node's task. */
   #warnIfWrongNode({ taskId, session }: Report): void {
     const { view, log } = this.#options;
-    const owner = view.get('task', taskId)?.NodeID;
+    const task = view.get('task', taskId);
+    const owner = task?.NodeID;
     if (owner === undefined || owner === session.nodeId || this.#warnedSessions.has(session)) return;
     this.#warnedSessions.add(session);
-    log.warn({ nodeId: session.nodeId, taskId, owner }, 'rejected task status: the task is assigned to another node');
+    const service = view.get('service', task?.ServiceID ?? '')?.Spec.Name;
+    log.warn(
+      { nodeId: session.nodeId, service, taskId, owner },
+      'rejected task status: the task is assigned to another node',
+    );
   }
 
   #shouldRetry(result: PromiseSettledResult<Outcome> | undefined, { taskId }: Report): boolean {
