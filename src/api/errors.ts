@@ -34,6 +34,19 @@ export const apiError = defineErrors({
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) => `the output of the command may be incomplete: ${reason}`,
   },
+  'log-search-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => `invalid search: ${reason}` },
+  'log-searches-too-many': {
+    kind: 'unavailable',
+    message: ({ limit }: { limit: number }) =>
+      `you already have ${limit} log searches open on this manager; end one, or name several services in one search`,
+  },
+  'logs-not-found': {
+    kind: 'notFound',
+    message: ({ object, name, missingNodes }: { object: string; name: string; missingNodes: readonly string[] }) =>
+      missingNodes.length === 0
+        ? `${object} ${name} not found, and no node has logs of it`
+        : `${object} ${name} not found; it may have logs on nodes that did not respond (${formatList(missingNodes)})`,
+  },
   'exec-id-invalid': { kind: 'internal', message: () => "the container's engine returned an invalid exec ID" },
   'websocket-required': { kind: 'invalid', message: () => 'this endpoint requires a WebSocket connection' },
   'port-forward-invalid': {

@@ -35,6 +35,7 @@ export { type ApiListener, checkListener, secureListener, socketGroupId } from '
 export { engineVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
 export { RequestQueue } from './http/request-queue.ts';
+export type { FoundLine, LogMessage } from './logs/schemas.ts';
 export { readFindings } from './notifications/findings.ts';
 export type { DestinationInfo, DestinationRequest, DestinationTest } from './notifications/schemas.ts';
 export type {

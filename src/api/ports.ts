@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ImageResolver, SendDelivery } from '../control/index.ts';
-import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions } from '../engine/index.ts';
+import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs } from '../engine/index.ts';
 import type {
   Cluster,
   ImageDescription,
@@ -318,6 +318,8 @@ export interface ApiPorts {
   readonly log: ApiLog;
   readonly swarm: SwarmControl;
   readonly logs: LogsPort;
+  /** The logs of this node's current and past tasks. */
+  readonly taskLogs?: TaskLogs;
   readonly backup: BackupPort;
   readonly usage: UsagePort;
   /** Resolves an image tag to a pin without writing anything. It works only on a manager. */

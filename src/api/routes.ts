@@ -4,6 +4,7 @@ import { terminalRoute } from './dashboard/terminal.ts';
 import { engineRoutes } from './engine-routes.ts';
 import { historyTransferRoute } from './history/routes.ts';
 import type { Route } from './http/route.ts';
+import { nodeLogRoutes } from './logs/routes.ts';
 import type { ApiPorts } from './ports.ts';
 import { portForwardRoute } from './remote/routes.ts';
 import { swarmRoutes } from './swarm/cluster/routes.ts';
@@ -33,6 +34,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...taskRoutes(ports),
     ...v1Routes(ports, journal.changes, endpoint),
     ...logRoutes(ports),
+    ...nodeLogRoutes(ports),
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),
     ...pluginRoutes,

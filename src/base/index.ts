@@ -3,6 +3,7 @@
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
+export { lastItems, mergeSorted } from './async/sorted-batches.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { type WaitOutcome, waitUntil } from './async/wait.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';

@@ -31,6 +31,7 @@ export { renewalReason, renewalRetryDelayMs, renewalTime } from './renewal.ts';
 export { changeRoot } from './root-rotation.ts';
 export { parseServerCertificate } from './server-certificate.ts';
 export { newSigningRequest } from './signing-request.ts';
+export { signTask, verifyTask } from './task-signature.ts';
 export { currentIssuer, nodeTlsInfo, trustedRoots } from './trust.ts';
 export { changeUnlockKey, createUnlockKey } from './unlock-key.ts';
 export {

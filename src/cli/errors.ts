@@ -2,6 +2,12 @@ import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
 
 export const cliError = defineErrors({
   'shell-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'logs-options-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'logs-interrupted': {
+    kind: 'unavailable',
+    message: ({ lastTime }: { lastTime: string | undefined }) =>
+      `lost the connection to the manager, so the output is incomplete; run the command again${lastTime === undefined ? '' : ` with --since ${lastTime}`}`,
+  },
   'cluster-command-failed': {
     kind: 'unavailable',
     message: ({ lines }: { lines: readonly string[] }) =>

@@ -93,6 +93,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'source <(ruche completion zsh)   # in ~/.zshrc, after compinit',
     'ruche completion fish > ~/.config/fish/completions/ruche.fish',
   ],
+  'ruche logs': [
+    'ruche logs shop_web --since 1d --grep "timeout|refused"',
+    'ruche logs shop_web --previous --tail 50',
+    'ruche logs shop_web shop_db -f --tail 0',
+  ],
   'ruche audit': [
     'ruche audit --since 2h --object shop_',
     'ruche audit --user alice --action exec',

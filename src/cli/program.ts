@@ -14,6 +14,7 @@ import { registerExplain } from './explain.ts';
 import { registerHistory } from './history.ts';
 import { registerImage } from './image.ts';
 import { registerIngress } from './ingress.ts';
+import { registerLogs } from './logs.ts';
 import { registerMembership } from './membership.ts';
 import { type NodeCommands, nodeCommandPlaceholders, nodeCommands } from './node-commands.ts';
 import { registerNotify } from './notify.ts';
@@ -66,6 +67,7 @@ function buildProgram(node: NodeCommands): Command {
   program.commandsGroup('Monitor and troubleshoot:');
   registerStatus(program);
   registerTop(program);
+  registerLogs(program);
   registerExplain(program);
   registerHistory(program);
   registerWhatIf(program);

@@ -175,6 +175,16 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   logDriver: oneOf('json-file', ...LOG_DRIVERS, 'none'),
   logOptions: { default: {}, expected: 'an object of strings, such as {"max-file": "3"}', accepts: isStringMap },
+  logRetentionBytes: {
+    default: 1024 ** 3,
+    expected: 'a whole number of bytes, where 0 keeps no logs of removed tasks',
+    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+  },
+  logRetentionAge: {
+    default: '168h',
+    expected: 'a duration of at least one second, such as "24h"',
+    accepts: (value) => typeof value === 'string' && (parseDuration(value) ?? 0) >= 1e9,
+  },
   logLevel: oneOf('info', 'error', 'warn', 'info', 'debug'),
 };
 

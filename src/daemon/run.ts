@@ -134,6 +134,7 @@ async function start(
     log,
     swarm,
     logs: swarm,
+    ...(node.taskLogs && { taskLogs: node.taskLogs }),
     backup: backupPort(swarm, wall, random),
     usage: swarm,
     images: swarm.imageResolver,
@@ -156,7 +157,13 @@ async function start(
   if (metricsServer !== undefined)
     shutdown.add(
       'readiness',
-      metricsServer.attach({ swarm, backups, engine: node.info, logCounters: node.logCounters }),
+      metricsServer.attach({
+        swarm,
+        backups,
+        engine: node.info,
+        logCounters: node.logCounters,
+        taskLogs: node.taskLogs,
+      }),
     );
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);

@@ -40,4 +40,13 @@ export type {
   SandboxEndpoint,
   SandboxRequest,
 } from './interface/networking.ts';
+export {
+  type LogScan,
+  MAX_TAIL_CHARACTERS,
+  type ScanMessage,
+  type ScannedLine,
+  type TaskLog,
+  type TaskLogList,
+  type TaskLogs,
+} from './interface/task-logs.ts';
 export type { LocalVolume, LocalVolumes } from './interface/volumes.ts';

@@ -28,6 +28,8 @@ export interface ClusterAuthority {
   readonly managerJoinToken: string;
   /** The key that protects the managers' on-disk state. Set only if autolock is enabled. */
   readonly unlockKey?: string;
+  /** Without it, the logs of tasks are not kept after their removal. */
+  readonly logKey?: string;
   readonly tlsInfo: Cluster['TLSInfo'];
 }
 
@@ -100,6 +102,7 @@ function initialCluster({ request, clusterId, authority, description }: Bootstra
       WorkerJoinToken: authority.workerJoinToken,
       ManagerJoinToken: authority.managerJoinToken,
       ...(authority.unlockKey !== undefined && { UnlockKey: authority.unlockKey }),
+      ...(authority.logKey !== undefined && { LogKey: authority.logKey }),
       ...(LastForcedRotation !== 0 && { LastForcedRotation }),
       Epoch: 1,
       FeatureLevel: NewestLevel,

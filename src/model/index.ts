@@ -52,6 +52,7 @@ export {
   DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
+  newLogKey,
   type RootRotation,
   type SwarmInitRequest,
   type SwarmJoinRequest,
@@ -554,6 +555,7 @@ export {
   creationTime,
   endedOnItsOwn,
   interruptionMessages,
+  LOG_SIGNATURE_LABEL,
   MOVED_MESSAGE,
   NO_SERVICE,
   NODE_ID_LABEL,
@@ -577,6 +579,8 @@ export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
 export {
   compareTimestamps,
+  fixedTimestamp,
+  fixedTimestampOf,
   parseInstant,
   parseTimestamp,
   parseUnixNanos,

@@ -55,6 +55,25 @@ export function parseTimestamp(text: string): bigint | undefined {
   return BigInt(local - offsetMs) * 1_000_000n + BigInt(fraction.slice(0, 9).padEnd(9, '0'));
 }
 
+const UTC_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?Z$/;
+const SECONDS_END = 19;
+
+/** Converts RFC 3339 to UTC with nine fractional digits, which sorts as text. Returns `undefined` for another format. */
+export function fixedTimestamp(text: string): Timestamp | undefined {
+  let utc = text;
+  if (!UTC_PATTERN.test(text)) {
+    const nanoseconds = parseTimestamp(text);
+    if (nanoseconds === undefined) return undefined;
+    utc = timestampFromNanos(nanoseconds);
+  }
+  return `${utc.slice(0, SECONDS_END)}.${utc.slice(SECONDS_END + 1, -1).padEnd(9, '0')}Z`;
+}
+
+/** Formats the whole milliseconds of an instant like `fixedTimestamp`. */
+export function fixedTimestampOf(instant: Instant): Timestamp {
+  return `${new Date(instant).toISOString().slice(0, -1)}000000Z`;
+}
+
 /** Parses an RFC 3339 string into fractional milliseconds since the Unix epoch. */
 export function parseInstant(text: Timestamp): Instant | undefined {
   const nanoseconds = parseTimestamp(text);

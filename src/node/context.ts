@@ -54,6 +54,9 @@ export interface NodeConfig {
   readonly logDriver: LogDriver | 'none';
   /** The default options of containers that use `logDriver`. */
   readonly logOptions: Readonly<Record<string, string>>;
+  /** The limits for the logs of removed tasks. 0 bytes keeps none. The age is a Go duration, such as `168h`. */
+  readonly logRetentionBytes: number;
+  readonly logRetentionAge: string;
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 

@@ -17,6 +17,7 @@ export const HELPER_ENTRIES = {
   'tmpfs-modes': 'src/engine/embedded/containers/tmpfs-modes-main.ts',
   'backup-directory': 'src/node/backup/directory-main.ts',
   'log-relay': 'src/engine/embedded/logs/shipping/relay-main.ts',
+  'log-search': 'src/engine/task-logs/scan-main.ts',
   raft: 'src/daemon/raft-thread-main.ts',
   'wal-disk': 'src/wal/disk-thread-main.ts',
   'lab-ports': 'src/lab/ports-main.ts',

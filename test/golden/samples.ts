@@ -80,6 +80,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       FormerManagers: [{ ID: nodeId, Until: NOW }],
       LastForcedRotation: 1,
       UnlockKey: 'unlock key',
+      LogKey: 'log key',
       Epoch: 1,
       FeatureLevel: 1,
       FeatureVersion: '0.1.0',

@@ -1,16 +1,31 @@
 import { useVirtualizer } from '@tanstack/react-virtual';
 import { useEffect, useRef, useState } from 'react';
+import { messageOf } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
-import { clock, count } from '../data/format.ts';
-import { type LogLine, mergeLogLines, readPlainLog } from '../data/logs.ts';
+import { clock, count, quote } from '../data/format.ts';
+import {
+  type FoundLine,
+  type LogLine,
+  MAX_SEARCH_LINES,
+  mergeLogLines,
+  readPlainLog,
+  type SearchResult,
+  type SearchScope,
+  searchLogs,
+  toPattern,
+} from '../data/logs.ts';
 import { serviceColor, taskName } from '../data/states.ts';
-import { Command, Notice, Search, useMatcher } from './basics.tsx';
+import { Command, Notice, Search, useMatcher, useParam } from './basics.tsx';
 
 const MAX_LINES = 10_000;
 const FLUSH_MS = 150;
+const TYPING_PAUSE_MS = 400;
 const LINE_PIXELS = 21;
 /** A browser opens only six connections to a server, so more sources than this are polled. */
 const MAX_STREAMS = 2;
+
+/** The matches of a search can be days old. */
+const day = new Intl.DateTimeFormat(undefined, { month: 'short', day: '2-digit' });
 
 function useLog(sources: readonly string[]) {
   const [lines, setLines] = useState<readonly LogLine[]>([]);
@@ -46,25 +61,62 @@ function useLog(sources: readonly string[]) {
   return { lines, problem };
 }
 
-/** Shows the merged logs of `sources`, which are paths such as `/services/ID`. `name` is used for the download. */
-export default function Logs({
-  sources,
-  name,
-  command,
-}: {
-  sources: readonly string[];
-  name: string;
-  command: string;
-}) {
+/** Searches current and past logs once the user has stopped typing. The result is undefined until it is complete. */
+function useSearch(scope: SearchScope, text: string): SearchResult | undefined {
+  const [search, setSearch] = useState<{ readonly key: string; readonly result: SearchResult }>();
+  const key = JSON.stringify([scope, text]);
+  useEffect(() => {
+    const [scope, text]: [SearchScope, string] = JSON.parse(key);
+    if (text === '') return;
+    const stop = new AbortController();
+    const timer = setTimeout(async () => {
+      const result = await searchLogs(scope, text, stop.signal).catch((error: unknown) => ({
+        lines: [],
+        problems: [`Only recent lines are shown, because the search has failed (${messageOf(error)}).`],
+      }));
+      if (!stop.signal.aborted) setSearch({ key, result });
+    }, TYPING_PAUSE_MS);
+    return () => {
+      stop.abort();
+      clearTimeout(timer);
+    };
+  }, [key]);
+  return text !== '' && search?.key === key ? search.result : undefined;
+}
+
+/** Returns the lines of a search, and the followed lines that it does not have. */
+function withNewerLines(found: readonly LogLine[], followed: readonly LogLine[]): readonly LogLine[] {
+  const newest = new Map(found.map(({ taskId, time }) => [taskId, time]));
+  const newer = followed.filter(({ taskId, time }) => time > (newest.get(taskId) ?? ''));
+  return mergeLogLines(found, newer, MAX_LINES);
+}
+
+/** Follows the merged logs of `scope`. A search also covers older lines and past tasks. `name` is used for the download. */
+export default function Logs({ scope, name, command }: { scope: SearchScope; name: string; command: string }) {
   const cluster = useCluster();
+  const sources = scope.task === undefined ? scope.services.map((id) => `/services/${id}`) : [`/tasks/${scope.task}`];
   const { lines, problem } = useLog(sources);
+  const [searchText] = useParam('q');
+  const search = useSearch(scope, searchText);
   const [paused, setPaused] = useState<readonly LogLine[]>();
   const matches = useMatcher();
-  const nameOf = ({ taskId }: LogLine) => {
-    const task = findTask(taskId);
-    return task ? taskName(cluster, task) : taskId.slice(0, 12);
+  const nameOf = (line: LogLine | FoundLine) => {
+    if ('taskName' in line) return line.taskName;
+    const task = findTask(line.taskId);
+    return task ? taskName(cluster, task) : line.taskId.slice(0, 12);
   };
-  const shown = (paused ?? lines).filter((line) => matches(line.text) || matches(nameOf(line)));
+  const colorOf = (line: LogLine | FoundLine) =>
+    serviceColor(cluster, 'serviceId' in line ? line.serviceId : (findTask(line.taskId)?.ServiceID ?? ''));
+  const matching = (paused ?? lines).filter((line) => matches(line.text));
+  const shown = search === undefined ? matching : withNewerLines(search.lines, matching);
+  const isSearching = searchText !== '' && search === undefined;
+  const emptyText = isSearching ? 'Searching…' : searchText === '' ? 'Waiting for output…' : 'No lines match.';
+  const searchCommand = [
+    'ruche logs',
+    ...scope.services.map((id) => cluster.serviceById.get(id)?.Name ?? id),
+    ...(scope.task === undefined ? [] : ['--task', scope.task]),
+    `-i --grep ${quote(toPattern(searchText))}`,
+  ].join(' ');
   const box = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
   const rows = useVirtualizer({
@@ -87,7 +139,7 @@ export default function Logs({
       <div className="row spread">
         <Search label="Search the log" />
         <div className="row">
-          <span className="muted">{count(shown.length, 'line')}</span>
+          <span className="muted">{isSearching ? 'Searching…' : count(shown.length, 'line')}</span>
           <button type="button" onClick={() => setPaused(paused ? undefined : lines)}>
             {paused ? 'Resume' : 'Pause'}
           </button>
@@ -97,6 +149,10 @@ export default function Logs({
         </div>
       </div>
       {problem && <Notice tone="warn">{problem}</Notice>}
+      {search !== undefined && search.problems.length > 0 && <Notice tone="warn">{search.problems.join(' ')}</Notice>}
+      {search?.lines.length === MAX_SEARCH_LINES && (
+        <p className="muted">Older matches are not shown. The command below prints all of them.</p>
+      )}
       <div
         ref={box}
         className="console"
@@ -109,7 +165,7 @@ export default function Logs({
           isAtEnd.current = scrollHeight - scrollTop - clientHeight < 2 * LINE_PIXELS;
         }}
       >
-        {shown.length === 0 && <p className="empty">{lines.length > 0 ? 'No lines match.' : 'Waiting for output…'}</p>}
+        {shown.length === 0 && <p className="empty">{emptyText}</p>}
         <div style={{ height: rows.getTotalSize(), position: 'relative' }}>
           {rows.getVirtualItems().map(({ key, index, start }) => {
             const line = shown[index];
@@ -117,11 +173,10 @@ export default function Logs({
               line && (
                 <div key={key} className="log-line" style={{ top: start }}>
                   <time className="muted" title={line.time}>
+                    {search !== undefined && `${day.format(new Date(line.time))} `}
                     {clock(line.time)}
                   </time>
-                  <span style={{ color: serviceColor(cluster, findTask(line.taskId)?.ServiceID ?? '') }}>
-                    {nameOf(line)}
-                  </span>
+                  <span style={{ color: colorOf(line) }}>{nameOf(line)}</span>
                   <span>{line.text}</span>
                 </div>
               )
@@ -129,7 +184,7 @@ export default function Logs({
           })}
         </div>
       </div>
-      <Command text={command} />
+      <Command text={searchText === '' ? command : searchCommand} />
     </>
   );
 }

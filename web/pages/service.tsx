@@ -79,7 +79,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               <Tasks tasks={tasks} />
             </>
           ),
-          logs: <Logs name={Name} sources={[path]} command={`docker service logs -f ${Name}`} />,
+          logs: <Logs name={Name} scope={{ services: [ID] }} command={`docker service logs -f ${Name}`} />,
           history: <Timeline filter={{ service: ID }} args={[Name]} />,
           events: <Events serviceId={ID} />,
           spec: <Spec service={service} />,
@@ -196,7 +196,13 @@ export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
               <Tasks tasks={replicas} />
             </>
           ),
-          logs: <Logs name={name} sources={[path]} command={`docker service logs -f ${id}`} />,
+          logs: (
+            <Logs
+              name={name}
+              scope={{ services: [task.ServiceID], task: id }}
+              command={`docker service logs -f ${id}`}
+            />
+          ),
           terminal: denied ? (
             <Empty title="The terminal is not available">{denied}</Empty>
           ) : (

@@ -90,7 +90,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
           logs: (
             <Logs
               name={stack}
-              sources={services.map(({ ID }) => `/services/${ID}`)}
+              scope={{ services: services.map(({ ID }) => ID) }}
               command={`docker stack services -q ${quote(stack)} | xargs -n1 -P0 docker service logs -f`}
             />
           ),

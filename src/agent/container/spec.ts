@@ -8,6 +8,7 @@ import {
   genericResourceEnv,
   stopGraceMs as graceMs,
   hasViewerSocket,
+  LOG_SIGNATURE_LABEL,
   NODE_ID_LABEL,
   type NodeDescription,
   type PayloadFile,
@@ -109,5 +110,6 @@ function swarmLabels(task: AssignedTask, template: TaskTemplate, name: string): 
     [NODE_ID_LABEL]: task.NodeID,
     [SERVICE_ID_LABEL]: task.ServiceID,
     [SERVICE_NAME_LABEL]: template.ServiceName,
+    ...(task.LogSignature !== undefined && { [LOG_SIGNATURE_LABEL]: task.LogSignature }),
   };
 }

@@ -120,7 +120,17 @@ test('an operator of another stack reaches no route for an object', async () => 
       [...stackKinds, 'task', 'container'].includes(resource) && verb !== 'list' && verb !== 'unknown',
   );
   const reached = await reachedRoutes(await api.user('blogger', { Role: 'operator', Stack: 'blog' }), routes);
-  expect(reached).toEqual([]);
+  // This route can name several services, so its handler does the check.
+  expect(reached).toEqual(['GET /ruche/v1/logs']);
+});
+
+test("a log search finds the services of the user's stacks, and no others", async () => {
+  const client = await api.user('searcher', { Role: 'viewer', Stack: 'blog' });
+  const search = (query: string) => api.send(client, 'GET', `/ruche/v1/logs?${query}`);
+  expect((await search('service=shop_web')).body.message).toMatch(/^service shop_web not found/);
+  expect((await search('service=blog_web&service=shop_web')).status).toBe(404);
+  const own = await api.open(client, 'GET', '/ruche/v1/logs?service=blog_web');
+  expect(own.resume().statusCode).toBe(200);
 });
 
 test('a user without a grant reaches only their own session', async () => {

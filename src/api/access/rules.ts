@@ -135,6 +135,7 @@ export const byEndpoint: Rules<string> = {
   'GET /ruche/v1/feed': anyUser,
   'GET /ruche/v1/ingress': anyUser,
   'GET /ruche/v1/what-if': anyUser,
+  'GET /ruche/v1/logs': anyUser,
   'GET /ruche/v1/resilience': anyUser,
   'GET /ruche/v1/cron': anyUser,
   'GET /ruche/v1/rebalance': anyUser,

@@ -7,6 +7,7 @@ import { auditOperation } from '../audit/route.ts';
 import { historyOperation } from '../history/routes.ts';
 import { json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
+import { logSearchOperation } from '../logs/routes.ts';
 import { notificationOperations } from '../notifications/routes.ts';
 import type { ApiPorts } from '../ports.ts';
 import { stackOperations } from '../stacks/routes.ts';
@@ -53,6 +54,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...volumeOperations(ports),
     ...explainOperations(ports),
     ...placementOperations(ports),
+    logSearchOperation(ports),
     ...whatIfOperations(ports),
     ...rebalanceOperations(ports),
     ...rolloutOperations(ports),

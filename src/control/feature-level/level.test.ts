@@ -38,6 +38,17 @@ test('raises the level when the last node is upgraded, and records the version t
   expect(levelOf(world)).toEqual([2, '0.2.0']);
 });
 
+test('gives an upgraded cluster a key for log signatures, which later levels keep', () => {
+  const { world, managers } = createCluster(1, 0);
+  const keyOf = () => world.view.cluster()?.Internal.LogKey;
+  expect(keyOf()).toBeUndefined();
+  install(world, managers[0] as Node, '0.3.0', [1, 2]);
+  const key = keyOf();
+  expect(key).toMatch(/^\w{50}$/);
+  install(world, managers[0] as Node, '0.4.0', [1, 3]);
+  expect([levelOf(world), keyOf()]).toEqual([[3, '0.4.0'], key]);
+});
+
 test('a down manager blocks the level from rising, but a down worker does not', () => {
   const { world, managers, workers } = createCluster(3, 1);
   const [first, second, third] = managers as [Node, Node, Node];

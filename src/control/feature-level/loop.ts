@@ -1,9 +1,11 @@
+import type { Random } from '../../base/index.ts';
 import {
   type Cluster,
   isFeatureLevelHeld,
   LEVEL_0_2,
   type Node,
   type NodeId,
+  newLogKey,
   type RucheVersion,
   rucheVersionOf,
 } from '../../model/index.ts';
@@ -57,7 +59,7 @@ export function featureLevelLoop(): Loop {
     mark(commit) {
       for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },
-    reconcile(view, { work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
+    reconcile(view, { random, work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
       if (isStarting) for (const { ID } of view.list('node')) marked.add(ID);
       isStarting = false;
       for (const id of marked) {
@@ -71,10 +73,15 @@ export function featureLevelLoop(): Loop {
       if (isFeatureLevelHeld(cluster))
         return cluster.Internal.FeatureLevel === LEVEL_0_2 ? hideNewerLevels(view, managers) : [];
       if (level <= cluster.Internal.FeatureLevel) return [];
-      return [raise(view, cluster, level, [...managers])];
+      return [raise(view, withLogKey(cluster, random), level, [...managers])];
     },
     nextDeadline: () => (marked.size > 0 || isStarting ? Number.NEGATIVE_INFINITY : undefined),
   };
+}
+
+/** A cluster that Ruche 0.2 has created has no key. */
+function withLogKey(cluster: Cluster, random: Random): Cluster {
+  return { ...cluster, Internal: { ...cluster.Internal, LogKey: cluster.Internal.LogKey ?? newLogKey(random) } };
 }
 
 /** Most node writes change none of these fields. */

@@ -1,5 +1,5 @@
 import type { NodeEngine } from '../../node/index.ts';
-import { counter } from './metric.ts';
+import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
 /** Returns the counters of the embedded engine's log drivers. */
@@ -19,5 +19,14 @@ export function logMetrics(counters: NodeEngine['logCounters']): Metric[] {
       'Failed attempts to deliver logs to a collector',
       byDriver('failures'),
     ),
+  ];
+}
+
+/** Returns the number and the size of the logs of removed tasks. */
+export function retainedLogMetrics(taskLogs: NodeEngine['taskLogs']): Metric[] {
+  const usage = taskLogs?.archive.usage;
+  return [
+    gauge('ruche_retained_logs', 'Logs of removed tasks that this node keeps', usage?.logs),
+    gauge('ruche_retained_log_bytes', 'Size of the logs of removed tasks that this node keeps', usage?.bytes),
   ];
 }

@@ -12,7 +12,7 @@ import { dockerMetrics } from './docker-metrics.ts';
 import type { Histogram } from './histogram.ts';
 import { createMonitoringServer } from './http.ts';
 import { trafficMetrics } from './ingress-metrics.ts';
-import { logMetrics } from './log-metrics.ts';
+import { logMetrics, retainedLogMetrics } from './log-metrics.ts';
 import type { Metrics } from './metrics.ts';
 import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
@@ -33,6 +33,7 @@ export interface MonitoredComponents {
   };
   readonly engine: { info(signal: AbortSignal): Promise<EngineInfo> };
   readonly logCounters?: NodeEngine['logCounters'];
+  readonly taskLogs?: NodeEngine['taskLogs'];
 }
 
 export interface MetricsServerOptions {
@@ -150,6 +151,7 @@ export class MetricsServer {
       ...usageMetrics(input),
       ...trafficMetrics(traffic ?? []),
       ...logMetrics(components?.logCounters),
+      ...retainedLogMetrics(components?.taskLogs),
       ...backupMetrics(components?.backups?.report()),
     ]);
   }

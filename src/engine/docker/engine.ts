@@ -33,7 +33,7 @@ import { containerCreateFields, rejectUnsupportedFields } from './field-versions
 import type { ListedContainer } from './list-inspector.ts';
 import { ListInspector } from './list-inspector.ts';
 import { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
-import { framedRecords, terminalRecords } from './log-stream.ts';
+import { framedRecords, logQuery, terminalRecords } from './log-stream.ts';
 import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
 
 /**
@@ -59,6 +59,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   readonly #liveness: LivenessOptions;
   readonly #listInspector: ListInspector;
   #resolveBindSource: ResolveBindSource = async (source) => source;
+  #beforeRemoval: ((id: ContainerId, signal: AbortSignal) => Promise<void>) | undefined;
 
   private constructor(connection: EngineConnection, deadlines: Deadlines, liveness: LivenessOptions, cores: number) {
     this.#connection = connection;
@@ -88,6 +89,11 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   /** Applies `resolve` to the bind mounts of the containers that are created from now on. */
   useBindSources(resolve: ResolveBindSource): void {
     this.#resolveBindSource = resolve;
+  }
+
+  /** Sets a function that runs before each removal of a container. It must not reject. */
+  beforeRemoval(hook: (id: ContainerId, signal: AbortSignal) => Promise<void>): void {
+    this.#beforeRemoval = hook;
   }
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
@@ -306,6 +312,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   }
 
   async removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
+    await this.#beforeRemoval?.(id, signal);
     const path = `/containers/${encodePathSegment(id)}`;
     const call = { method: 'DELETE', path, query: { force: '1', v: '1' } } as const;
     try {
@@ -425,18 +432,6 @@ interface ImageInspect {
   readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
   readonly Config?: { readonly StopSignal?: string } | null;
-}
-
-function logQuery(options: ContainerLogOptions): Readonly<Record<string, string>> {
-  return {
-    timestamps: '1',
-    ...(options.stdout && { stdout: '1' }),
-    ...(options.stderr && { stderr: '1' }),
-    ...(options.follow && { follow: '1' }),
-    ...(options.since !== undefined && { since: unixSeconds(options.since) }),
-    ...(options.until !== undefined && { until: unixSeconds(options.until) }),
-    ...(options.tail !== undefined && { tail: String(options.tail) }),
-  };
 }
 
 function hasErrorCode(error: unknown, code: RucheError['code']): boolean {

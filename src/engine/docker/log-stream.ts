@@ -1,6 +1,7 @@
 import { FrameParser, frameStreams, type RucheError } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
-import type { ContainerLogBatch, ContainerLogRecord } from '../interface/container.ts';
+import type { ContainerLogBatch, ContainerLogOptions, ContainerLogRecord } from '../interface/container.ts';
+import { unixSeconds } from './streams.ts';
 
 /*
  * The output of a container without a TTY is multiplexed into frames, one per line or partial line.
@@ -21,6 +22,19 @@ const SPACE = 0x20;
 
 /** The maximum length of a timestamp prefix, with nanoseconds and a time zone offset. */
 const MAX_TIMESTAMP_BYTES = 36;
+
+/** Returns the query of a log request whose response the functions below can parse. */
+export function logQuery(options: ContainerLogOptions): Readonly<Record<string, string>> {
+  return {
+    timestamps: '1',
+    ...(options.stdout && { stdout: '1' }),
+    ...(options.stderr && { stderr: '1' }),
+    ...(options.follow && { follow: '1' }),
+    ...(options.since !== undefined && { since: unixSeconds(options.since) }),
+    ...(options.until !== undefined && { until: unixSeconds(options.until) }),
+    ...(options.tail !== undefined && { tail: String(options.tail) }),
+  };
+}
 
 /** Parses a multiplexed log stream that was requested with timestamps. */
 export async function* framedRecords(

@@ -1,6 +1,7 @@
 import type { Clock, Random, Semaphore } from '../../base/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import type { ContainerNetworking } from '../interface/networking.ts';
+import type { LogArchive } from '../task-logs/archive.ts';
 import type { AutoRemover } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
 import type { Restarter } from './containers/restarter.ts';
@@ -48,6 +49,7 @@ export interface EngineContext {
   readonly events: EventHub;
   readonly logDefaults: LogDefaults | undefined;
   readonly logShipping: LogShipping;
+  readonly logArchive?: LogArchive | undefined;
   readonly startLimiter: Semaphore;
   readonly startProbe: StartProbe;
   /** See `EmbeddedEngineOptions`. */

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { type Clock, type Random, Semaphore, withServiceNames } from '../../base/index.ts';
 import { SERVICE_NAME_LABEL } from '../../model/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
+import type { LogArchive } from '../task-logs/archive.ts';
 import { AutoRemover } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
 import { Restarter } from './containers/restarter.ts';
@@ -44,6 +45,8 @@ export interface EmbeddedEngineOptions {
   readonly labels?: readonly string[];
   /** Defaults to `json-file` without options. */
   readonly logDefaults?: LogDefaults;
+  /** Receives the logs of task containers when they are removed. It must be on the file system of `stateDirectory`. */
+  readonly logArchive?: LogArchive;
   readonly resolveBindSource?: ResolveBindSource;
   /** The parent cgroup of all containers. Each engine on a host needs its own. */
   readonly cgroupParent?: string;
@@ -112,6 +115,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     events: new EventHub(clock, options.log),
     logDefaults,
     logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log }),
+    logArchive: options.logArchive,
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
     startProbe: new StartProbe(join(stateDirectory, 'start-probe')),
     autoRemover: new AutoRemover(),

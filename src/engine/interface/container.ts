@@ -109,6 +109,8 @@ export interface ContainerInspect {
   /** Has a leading slash, as in the Engine API. */
   readonly Name: string;
   readonly Created: string;
+  /** The file that receives the container's output. It is empty if there is none. */
+  readonly LogPath?: string;
   readonly Image: string;
   readonly State: ContainerState;
   readonly Config: {

@@ -1,6 +1,6 @@
 import type { Static } from 'typebox';
-import type { Instant } from '../../base/index.ts';
-import type { ClusterId, NetworkId, NodeId } from '../ids.ts';
+import type { Instant, Random } from '../../base/index.ts';
+import { type ClusterId, type NetworkId, type NodeId, newId } from '../ids.ts';
 import {
   always,
   bool,
@@ -112,6 +112,8 @@ export interface ClusterInternal extends InternalMeta {
   readonly LastForcedRotation?: number;
   /** The `SWMKEY-1-…` key. Present while autolock is enabled. */
   readonly UnlockKey?: string;
+  /** The key of `signTask`. A cluster gets it with feature level 2, and it never changes. */
+  readonly LogKey?: string;
   /** Incremented by a restore and by force-new-cluster. Agents reject messages from an older epoch. */
   readonly Epoch: number;
   /** The feature level that all managers and all available workers support. It never decreases. */
@@ -184,6 +186,9 @@ export interface Cluster extends Meta {
   readonly DataPathPort: number;
   readonly Internal: ClusterInternal;
 }
+
+/** Generates a `LogKey` with about 256 bits of entropy. */
+export const newLogKey = (random: Random): string => newId(random) + newId(random);
 
 /** Returns the milliseconds to add to the current store time to get the time of day. */
 export function clockOffsetMs(view: { cluster(): Cluster | undefined }): number {

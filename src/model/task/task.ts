@@ -178,6 +178,8 @@ export function newVolumeNotice(before: Task | undefined, after: Task | undefine
 
 /** Labels that identify a task's container. As in Swarm, they override user labels with the same name. */
 export const TASK_LABEL = 'com.docker.swarm.task';
+/** Has the result of `signTask`. The log of a container with this label is kept after its removal. */
+export const LOG_SIGNATURE_LABEL = 'ruche.log-signature';
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id';
 export const TASK_NAME_LABEL = 'com.docker.swarm.task.name';
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id';

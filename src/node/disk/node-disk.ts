@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberContext } from '../context.ts';
 import { DiskMonitor } from './disk-monitor.ts';
@@ -24,7 +25,16 @@ export async function startNodeDisk(
     storage === undefined || configuration.sharedImages !== ''
       ? undefined
       : await PulledImages.open({ file, engine, storage, log, isNeeded });
-  const monitor = new DiskMonitor({
+  const reclaimLogs = async (needsSpace: () => Promise<boolean>, signal: AbortSignal) => {
+    // Deleting logs does not help if another file system is full.
+    const helps = async () => {
+      const path = !signal.aborted && (await needsSpace()) ? monitor.report.pressure?.Path : undefined;
+      return path !== undefined && (await stat(path)).dev === (await stat(configuration.stateDirectory)).dev;
+    };
+    const freedBytes = (await node.taskLogs?.archive.reclaim(helps)) ?? 0;
+    if (freedBytes > 0) log.warn({ freedBytes }, 'deleted logs of past tasks to free disk space');
+  };
+  const monitor: DiskMonitor = new DiskMonitor({
     paths: storage === undefined ? [] : [...new Set([configuration.stateDirectory, ...storage.directories])],
     thresholds: configuration,
     clock,
@@ -36,7 +46,8 @@ export async function startNodeDisk(
         const freedBytes = (await storage?.pruneBuildCache?.()) ?? 0;
         if (freedBytes > 0) log.info({ freedBytes }, 'deleted the build cache to free disk space');
       } finally {
-        await pulledImages?.reclaim(needsSpace, signal);
+        // Logs go last, because an image can be pulled again.
+        await Promise.resolve(pulledImages?.reclaim(needsSpace, signal)).finally(() => reclaimLogs(needsSpace, signal));
       }
     },
   });

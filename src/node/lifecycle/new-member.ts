@@ -21,6 +21,7 @@ import {
   type NodeDescription,
   type NodeId,
   newId,
+  newLogKey,
 } from '../../model/index.ts';
 import { hostRanges } from '../../network/index.ts';
 import type { Transaction } from '../../store/index.ts';
@@ -83,6 +84,7 @@ export async function newSwarm(
       rootKey: root.privateKey,
       workerJoinToken: createJoinToken(root.certificate, random),
       managerJoinToken: createJoinToken(root.certificate, random),
+      logKey: newLogKey(random),
       tlsInfo,
       ...(unlockKey !== undefined && { unlockKey }),
     },

@@ -35,13 +35,19 @@ export async function commonAgentOptions(
 }
 
 /** Stops all of an agent's tasks and removes their resources. Failures are logged. Never rejects. */
-export async function stopAllTasks(agent: Agent, context: Pick<EngineContext, 'log'>): Promise<void> {
+export async function stopAllTasks(agent: Agent, context: Pick<MemberContext, 'log' | 'node'>): Promise<void> {
   try {
     await agent.leave();
   } catch (error) {
     // Only the final agent state could not be written, and that file is deleted with the swarm directory anyway.
     context.log.warn({ reason: messageOf(error) }, 'failed to persist the agent state after stopping the tasks');
   }
+  // The logs are signed for this node's ID, so no manager would accept them again.
+  await context.node.taskLogs?.archive
+    .reclaim(async () => true)
+    .catch((error: unknown) =>
+      context.log.warn({ reason: messageOf(error) }, 'failed to delete the logs of past tasks'),
+    );
 }
 
 /** Removes the tasks of a member that is not running, using the state on disk. A manager first resigns from Raft. */

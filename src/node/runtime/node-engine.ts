@@ -2,6 +2,7 @@ import type { AgentNetwork } from '../../agent/index.ts';
 import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
 import type { LogShippingCounters } from '../../engine/embedded/index.ts';
 import type { Engine, ImageArchives, ImageLayers, ImageLookup } from '../../engine/index.ts';
+import type { NodeTaskLogs } from '../../engine/task-logs/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
 import type { VolumeEngine } from '../volumes/host/volume-engine.ts';
@@ -25,6 +26,8 @@ export interface NodeEngine {
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
   /** Undefined for a Docker Engine, which ships logs itself. */
   readonly logCounters?: LogShippingCounters;
+  /** Undefined for a simulated engine. */
+  readonly taskLogs?: NodeTaskLogs;
   readonly network: AgentNetwork;
   /** Rejects if the programs that run containers do not work. Undefined if they are behind the engine's API. */
   readonly checkRuntime?: (timeoutMs: number) => Promise<void>;

@@ -52,6 +52,8 @@ const assignedTask = object(
     GenericResources: list(plainObject<GenericResource>()),
     /** Set on the tasks of replicated jobs, whose slots start at 0. */
     HasSlot: bool,
+    /** The result of `signTask`, for a task that may still get a container. Older agents ignore it. */
+    LogSignature: text,
   },
 );
 /** The fields of a task that its node needs to run it. */

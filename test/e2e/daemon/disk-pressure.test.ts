@@ -154,7 +154,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       expect(errors).toEqual([]);
     }, 180_000);
 
-    test('removes only its build cache and the unused images that it pulled for tasks', {
+    test('removes only its build cache, past logs and the unused images that it pulled for tasks', {
       timeout: 300_000,
     }, async () => {
       const image = (tag: string) => images.get(tag) ?? '';
@@ -186,11 +186,17 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
         await worker.docker(['build', '-t', 'built', '-'], { input, env: { DOCKER_BUILDKIT: '0' } });
         expect(await hasBuildCache()).toBe(true);
       }
+      const keepsLogs = async () =>
+        !(await fetchOnWorker(`127.0.0.1:${METRICS_PORT}/metrics`)).stdout.includes('\nruche_retained_logs 0\n');
+      expect(await keepsLogs()).toBe(true);
       await leaveFree(10 * MIB);
       await waitFor('the unused image is removed', async () => !(await hasImage(image('v1'))), TIMEOUT_MS);
       expect(await hasImage(image('pinned'))).toBe(false);
       await waitForPressure(true);
       expect(await hasBuildCache()).toBe(false);
+      // With a Docker Engine, the logs of past tasks are on another file system than the full one.
+      if (engine === 'embedded') await waitFor('past logs are deleted', async () => !(await keepsLogs()), TIMEOUT_MS);
+      else expect(await keepsLogs()).toBe(true);
       expect(await hasImage('built')).toBe(engine === 'embedded');
       for (const kept of [image('v2'), image('v3'), image('manual'), 'busybox:latest'])
         expect(await hasImage(kept), kept).toBe(true);

@@ -115,7 +115,10 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     const newest = () => page.locator('.log-line').last().textContent();
     await expect.poll(newest, { timeout: WAIT_MS }).not.toBe(await newest());
     await button('Pause').click();
+    const searched = page.waitForResponse((response) => response.url().includes('/ruche/v1/logs?grep=onerror'));
     await page.getByRole('searchbox').fill('onerror');
+    expect(await (await searched).text()).toContain('onerror');
+    await page.getByText('Searching…').first().waitFor({ state: 'detached' });
     await page.getByRole('log').getByText(HOSTILE).first().waitFor();
     expect(await page.locator('img').count()).toBe(0);
     const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);

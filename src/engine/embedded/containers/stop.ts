@@ -1,8 +1,11 @@
 import { parseSignal, sendSignal } from '../../../os/index.ts';
 import type { WaitCondition } from '../../interface/local.ts';
+import type { TaskLog } from '../../interface/task-logs.ts';
+import { describeTaskLog } from '../../task-logs/describe.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
+import { toContainerInspect } from './inspect.ts';
 import { isRestarting, restartPolicyName } from './restart-policy.ts';
 import { cleanUpRun, startContainer } from './start.ts';
 
@@ -141,7 +144,9 @@ export async function discard(context: EngineContext, container: Container): Pro
   const { id, name, state } = container.record;
   const hadRun = state.kind !== 'created' && state.kind !== 'exited';
   if (hadRun || container.needsCleanup) await cleanUpRun(context, container, state.kind === 'starting');
+  const taskLog = describeTaskLog(toContainerInspect(container, [], context.host.cgroupVersion));
   container.markRemoving();
+  if (taskLog !== undefined) await keepLog(context, container, taskLog);
   if (container.record.log.shipping !== undefined) await context.logShipping.release(container);
   await context.journal.remove(id);
   await context.volumes.release(id);
@@ -149,6 +154,17 @@ export async function discard(context: EngineContext, container: Container): Pro
   context.containers.remove(id, name);
   container.markRemoved();
   context.events.emit(container.record, 'destroy');
+}
+
+async function keepLog(
+  { logArchive }: EngineContext,
+  { record, logDirectory }: Container,
+  log: TaskLog,
+): Promise<void> {
+  if (record.log.driver === 'none') return;
+  // A shipper may still need the files.
+  if (record.log.shipping === undefined) await logArchive?.move(log, logDirectory);
+  else await logArchive?.link(log, logDirectory);
 }
 
 /** Resolves with the exit code once the condition is met. */

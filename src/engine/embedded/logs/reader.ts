@@ -34,7 +34,10 @@ const TAIL_WINDOW_BYTES = 262_144;
 
 /** Stands for lines that were deleted before the reader got to them. */
 const GAP = Symbol('gap');
-const GAP_NOTICE = 'ruche: log lines were skipped here, because their file was deleted before it could be read\n';
+/** The content of the record that takes the place of such lines. Its identity distinguishes it from a container's output. */
+export const GAP_NOTICE: Uint8Array = Buffer.from(
+  'ruche: log lines were skipped here, because their file was deleted before it could be read\n',
+);
 
 export interface LogSource {
   readonly directory: string;
@@ -44,6 +47,10 @@ export interface LogSource {
   onEnd(wake: () => void): () => void;
   /** Returns the number of the newest file, even if it has been deleted. A follower needs it to notice a removal. */
   readonly newestSequence?: () => number;
+  /** The size of each read. A search uses larger ones than the default. */
+  readonly chunkBytes?: number;
+  /** Creates the parser of each file. A search uses one that skips lines. */
+  readonly createSplitter?: () => Pick<LineSplitter, 'push'>;
 }
 
 function parseTimeOption(name: string, text: string | undefined): Timestamp | undefined {
@@ -54,8 +61,8 @@ function parseTimeOption(name: string, text: string | undefined): Timestamp | un
 }
 
 /** Reads a file from `offset` to its current end or to `limit`, whichever comes first. */
-async function* readFrom(file: FileHandle, offset: { at: number }, limit: number): AsyncGenerator<Buffer> {
-  for (let size = FIRST_CHUNK_BYTES; ; size = CHUNK_BYTES) {
+async function* readFrom({ file, offset, chunkBytes }: FileCursor, limit: number): AsyncGenerator<Buffer> {
+  for (let size = FIRST_CHUNK_BYTES; ; size = chunkBytes) {
     const buffer = Buffer.allocUnsafe(size);
     const { bytesRead } = await file.read(buffer, 0, Math.min(size, limit - offset.at), offset.at);
     offset.at += bytesRead;
@@ -68,8 +75,7 @@ async function* readFrom(file: FileHandle, offset: { at: number }, limit: number
 async function* followFile(cursor: FileCursor, notifier: ChangeNotifier): AsyncGenerator<readonly LogLine[]> {
   while ((await notifier.wait()) === 'written') {
     const before = cursor.offset.at;
-    for await (const bytes of readFrom(cursor.file, cursor.offset, Number.POSITIVE_INFINITY))
-      yield cursor.splitter.push(bytes);
+    for await (const bytes of readFrom(cursor, Number.POSITIVE_INFINITY)) yield cursor.splitter.push(bytes);
     // The write may have gone to a new file, if the notification of its creation was lost.
     if (cursor.offset.at === before) return;
   }
@@ -94,7 +100,7 @@ async function* readLines(
         // A file is complete once its successor exists. If the listing shows one, this loop reads the whole file.
         const isEnd = end !== undefined && isSameFile(cursor, end);
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
-        for await (const bytes of readFrom(cursor.file, cursor.offset, limit)) yield cursor.splitter.push(bytes);
+        for await (const bytes of readFrom(cursor, limit)) yield cursor.splitter.push(bytes);
         if (isEnd) return;
       }
       const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
@@ -111,7 +117,7 @@ async function* readLines(
       }
       // The file that contains `end` was deleted, and all remaining files are newer.
       if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return yield GAP;
-      const opened = await openCursor(next, start);
+      const opened = await openCursor(source, next, start);
       // The file was rotated after the listing, so list again.
       if (opened === undefined) continue;
       const previous = cursor;
@@ -138,14 +144,19 @@ function isSuccessor(older: LogFile, newer: LogFile): boolean {
 interface FileCursor extends LogFile {
   readonly file: FileHandle;
   readonly offset: { at: number };
-  readonly splitter: LineSplitter;
+  readonly chunkBytes: number;
+  readonly splitter: Pick<LineSplitter, 'push'>;
 }
 
-async function openCursor(logFile: LogFile, start: LogPosition | undefined): Promise<FileCursor | undefined> {
+async function openCursor(
+  { chunkBytes = CHUNK_BYTES, createSplitter }: LogSource,
+  logFile: LogFile,
+  start: LogPosition | undefined,
+): Promise<FileCursor | undefined> {
   const file = await openIfExists(logFile);
   if (file === undefined) return undefined;
   const offset = { at: start !== undefined && isSameFile(logFile, start) ? start.offset : 0 };
-  return { ...logFile, file, offset, splitter: new LineSplitter() };
+  return { ...logFile, file, offset, chunkBytes, splitter: createSplitter?.() ?? new LineSplitter() };
 }
 
 /** Returns the file that contains `start`, or the oldest newer file if that one was deleted. */
@@ -306,7 +317,7 @@ export async function* readLog(
   const notice = (at: Timestamp): ContainerLogRecord => ({
     stream: options.stderr ? 'stderr' : 'stdout',
     at,
-    bytes: Buffer.from(GAP_NOTICE),
+    bytes: GAP_NOTICE,
   });
   let isAfterGap = false;
   let lastAt = timestampFromNanos(0n);

@@ -1,9 +1,11 @@
+import { signTask } from '../../../ca/index.ts';
 import {
   compareStates,
   type EndpointRecord,
   type NetworkId,
   type NodeDescription,
   type NodeId,
+  STACK_LABEL,
   type Task,
   type TaskId,
   type TaskTemplate,
@@ -185,7 +187,7 @@ export class Session {
     const tasks: AssignedTask[] = [];
     for (const task of view.tasksOfNode(this.nodeId)) {
       const assigned = toAssigned(task, this.nodeId);
-      if (assigned !== undefined) tasks.push(assigned);
+      if (assigned !== undefined) tasks.push(withLogSignature(view, assigned));
     }
     const templates: TaskTemplate[] = [];
     this.#payloads = new SentPayloads();
@@ -226,7 +228,7 @@ export class Session {
       this.#payloads.updateTask(view, id, after);
       if (before !== undefined && after !== undefined && isSameAssignment(before, after)) continue;
       if (after !== undefined) {
-        tasks.push(after);
+        tasks.push(withLogSignature(view, after));
         this.#recordSent(view, after, templates);
       } else if (before !== undefined) {
         removedTasks.push(id);
@@ -311,6 +313,23 @@ export function isSameForAgent(before: Task, after: Task): boolean {
 function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask | undefined {
   const task = view.get('task', taskId);
   return task === undefined ? undefined : toAssigned(task, nodeId);
+}
+
+/** Lets the node prove where a task's log belongs after the task has been deleted. One-off tasks leave no log behind. */
+function withLogSignature(view: View, task: AssignedTask): AssignedTask {
+  const key = view.cluster()?.Internal.LogKey;
+  if (key === undefined || compareStates(task.Status.State, 'running') >= 0) return task;
+  const template = view.template(task.ServiceID, task.SpecVersion);
+  if (template === undefined || template.RunOf !== undefined) return task;
+  const { ID: taskId, NodeID: nodeId, Slot: slot, ServiceID: serviceId } = task;
+  const origin = { nodeId, taskId, slot, serviceId, serviceName: template.ServiceName };
+  return { ...task, LogSignature: signTask(key, origin, stackOfTemplate(view, template)) };
+}
+
+/** The labels of the service decide, because those of an older template may be out of date. */
+function stackOfTemplate(view: View, { ServiceID, ServiceLabels }: TaskTemplate): string | undefined {
+  const service = view.get('service', ServiceID);
+  return (service === undefined ? ServiceLabels : service.Spec.Labels)?.[STACK_LABEL];
 }
 
 function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {

@@ -1,6 +1,6 @@
 import type { ApiEvent, EngineInfo } from '../../../api/index.ts';
 import { createDockerProxy } from '../../../api/proxy/index.ts';
-import { type Clock, sleep } from '../../../base/index.ts';
+import { type Clock, messageOf, sleep } from '../../../base/index.ts';
 import {
   DockerEngine,
   DriverPlugin,
@@ -11,10 +11,12 @@ import {
 } from '../../../engine/docker/index.ts';
 import { Launcher } from '../../../engine/embedded/index.ts';
 import type { ResolveBindSource } from '../../../engine/index.ts';
+import { copyLogBeforeRemoval, NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { dockerVolumeEngine } from '../../volumes/host/volume-engine.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
 import { ownerName } from '../embedded/embedded.ts';
+import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import type { CommandRunner } from '../node-networks.ts';
 import { overlayUnsupportedReason, relayedNetworks } from '../relayed-networks.ts';
@@ -29,10 +31,8 @@ const INFO_TIMEOUT_MS = 15_000;
 const RETRY_MS = 1_000;
 
 /** Connects to a Docker Engine. Rejects an engine that is too old or is itself in swarm mode. */
-export async function openDocker(
-  { configuration, clock, log }: EngineContext,
-  resolveBindSource: ResolveBindSource,
-): Promise<HostEngine> {
+export async function openDocker(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
+  const { configuration, clock, log } = context;
   const address = parseEngineAddress(`unix://${configuration.dockerSocket}`);
   const owner = ownerName(configuration.stateDirectory);
   const reason = overlayUnsupportedReason();
@@ -80,8 +80,16 @@ export async function openDocker(
     driver.plugin === undefined
       ? relayedNetworks({ ...common, reason: driver.reason })
       : await dockerNetworks({ ...common, connection: daemonConnection, plugin: driver.plugin, run });
+  const archive = openLogArchive(context);
+  if (configuration.logRetentionBytes > 0)
+    engine.beforeRemoval((id, signal) =>
+      copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) =>
+        log.warn({ container: id, reason: messageOf(error) }, 'failed to keep the log of a removed task'),
+      ),
+    );
   return {
     engine,
+    taskLogs: new NodeTaskLogs({ engine, archive, clock, dockerSocket: configuration.dockerSocket }),
     archives: engine,
     imageLookup: engine,
     layers: engine,
@@ -111,6 +119,7 @@ export async function openDocker(
     close: async () => {
       closing.abort();
       await networks.close();
+      await archive.close();
       await launcher.close();
       await Promise.all([engine.close(), clientConnection.close(), daemonConnection.close()]);
     },

@@ -6,6 +6,7 @@ import { engineVersion } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
+import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import {
   familiarName,
   type ImageEvent,
@@ -20,6 +21,7 @@ import type { EngineContext, NodeConfig } from '../../context.ts';
 import { toBuffers } from '../../images/byte-streams.ts';
 import { embeddedVolumeEngine } from '../../volumes/host/volume-engine.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
+import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
@@ -56,6 +58,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     onEvent: (event) => publish(imageMessage(event, wallTime(clock))),
   });
   const networking = Promise.withResolvers<EmbeddedNetworking>();
+  const archive = openLogArchive(context);
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
@@ -67,6 +70,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     version,
     labels: configuration.labels,
     logDefaults: { driver: configuration.logDriver, options: configuration.logOptions },
+    logArchive: archive,
     resolveBindSource,
     cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
@@ -110,6 +114,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       },
     },
     logCounters: engine.logCounters,
+    taskLogs: new NodeTaskLogs({ engine, archive, clock }),
     components: engine.components,
     socketUsers: embeddedSocketUsers(engine),
     volumes: embeddedVolumeEngine(engine),
@@ -122,6 +127,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       // Network commands run through the engine's launcher.
       await containers.close();
       await engine.close();
+      await archive.close();
       await images.close();
     },
   };
