@@ -591,13 +591,18 @@ export {
 } from './timestamp.ts';
 export {
   addUsage,
+  countSamples,
   MAX_USAGE_SAMPLES,
+  MAX_USAGE_WINDOW_MS,
+  meanUsage,
   nodeUsageFields,
   taskUsageFields,
+  USAGE_BUCKET_MS,
   USAGE_INTERVAL_MS,
   type UsagePoint,
   type UsageQuery,
   type UsageReport,
+  usageSteps,
 } from './usage.ts';
 export {
   canonicalVolumeSpec,

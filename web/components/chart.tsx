@@ -1,6 +1,6 @@
 import { useEffect, useRef } from 'react';
 import Plot from 'uplot';
-import { bytes, clock, cores } from '../data/format.ts';
+import { bytes, clock, cores, dateTime } from '../data/format.ts';
 import type { NodeSample, TaskSample } from '../data/types.ts';
 
 const HEIGHT = 140;
@@ -38,45 +38,113 @@ function addReplicas(options: Plot.Options): void {
   });
 }
 
+/** A point in time that gets a vertical line, whose tooltip is `text`. */
+export interface Mark {
+  readonly Time: string;
+  readonly text: string;
+}
+
+type Sample = NodeSample | TaskSample;
+
+const secondsOf = ({ Time }: { Time: string }) => Date.parse(Time) / 1_000;
+
+/** Inserts a point without a sample wherever several are missing, so that the line has a gap there. */
+function withGaps(samples: readonly Sample[], stepSeconds: number): Array<{ at: number; sample?: Sample }> {
+  return samples.flatMap((sample, index) => {
+    const at = secondsOf(sample);
+    const previous = samples[index - 1];
+    const isAfterGap = previous !== undefined && at - secondsOf(previous) > 3 * stepSeconds;
+    return isAfterGap ? [{ at: at - stepSeconds }, { at, sample }] : [{ at, sample }];
+  });
+}
+
+/** Returns the indexes of the values without a neighbor, which a line would not show. */
+function isolatedPoints(plot: Plot, series: number): number[] {
+  const values = Array.from(plot.data[series] ?? [], (value) => value ?? undefined);
+  const has = (index: number) => values[index] !== undefined;
+  return [...values.keys()].filter((index) => has(index) && !has(index - 1) && !has(index + 1));
+}
+
+function formatTick(seconds: number, rangeName: string): string {
+  const date = new Date(seconds * 1_000);
+  if (rangeName === 'hour') return clock(date);
+  const isMidnight = date.getHours() === 0 && date.getMinutes() === 0;
+  return isMidnight ? date.toLocaleDateString('en-GB', { weekday: 'short', day: 'numeric' }) : clock(date).slice(0, 5);
+}
+
+function addMarks(plot: Plot, marks: readonly Mark[], from: number, to: number): void {
+  for (const mark of marks) {
+    const share = (secondsOf(mark) - from) / (to - from);
+    if (share < 0 || share > 1) continue;
+    const line = document.createElement('div');
+    line.className = 'mark';
+    line.title = `${dateTime(mark.Time)} ${mark.text}`;
+    line.style.left = `${100 * share}%`;
+    plot.over.append(line);
+  }
+}
+
 export default function Chart({
   samples,
+  stepSeconds,
+  range,
   field,
+  marks,
   replicasAt,
 }: {
-  samples: readonly (NodeSample | TaskSample)[];
+  samples: readonly Sample[];
+  stepSeconds: number;
+  range: { readonly name: string; readonly seconds: number };
   field: keyof typeof metrics;
-  replicasAt?: ((time: string) => number) | undefined;
+  marks?: readonly Mark[] | undefined;
+  replicasAt?: ((time: string) => number | null) | undefined;
 }) {
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => {
     const element = box.current;
     if (element === null) return;
     const { format, color, minimum, steps } = metrics[field];
+    const points = withGaps(samples, stepSeconds);
+    const times = points.map(({ at }) => at);
+    const to = Math.max(times.at(-1) ?? 0, Date.now() / 1_000);
+    const rangeStart = to - range.seconds;
+    // An hour starts at its first sample or mark, so that the chart of a new service is legible.
+    const isFitted = range.name === 'hour';
+    const markTimes = (marks ?? []).map(secondsOf).filter((at) => at >= rangeStart);
+    const from = isFitted ? Math.min(times[0] ?? to, ...markTimes) : rangeStart;
     const size = () => ({ width: element.clientWidth, height: HEIGHT });
     const options: Plot.Options = {
       ...size(),
       legend: { show: false },
       cursor: { show: false },
-      scales: { y: { range: (_plot, _min, max) => [0, Math.max(minimum, 1.15 * max)] } },
-      series: [{}, { stroke: color, fill: `${color}22`, width: 2, points: { show: false } }],
+      scales: { x: { range: [from, to] }, y: { range: (_plot, _min, max) => [0, Math.max(minimum, 1.15 * max)] } },
+      series: [
+        {},
+        { stroke: color, fill: `${color}22`, width: 2, points: { show: false, filter: isolatedPoints, fill: color } },
+      ],
       axes: [
-        { ...axis, size: 24, space: 100, values: (_plot, ticks) => ticks.map((tick) => clock(tick * 1_000)) },
+        {
+          ...axis,
+          size: 24,
+          space: isFitted ? 100 : 50,
+          values: (_plot, ticks) => ticks.map((tick) => formatTick(tick, range.name)),
+        },
         { ...axis, ...steps, size: 68, values: (_plot, ticks) => ticks.map(format) },
       ],
     };
-    const data: Plot.AlignedData = [
-      samples.map(({ Time }) => Date.parse(Time) / 1_000),
-      samples.map((sample) => sample[field]),
-    ];
-    if (replicasAt !== undefined) addReplicas(options);
-    const replicas = replicasAt === undefined ? [] : [samples.map(({ Time }) => replicasAt(Time))];
-    const plot = new Plot(options, [...data, ...replicas] as Plot.AlignedData, element); // The first list is still the times.
+    const values = [points.map(({ sample }) => sample?.[field] ?? null)];
+    if (replicasAt !== undefined) {
+      addReplicas(options);
+      values.push(points.map(({ sample }) => (sample === undefined ? null : replicasAt(sample.Time))));
+    }
+    const plot = new Plot(options, [times, ...values], element);
+    addMarks(plot, marks ?? [], from, to);
     const observer = new ResizeObserver(() => plot.setSize(size()));
     observer.observe(element);
     return () => {
       observer.disconnect();
       plot.destroy();
     };
-  }, [samples, field, replicasAt]);
-  return <div ref={box} className="chart" role="img" aria-label="Usage in the last hour" />;
+  }, [samples, stepSeconds, range, field, marks, replicasAt]);
+  return <div ref={box} className="chart" role="img" aria-label={`Usage in the last ${range.name}`} />;
 }

@@ -1,21 +1,13 @@
 // The parts that several pages use to show services, tasks and nodes.
 import { lazy } from 'react';
 import { Link } from 'wouter';
-import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { bytes, compare, cores, count, sentence } from '../data/format.ts';
+import { compare, count, sentence } from '../data/format.ts';
 import { acceptsTerminal, isActive, rolloutStates, serviceColor, taskName, taskState } from '../data/states.ts';
-import type {
-  ClusterStatus,
-  Explanation,
-  NodeUsage,
-  ServiceSummary,
-  TaskSummary,
-  WorkloadUsage,
-} from '../data/types.ts';
-import { Ago, Badge, Bar, Boundary, Card, Failure, Loading, Table, useParam } from './basics.tsx';
+import type { ClusterStatus, Explanation, ServiceSummary, TaskSummary } from '../data/types.ts';
+import { Ago, Badge, Bar, Card, Failure, Table, useParam } from './basics.tsx';
 
-const Chart = lazy(() => import('./chart.tsx'));
 export const Logs = lazy(() => import('./logs.tsx'));
 
 export const Swatch = ({ serviceId }: { serviceId: string }) => (
@@ -119,39 +111,6 @@ export function Tasks({ tasks }: { tasks: readonly TaskSummary[] }) {
         }}
       />
     </Card>
-  );
-}
-
-/** Shows the CPU and memory charts of an object, such as `/services/ID`. */
-/** @param replicasAt Adds the replica count at the time of each sample to the charts. */
-export function Usage({ path, replicasAt }: { path: string; replicasAt?: (time: string) => number }) {
-  const { data, error } = useApi<NodeUsage | WorkloadUsage>(`${V1}${path}/usage`, { everyMs: USAGE_MS });
-  const last = data?.Samples.at(-1);
-  const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {
-    if (data === undefined) return <Loading error={error} />;
-    return (
-      <Boundary>
-        {data.Samples.length < 2 ? (
-          <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
-        ) : (
-          <Chart samples={data.Samples} field={field} replicasAt={replicasAt} />
-        )}
-        {replicasAt && data.Samples.length >= 2 && (
-          <small>The dashed line shows the replicas, on the right axis.</small>
-        )}
-        {data.Missing.length > 0 && <small>{count(data.Missing.length, 'node')} did not report.</small>}
-      </Boundary>
-    );
-  };
-  return (
-    <div className="columns">
-      <Card title="CPU" aside={last && cores(last.NanoCPUs)}>
-        {chart('NanoCPUs')}
-      </Card>
-      <Card title="Memory" aside={last && bytes(last.MemoryBytes)}>
-        {chart('MemoryBytes')}
-      </Card>
-    </div>
   );
 }
 

@@ -67,7 +67,7 @@ function Destinations({ destinations }: { destinations: DestinationInfo[] }) {
 
 function Actions({ name }: { name: string }) {
   return (
-    <span className="row">
+    <span className="row unbroken">
       <Action label="Test" subject={name} kind="quiet" denied={denial.admin()}>
         <Confirm
           verb="Send"

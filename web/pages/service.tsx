@@ -5,9 +5,10 @@ import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs }
 import { CanaryCard } from '../components/canary.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Timeline } from '../components/history.tsx';
-import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks, Usage } from '../components/objects.tsx';
+import { Logs, NodeLink, Problems, RolloutProgress, ServiceLink, Tasks } from '../components/objects.tsx';
 import { RebalanceNotice } from '../components/rebalance.tsx';
 import { RunsCard } from '../components/runs.tsx';
+import { TaskUsage, Usage } from '../components/usage.tsx';
 import { messageOf, RETRY_MS, sleep, streams, useApi, whileVisible } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, sentence, shortImage } from '../data/format.ts';
@@ -75,7 +76,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               <RebalanceNotice service={service} />
               {service.Run && <RunsCard service={service} />}
               <Problems path={path} version={state.label} />
-              {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage path={path} />}
+              {service.Autoscaled ? <AutoscaledUsage service={service} /> : <Usage path={path} serviceId={ID} />}
               <Tasks tasks={tasks} />
             </>
           ),
@@ -192,7 +193,7 @@ export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
           summary: (
             <>
               <Problems path={path} version={task.State} />
-              <Usage path={path} />
+              <TaskUsage path={path} />
               <Tasks tasks={replicas} />
             </>
           ),

@@ -455,7 +455,10 @@ export const clusterUsageSchema = named('ClusterUsage', {
 });
 export type ClusterUsage = Type.Static<typeof clusterUsageSchema>;
 
+const step = integer('The time between samples. Above 10, a sample is the mean of the period that starts at its time.');
+
 export const nodeUsageSchema = named('NodeUsage', {
+  StepSeconds: step,
   Samples: list(nodeSample, 'Oldest first.'),
   Tasks: latestSamples,
   Missing: missingNodes,
@@ -463,6 +466,7 @@ export const nodeUsageSchema = named('NodeUsage', {
 export type NodeUsage = Type.Static<typeof nodeUsageSchema>;
 
 export const workloadUsageSchema = named('WorkloadUsage', {
+  StepSeconds: step,
   Samples: list(taskSample, 'The sum over all tasks, oldest first.'),
   Tasks: latestSamples,
   Missing: missingNodes,

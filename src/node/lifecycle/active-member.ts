@@ -171,7 +171,13 @@ export class ActiveMember {
       directory: options.directory.imageDirectory,
       isWorker: () => this.role === 'worker',
     });
-    this.#monitors = new MemberMonitors({ context, nodeId: member.nodeId, connections, agent: () => this.#agent });
+    this.#monitors = new MemberMonitors({
+      context,
+      nodeId: member.nodeId,
+      connections,
+      usageDirectory: options.directory.usageDirectory,
+      agent: () => this.#agent,
+    });
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
       peers,
@@ -447,7 +453,7 @@ export class ActiveMember {
     this.#options.context.node.useAttachments?.(undefined);
     const closed = this.#component?.closeListener();
     this.#connections.peers.close('this node is stopping');
-    await Promise.all([closed, this.#images.close(), this.#monitors.stopWatchingDisk()]);
+    await Promise.all([closed, this.#images.close(), this.#monitors.close()]);
   }
 
   get #component(): ManagerComponent | undefined {

@@ -8,6 +8,7 @@ import type { MemberContext } from '../context.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
+import { UsageArchive } from '../usage/archive.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import type { MemberConnections } from './member-connections.ts';
@@ -16,6 +17,7 @@ export interface MemberMonitorsOptions {
   readonly context: MemberContext;
   readonly nodeId: NodeId;
   readonly connections: MemberConnections;
+  readonly usageDirectory: string;
   /** Returns the agent, once it has started. */
   readonly agent: () => Agent | undefined;
 }
@@ -25,6 +27,7 @@ export class MemberMonitors {
   readonly usage: UsageExchange;
   readonly devices: NodeDevices;
   readonly #options: MemberMonitorsOptions;
+  readonly #archive: UsageArchive;
   readonly #sampler: UsageSampler;
   readonly #conditions: ConditionMonitor;
   readonly #peerReport: PeerReport;
@@ -34,8 +37,10 @@ export class MemberMonitors {
     const { context, nodeId, connections, agent } = options;
     const { clock } = context;
     this.#options = options;
+    this.#archive = new UsageArchive(options.usageDirectory, context.log);
     this.#sampler = new UsageSampler({
       ...context,
+      archive: this.#archive,
       containers: () => agent()?.runningContainers() ?? [],
       disks: () => this.diskReport?.usage.values() ?? [],
     });
@@ -44,6 +49,7 @@ export class MemberMonitors {
       nodeId,
       peers: connections.peers,
       history: this.#sampler.history,
+      archive: this.#archive,
       manager: () => connections.manager,
     });
     this.#conditions = new ConditionMonitor({ ...context, onChange: () => agent()?.checkDescription() });
@@ -103,7 +109,8 @@ export class MemberMonitors {
     this.devices.stop();
   }
 
-  async stopWatchingDisk(): Promise<void> {
-    await this.#disk?.stop();
+  /** Stops the disk monitor, and stores the last usage samples. */
+  async close(): Promise<void> {
+    await Promise.all([this.#disk?.stop(), this.#archive.close()]);
   }
 }

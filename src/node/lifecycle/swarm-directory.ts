@@ -73,6 +73,11 @@ export class SwarmDirectory {
     return join(this.path, 'images');
   }
 
+  /** The last week of this node's resource usage. */
+  get usageDirectory(): string {
+    return join(this.path, 'usage');
+  }
+
   get agentFile(): string {
     return join(this.path, 'agent');
   }

@@ -2,6 +2,7 @@ import { type Clock, type Instant, wallTime, withTimeout } from '../../base/inde
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, UsageQuery, UsageReport } from '../../model/index.ts';
 import { type Peers, rpcError, usageQuery } from '../../rpc/index.ts';
+import { NODE_SERIES, type UsageArchive } from './archive.ts';
 import type { UsageHistory } from './history.ts';
 
 const QUERY_TIMEOUT_MS = 3_000;
@@ -11,6 +12,7 @@ export interface UsageExchangeOptions {
   readonly peers: Peers;
   readonly clock: Clock;
   readonly history: UsageHistory;
+  readonly archive: UsageArchive;
   readonly manager: () => Pick<Manager, 'view'> | undefined;
 }
 
@@ -43,8 +45,8 @@ export class UsageExchange {
   }
 
   async #queryVia(target: NodeId, nodeId: NodeId, query: UsageQuery, sentAt: Instant): Promise<UsageReport> {
-    const { peers, clock, history } = this.#options;
-    if (nodeId === this.#options.nodeId) return history.query(query, clock.now() - sentAt);
+    const { peers, clock } = this.#options;
+    if (nodeId === this.#options.nodeId) return await this.#queryOwn(query, sentAt);
     return await withTimeout(clock, { what: 'querying the node', timeoutMs: QUERY_TIMEOUT_MS }, async (signal) => {
       const stream = await peers.open(target, usageQuery, { nodeId, query, sentAt }, { signal });
       signal.addEventListener('abort', () => stream.reset(signal.reason));
@@ -54,5 +56,20 @@ export class UsageExchange {
       if (report === undefined) throw rpcError('stream-ended', { name: usageQuery.name });
       return report;
     });
+  }
+
+  async #queryOwn(query: UsageQuery, sentAt: Instant): Promise<UsageReport> {
+    const { clock, history, archive } = this.#options;
+    const { kind, id, stepMs } = query;
+    const series = kind === 'node' ? NODE_SERIES : id;
+    const wallSkewMs = wallTime(clock) - sentAt;
+    if (stepMs !== undefined)
+      return { points: await archive.means(series, query, stepMs, wallSkewMs), latest: [], stepMs };
+    const recent = history.query(query, clock.now() - sentAt);
+    if (kind !== 'node' && kind !== 'service') return recent;
+    // In the first hour after a restart, only the archive has the start of that hour.
+    const oldestAge = recent.points[0]?.age ?? -1;
+    const earlier = await archive.earlierSamples(series, query, wallSkewMs);
+    return { ...recent, points: [...earlier.filter(({ age }) => age > oldestAge), ...recent.points] };
   }
 }

@@ -36,7 +36,9 @@ test.each(
     '/proc/meminfo': 'MemTotal:   4 kB\nMemAvailable:   3 kB\n',
     '/proc/7/net/dev': `    lo: ${seconds} 0 0 0 0 0 0 0 ${seconds} 0\n  eth0: ${seconds * 10} 0 0 0 0 0 0 0 ${seconds * 20} 0\n`,
   });
+  const archive = { add: vi.fn() };
   const sampler = new UsageSampler({
+    archive,
     clock,
     log: { warn: vi.fn() },
     containers: () =>
@@ -51,6 +53,8 @@ test.each(
     points: [{ age: 0, values: [1e9, 2e9, 1024, 4096, 80, 100] }],
     latest: [{ id: 'abc', age: 0, values: [5e8, 4000, 10, 20, 30, 40] }],
   });
+  const series = new Map(Object.entries({ node: [1e9, 2e9, 1024, 4096, 80, 100], web: [5e8, 4000, 10, 20, 30, 40] }));
+  expect(archive.add).toHaveBeenCalledExactlyOnceWith(USAGE_INTERVAL_MS, series);
 });
 
 test('retains one hour, adds up the tasks of a service, and corrects for clock skew', () => {

@@ -1,9 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Agent } from '../../agent/index.ts';
-import { type Clock, type Instant, messageOf, sleep } from '../../base/index.ts';
-import { USAGE_INTERVAL_MS } from '../../model/index.ts';
+import { type Clock, type Instant, messageOf, sleep, wallTime } from '../../base/index.ts';
+import { addUsage, USAGE_INTERVAL_MS } from '../../model/index.ts';
 import type { Log } from '../context.ts';
 import type { DiskUsage } from '../disk/thresholds.ts';
+import { NODE_SERIES, type UsageArchive } from './archive.ts';
 import {
   type CgroupMount,
   type ContainerCgroups,
@@ -28,6 +29,7 @@ export interface UsageSamplerOptions {
   readonly log: Pick<Log, 'warn'>;
   readonly containers: () => readonly TaskContainer[];
   readonly disks: () => Iterable<DiskUsage>;
+  readonly archive: Pick<UsageArchive, 'add'>;
   readonly read?: ReadFile;
 }
 
@@ -47,7 +49,7 @@ export interface UsageReading {
   readonly tasks: ReadonlyMap<string, TaskReading>;
 }
 
-/** The only place where a node measures resource usage. It keeps the latest counters and an hour of rates. */
+/** The only place where a node measures resource usage. It keeps the latest counters and an hour of rates, and feeds the archive. */
 export class UsageSampler {
   readonly history = new UsageHistory();
   readonly #options: UsageSamplerOptions;
@@ -91,7 +93,7 @@ export class UsageSampler {
 
   /** Reads all counters, and records their rates for the time `due`. A rate needs two readings. */
   async sample(due: Instant): Promise<void> {
-    const { disks } = this.#options;
+    const { disks, archive, clock } = this.#options;
     const before = this.#latest;
     this.#latest = await this.read();
     if (before === undefined) return;
@@ -104,11 +106,12 @@ export class UsageSampler {
     const freeShare = (disk: DiskUsage) => disk.freeBytes / disk.totalBytes;
     const { totalBytes = 0, freeBytes = 0 } = [...disks()].sort((a, b) => freeShare(a) - freeShare(b))[0] ?? {};
     const cpu = perSecond(host.cpuNanos - before.host.cpuNanos, at - before.at);
-    this.history.add(
-      due,
-      [cpu, host.cpus * 1e9, host.memoryBytes, host.totalMemoryBytes, totalBytes - freeBytes, totalBytes],
-      rates,
-    );
+    const node = [cpu, host.cpus * 1e9, host.memoryBytes, host.totalMemoryBytes, totalBytes - freeBytes, totalBytes];
+    this.history.add(due, node, rates);
+    const series = new Map<string, readonly number[]>([[NODE_SERIES, node]]);
+    for (const [{ serviceId }, values] of rates) series.set(serviceId, addUsage(series.get(serviceId), values));
+    // The monotonic clock does not continue across restarts, so the archive uses the time of day.
+    archive.add(due + wallTime(clock) - clock.now(), series);
   }
 
   async #readAll(): Promise<UsageReading> {

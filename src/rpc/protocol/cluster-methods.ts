@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { MAX_USAGE_SAMPLES, parseAddress } from '../../model/index.ts';
+import { MAX_USAGE_SAMPLES, parseAddress, usageSteps } from '../../model/index.ts';
 import { agentJoin, agentOutput, agentSession } from './agent-methods.ts';
 import { nothing, opaque, packed } from './codec.ts';
 import { logOptions, logRecord, MAX_ROOT_CERTIFICATES } from './messages.ts';
@@ -314,6 +314,7 @@ export const nodeDuplicate = callMethod({
 });
 
 const usagePoint = { age: { ...count, maximum: MAX_USAGE_SAMPLES }, values: list(count, 16) };
+const usageStep = { stepMs: oneOf<readonly number[]>(...usageSteps) };
 
 /**
  * Returns the resource usage of the called node, or of a worker that has its session with the called manager. It is a
@@ -328,17 +329,23 @@ export const usageQuery = streamMethod({
   request: packed(
     object({
       nodeId,
-      query: object({ kind: oneOf('summary', 'node', 'service', 'task'), id: text, maxAge: count, origin: count }),
+      query: object(
+        { kind: oneOf('summary', 'node', 'service', 'task'), id: text, maxAge: count, origin: count },
+        usageStep,
+      ),
       /** The time by the clock that `origin` refers to. */
       sentAt: count,
     }),
   ),
   up: nothing,
   down: packed(
-    object({
-      points: list(object(usagePoint), MAX_USAGE_SAMPLES),
-      latest: list(object({ ...usagePoint, id: identifier() })),
-    }),
+    object(
+      {
+        points: list(object(usagePoint, { slots: list(count, 16) }), MAX_USAGE_SAMPLES),
+        latest: list(object({ ...usagePoint, id: identifier() })),
+      },
+      usageStep,
+    ),
   ),
   limits: { windowBytes: 256 * KIB, messageBytes: MIB, queueBytes: MIB },
 });

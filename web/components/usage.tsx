@@ -1,0 +1,119 @@
+import { lazy, useMemo } from 'react';
+import { USAGE_MS, useApi, V1 } from '../data/api.ts';
+import { bytes, cores, count } from '../data/format.ts';
+import type { HistoryReport, NodeUsage, WorkloadUsage } from '../data/types.ts';
+import { Boundary, Card, Loading, useNow, useParam } from './basics.tsx';
+import type { Mark } from './chart.tsx';
+
+const Chart = lazy(() => import('./chart.tsx'));
+
+const ranges = [
+  { name: 'hour', label: 'Hour', seconds: 3_600, everyMs: USAGE_MS },
+  { name: 'day', label: 'Day', seconds: 86_400, everyMs: 60_000 },
+  { name: 'week', label: 'Week', seconds: 604_800, everyMs: 60_000 },
+] as const;
+type Range = (typeof ranges)[number];
+
+/** The start of the history's query moves in steps of this length, so that its address rarely changes. */
+const SINCE_STEP_MS = 3_600_000;
+/** The entries of the history at which a service got a new spec. */
+const MARKED_ACTIONS = ['created', 'updated', 'rollback', 'promoted'];
+
+interface UsageProps {
+  /** The object, such as `/services/ID`. */
+  path: string;
+  /** Adds the replica count at the time of each sample to the charts. It is null where it is unknown. */
+  replicasAt?: (time: string) => number | null;
+}
+
+/** Shows the CPU and memory charts of a task in the last hour. */
+export function TaskUsage({ path }: { path: string }) {
+  return <Charts path={path} range={ranges[0]} />;
+}
+
+/** Shows the CPU and memory charts of a node or a service, with the deployments of that service or of the cluster. */
+export function Usage({ path, replicasAt, serviceId }: UsageProps & { serviceId?: string }) {
+  const [name, setName] = useParam('range');
+  const range = ranges.find((each) => each.name === name) ?? ranges[0];
+  const { marks, note } = useDeployments(range, serviceId);
+  return (
+    <>
+      <div className="row spread">
+        <fieldset className="row ranges" aria-label="Time range of the charts">
+          {ranges.map((each) => (
+            <button
+              key={each.name}
+              type="button"
+              className="chip"
+              aria-pressed={each === range}
+              onClick={() => setName(each === ranges[0] ? '' : each.name)}
+            >
+              {each.label}
+            </button>
+          ))}
+        </fieldset>
+        <small>{note}</small>
+      </div>
+      <Charts path={path} range={range} marks={marks} {...(replicasAt && { replicasAt })} />
+    </>
+  );
+}
+
+function useDeployments({ seconds }: Range, serviceId: string | undefined): { marks: Mark[]; note: string } {
+  const sinceMs = Math.floor((useNow(60_000) - seconds * 1_000) / SINCE_STEP_MS) * SINCE_STEP_MS;
+  const query = new URLSearchParams({
+    kind: 'deployment',
+    since: new Date(sinceMs).toISOString(),
+    limit: '500',
+    ...(serviceId && { service: serviceId }),
+  });
+  const { data, error } = useApi<HistoryReport>(`${V1}/history?${query}`, { everyMs: 30_000 });
+  const marks = useMemo(
+    () =>
+      (data?.Entries ?? []).flatMap(({ Time, Service, Action, Message }) =>
+        Service !== undefined && MARKED_ACTIONS.includes(Action)
+          ? { Time, text: `${Service} ${Action}: ${Message}` }
+          : [],
+      ),
+    [data],
+  );
+  if (error) return { marks, note: `Deployments are not marked: ${error.message}` };
+  if (marks.length === 0) return { marks, note: '' };
+  const isComplete = data?.Omitted === 0 && data.Incomplete.length === 0;
+  const subject = serviceId === undefined ? 'deployments in the cluster' : 'deployments';
+  return { marks, note: `Vertical lines mark ${subject}.${isComplete ? '' : ' Some may be missing.'}` };
+}
+
+function Charts({ path, range, marks, replicasAt }: UsageProps & { range: Range; marks?: readonly Mark[] }) {
+  const { name, seconds, everyMs } = range;
+  const { data, error } = useApi<NodeUsage | WorkloadUsage>(`${V1}${path}/usage?window=${seconds}`, { everyMs });
+  // In the longer ranges, the last sample is a mean and not the current value.
+  const last = name === 'hour' ? data?.Samples.at(-1) : undefined;
+  const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {
+    if (data === undefined) return <Loading error={error} />;
+    const { Samples, StepSeconds, Missing } = data;
+    const hasChart = Samples.length >= (name === 'hour' ? 2 : 1);
+    return (
+      <Boundary>
+        {hasChart ? (
+          <Chart {...{ samples: Samples, stepSeconds: StepSeconds, range, field, marks, replicasAt }} />
+        ) : (
+          <p className="empty chart">No samples yet. Nodes take one every 10 seconds.</p>
+        )}
+        {replicasAt && hasChart && <small>The dashed line shows the replicas, on the right axis.</small>}
+        {Missing.length > 0 && <small>{count(Missing.length, 'node')} did not report.</small>}
+      </Boundary>
+    );
+  };
+  const resolution = name !== 'hour' && data && `Means of ${data.StepSeconds / 60} minutes`;
+  return (
+    <div className="columns">
+      <Card title="CPU" aside={last ? cores(last.NanoCPUs) : resolution}>
+        {chart('NanoCPUs')}
+      </Card>
+      <Card title="Memory" aside={last ? bytes(last.MemoryBytes) : resolution}>
+        {chart('MemoryBytes')}
+      </Card>
+    </div>
+  );
+}
