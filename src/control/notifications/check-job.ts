@@ -24,9 +24,14 @@ const MAX_PAUSE_MS = 60_000;
 
 /** These limits keep a destination far below the size limit of a transaction. */
 export const MAX_OPEN_PROBLEMS = 500;
+/** Problems outside stacks may exceed that limit by this number, so that the users of stacks cannot hide a node failure. */
+const RESERVED_PROBLEMS = 200;
 export const MAX_EVENTS = 100;
 const MAX_FAILURES = 200;
 const MAX_MESSAGE_CHARACTERS = 300;
+/** The stack of a service is a label, which can be far longer than the name of any real stack. */
+const MAX_STACK_CHARACTERS = 64;
+const MAX_KEY_CHARACTERS = 400;
 
 export interface ObservedProblem extends ClusterProblem {
   /** Replaces `HOLD_MS` for a state that is normal for a while, such as a task that is starting. */
@@ -111,7 +116,10 @@ function findingsFor({ Spec, UpdatedAt, Internal }: Destination, { problems, fai
   const recent = failures.filter(
     ({ At, Stack }) => coversStack(Spec, Stack) && Date.parse(At) >= Date.parse(UpdatedAt),
   );
-  return { problems: withinLimit(covered, Internal.Open), failures: recent.slice(0, MAX_FAILURES) };
+  return {
+    problems: withinLimit(covered.map(shortened), Internal.Open),
+    failures: recent.slice(0, MAX_FAILURES).map(shortened),
+  };
 }
 
 /** Replaces the problems beyond the limit with one that counts them. An open problem is never dropped, which would end it. */
@@ -125,7 +133,7 @@ function withinLimit(
   let excess = 0;
   for (const problem of problems) {
     if (openKeys.has(problem.Key)) kept.push(problem);
-    else if (capacity > 0) {
+    else if (capacity > (problem.Stack === undefined ? -RESERVED_PROBLEMS : 0)) {
       kept.push(problem);
       capacity--;
     } else if (problem.holdMs === undefined) excess++;
@@ -147,7 +155,7 @@ function findChanges(
     const { Key, Message, Stack } = subject;
     const before = earlier.get(Key);
     const since = before?.event.Type === fields.Type ? before.since : now;
-    const event = { ...fields, Key, Message: shorten(Message), ...(Stack && { Stack }), Time: timeOfDay(view, since) };
+    const event = { ...fields, Key, Message, ...(Stack && { Stack }), Time: timeOfDay(view, since) };
     changes.set(Key, { event, since, holdMs });
   };
   const openKeys = new Set(Open.map(({ Key }) => Key));
@@ -165,10 +173,20 @@ function findChanges(
   return changes;
 }
 
-function shorten(message: string): string {
-  const line = sanitizeLine(message);
+function shortened<Problem extends ClusterProblem>(problem: Problem): Problem {
+  const { Key, Message, Stack } = problem;
+  return {
+    ...problem,
+    Key: shorten(Key, MAX_KEY_CHARACTERS),
+    Message: shorten(Message, MAX_MESSAGE_CHARACTERS),
+    ...(Stack !== undefined && { Stack: shorten(Stack, MAX_STACK_CHARACTERS) }),
+  };
+}
+
+function shorten(text: string, limit: number): string {
   // The cut may split a surrogate pair.
-  return line.length > MAX_MESSAGE_CHARACTERS ? `${line.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed()}...` : line;
+  const start = sanitizeLine(text.slice(0, limit)).toWellFormed();
+  return text.length > limit ? `${start}...` : start;
 }
 
 /** Queues the events and records them as reported. Because this is one write, no leader can queue them twice or lose them. */

@@ -234,13 +234,22 @@ test('the automatic rollback of a service is a failed deployment, and a manual o
   expect(world.messages()).toEqual([[expect.stringContaining('deployment-failed: the update of service web failed')]]);
 });
 
-test('the stored problems and events are bounded, and the rest is counted', async () => {
+test('the problems of stacks are bounded and the rest is counted, but they cannot hide a node failure', async () => {
   const world = setUp();
-  world.find(...Array.from({ length: MAX_OPEN_PROBLEMS + 7 }, (_, index) => `${index}`.padEnd(1_000, 'x')));
+  const long = 'x'.repeat(10_000);
+  const flood = Array.from({ length: MAX_OPEN_PROBLEMS + 7 }, (_, index) => ({
+    Key: `${index}${long}`,
+    Message: long,
+    Stack: long,
+  }));
+  world.findings = { problems: flood, failures: [] };
   await world.pass(80);
   expect(world.received).toHaveLength(1);
   const { Events = [], OmittedEvents } = world.received[0]?.notification ?? {};
   expect([Events.length, OmittedEvents]).toEqual([MAX_EVENTS, MAX_OPEN_PROBLEMS + 1 - MAX_EVENTS]);
   expect(Events[0]?.Message).toBe('7 further problems are not reported one by one');
-  expect(Events[1]?.Message.length).toBeLessThan(400);
+  expect(JSON.stringify(Events[1]).length).toBeLessThan(1_000);
+  world.findings = { problems: [{ Key: 'node', Message: 'node' }, ...flood], failures: [] };
+  await world.pass(40);
+  expect(world.messages().slice(1)).toEqual([['problem-started: node']]);
 });
