@@ -38,6 +38,7 @@ const packages = {
     ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
     ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],
+    ['rsync', 'copies volumes between nodes', ['/usr/bin/rsync']],
     ['haproxy', 'proxies HTTP requests for the ingress', ['/usr/sbin/haproxy']],
   ],
   full: [

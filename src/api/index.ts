@@ -4,7 +4,7 @@
  * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
  *   endpoints. `remote/` forwards the requests for a task's container to its node.
  * - `access/` has the HTTPS endpoint, its users and their permissions. `audit/` records what they do.
- * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks, and `volumes/` backs up and restores data.
+ * - `v1/` is Ruche's own API, under `/ruche/v1`. `stacks/` is the part that deploys stacks, and `volumes/` backs up, restores and moves data.
  * - `notifications/` manages the destinations of notifications, and finds what to report to them.
  * - `history/` keeps the failures, deployments and node changes of the cluster on each manager's disk.
  * - `dashboard/` serves the files of the web dashboard and the WebSocket of its terminal.
@@ -110,6 +110,10 @@ export { type RepositoryAccess, repositoryAccess, VOLUME_TRANSFER_PATH, type Vol
 export type {
   BackupStatus,
   ClusterVolumes,
+  DataReplica,
+  MoveInfo,
+  MovePlanInfo,
+  MoveRequest,
   RepositoryInfo,
   RepositoryRequest,
   RestoreInfo,

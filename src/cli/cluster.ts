@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander';
+import type { DataReplica } from '../api/index.ts';
 import { messageOf } from '../base/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
@@ -8,6 +9,7 @@ import { registerFeatureLevel } from './feature-level.ts';
 import { enableIngress } from './ingress.ts';
 import { collect } from './options.ts';
 import { printable } from './output.ts';
+import { moveReplica } from './volume/move.ts';
 
 interface InstallFlags extends ConnectionOptions {
   readonly packages?: string;
@@ -75,9 +77,24 @@ export function registerCluster(program: Command): void {
     .alias('rm')
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
-    .action((name: string, flags: ConnectionOptions & { force?: true }) =>
-      withSession(async (session) => removeNode(session, await resolveDaemon(flags), name, flags.force === true)),
-    );
+    .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')
+    .option('-y, --yes', 'Do not ask for the confirmation of a move')
+    .action(remove);
+}
+
+interface RemoveFlags extends ConnectionOptions {
+  readonly force?: true;
+  readonly moveTo?: string;
+  readonly yes?: true;
+}
+
+async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const moveData =
+    moveTo === undefined
+      ? undefined
+      : ({ ServiceID, Slot }: DataReplica) => moveReplica(daemon, { Service: ServiceID, Slot, Node: moveTo }, { yes });
+  await withSession((session) => removeNode(session, daemon, name, { force: force === true, moveData }));
 }
 
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {

@@ -16,7 +16,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche cluster upgrade': ['ruche cluster upgrade', 'ruche cluster upgrade --packages ./release server2'],
   'ruche node add': ['ruche node add root@192.0.2.4', 'ruche node add --role manager admin@server4 admin@server5'],
-  'ruche node remove': ['ruche node remove server4'],
+  'ruche node remove': ['ruche node remove server4', 'ruche node remove server4 --move-to server5'],
   'ruche init': ['ruche init', 'ruche init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16'],
   'ruche join': ['ruche join --token SWMTKN-1-... 192.0.2.10:2377', 'ruche join --token-file token manager1 manager2'],
   'ruche join-token': ['ruche join-token manager', 'ruche join-token --quiet worker'],
@@ -109,6 +109,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche backup repository set /mnt/backups --password-file password --keep-daily 14',
     'ruche backup repository set s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret',
   ],
+  'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume backup': ['ruche volume backup shop_db'],
   'ruche volume restore': [
     'ruche volume restore shop_data',

@@ -1,6 +1,11 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const controlError = defineErrors({
+  'volume-operation-conflict': {
+    kind: 'conflict',
+    message: ({ kind, id }: { kind: 'restore' | 'move'; id: string }) =>
+      `${kind} ${id} is changing the same volume or service; wait for it, or run: ruche volume ${kind} --cancel ${id}`,
+  },
   'node-demote-last-manager': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',

@@ -8,6 +8,7 @@
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
  * - `volumes` records which node has the local volumes of each slot.
  * - `holds` keeps tasks stopped while their volumes change, and `backups` has the leader jobs for backups and restores.
+ * - `moves` moves volumes to another node, together with their tasks.
  * - `stack` deploys the revisions of stacks, and rolls them back.
  * - `run` creates, starts and expires the one-off tasks of `ruche run`.
  * - `reaper` prunes task history, and `members` plans Raft membership.
@@ -111,6 +112,16 @@ export {
   planMembers,
 } from './members/index.ts';
 export {
+  type MoveIo,
+  type MovePlan,
+  moveCancellation,
+  moveCreation,
+  moveJob,
+  moveProgress,
+  planMove,
+  replicasWithDataOn,
+} from './moves/index.ts';
+export {
   type Delivery,
   deliveryJob,
   deliveryOf,
@@ -187,7 +198,7 @@ export {
   requireCanary,
   updateSpec,
 } from './update/index.ts';
-export { replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
+export { nameOfReplica, replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

@@ -612,4 +612,5 @@ export {
 } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';
+export { isMoveFinished, MOVE_PHASES, type VolumeMove } from './volume/volume-move.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';

@@ -19,6 +19,7 @@ import { taskTemplateKind } from './task-template/task-template.ts';
 import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
 import { volumeLocationKind } from './volume/volume-location.ts';
+import { volumeMoveKind } from './volume/volume-move.ts';
 
 /**
  * Every kind of stored object. This is the only list of them; docs/checklists/new-kind.md explains how to add one.
@@ -54,6 +55,7 @@ const registry = {
   volumeRestore: volumeRestoreKind,
   volumeHold: volumeHoldKind,
   destination: destinationKind,
+  volumeMove: volumeMoveKind,
 };
 
 type Registry = typeof registry;

@@ -1,5 +1,6 @@
+import type { DataReplica } from '../api/index.ts';
 import { formatList, messageOf } from '../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
@@ -8,34 +9,41 @@ import { waitUntilClear } from './wait.ts';
 
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
 
+export interface RemoveOptions {
+  /** Removes the node even if its machine is unreachable or its tasks use volumes. */
+  readonly force: boolean;
+  /** Moves a replica to another node with its data. Without it, a node that has data is removed only by force. */
+  readonly moveData: ((replica: DataReplica) => Promise<void>) | undefined;
+}
+
 /**
  * Drains a node, demotes it, makes it leave and deletes it. The machine keeps Ruche, its images and its volumes.
- *
- * @param force Removes the node even if its machine is unreachable or its tasks use volumes.
  */
 export async function removeNode(
   session: SshSession,
   cluster: DaemonAddress,
   reference: string,
-  force: boolean,
+  { force, moveData }: RemoveOptions,
 ): Promise<void> {
   const node = await getNode(cluster, reference);
   const name = nameOf(node);
   if ((await fetchApi<{ Swarm: Membership }>(cluster, '/info')).Swarm.NodeID === node.ID)
     throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
-  const volumes = (await liveTasks(cluster, node))
-    .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
-    .flatMap(({ Type, Source }) => (Type === 'volume' && Source ? [Source] : []));
-  if (volumes.length > 0 && !force)
-    throw machineError(
-      name,
-      `its tasks use the volumes ${formatList([...new Set(volumes)])}, and local data does not move with them; move the data, or use --force`,
-    );
+  if (!force && moveData === undefined) await requireNoData(cluster, node);
   const machine = await connectToMember(session, node).catch((error) => {
     if (!force) throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
     session.report(name, 'warning: it cannot be reached; before you reuse it, run there: ruche leave --force');
     return undefined;
   });
+
+  if (moveData !== undefined) {
+    // One move can take several replicas along, so the list is read again each time.
+    for (const { Name } of await dataReplicas(cluster, node)) {
+      const replica = (await dataReplicas(cluster, node)).find((other) => other.Name === Name);
+      if (replica !== undefined) await moveData(replica);
+    }
+    if (!force) await requireNoData(cluster, node);
+  }
 
   session.report(name, 'draining');
   await updateNode(cluster, node.ID, () => ({ Availability: 'drain' }));
@@ -55,6 +63,35 @@ export async function removeNode(
   await machine?.call('/swarm/leave?force=true', {});
   await fetchApi(cluster, `/nodes/${node.ID}?force=true`, { method: 'DELETE' });
   session.report(name, 'removed');
+}
+
+async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> {
+  const name = nameOf(node);
+  const replicas = await dataReplicas(cluster, node);
+  if (replicas.length > 0)
+    throw machineError(
+      name,
+      [
+        'it has the data of services; add --move-to NODE to move all of it, use --force to leave it behind, or first run:',
+        ...replicas.map(({ Name }) => `  ruche volume move ${Name} NODE`),
+      ].join('\n'),
+    );
+  const volumes = (await liveTasks(cluster, node))
+    .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
+    .flatMap(({ Type, Source }) => (Type === 'volume' && Source ? [Source] : []));
+  if (volumes.length > 0)
+    throw machineError(
+      name,
+      `its tasks use the volumes ${formatList([...new Set(volumes)])}, and local data does not move with them; if they do not need it, use --force`,
+    );
+}
+
+async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {
+  const response = await callApi(cluster, `/ruche/v1/nodes/${ID}/data-replicas`);
+  if (response.ok) return response.body as DataReplica[]; // The cast follows the documented response format.
+  // Version 0.2 cannot move data.
+  if (response.status === 404) return [];
+  throw responseError(response);
 }
 
 /** Returns `undefined` if the machine has already left. */

@@ -47,6 +47,16 @@ export function commandsOn(socket: () => string) {
   };
 }
 
+/** Fills a directory with everything that a copy could lose, and with names and links that aim at the host. */
+export const FILL_VOLUME = `cd "$1"; mkdir -p dir/empty; echo one > dir/file; head -c 3000000 /dev/urandom > random
+chown 1234:5678 dir/file; chmod 4751 dir/file; ln dir/file hard; ln -s "$2" link; ln -s ../../../.. up; mkfifo fifo
+truncate -s 32M sparse; echo end >> sparse; touch -d 2001-02-03 random; chown 70:71 .; chmod 750 .
+touch -- '--checkpoint-action=exec=touch x' "$(printf 'new\\nline\\377')"
+setfattr -n user.note -v 0x610062 dir/file; setfattr -n security.capability -v 0x0100000200040000000000000000000000000000 random`;
+export const DESCRIBE_VOLUME = `cd "$1"; find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort | cat -v; cksum dir/file random; stat -c %s sparse
+test $(stat -c %b sparse) -lt 1000
+getfattr -e hex -n user.note dir/file; getfattr -e hex -n security.capability random`;
+
 export const S3 = { endpoint: 'http://127.0.0.1:9000', accessKey: 'ruche', secretKey: 's3-secret-key' };
 
 /** Serves a directory with rclone's S3 server, on the loopback interface of a host. The other hosts cannot reach it. */

@@ -159,14 +159,19 @@ export class LabSwarm {
 
   /** Kills a host's daemon with SIGKILL. Its containers keep running. */
   async kill(host: string): Promise<void> {
+    process.kill(await this.daemonPid(host), 'SIGKILL');
+  }
+
+  async daemonPid(host: string): Promise<number> {
     const found = await findByArgument(hostPaths(this.lab, { name: host }).configuration);
     // A newly forked child has the daemon's command line until it calls exec.
     const pids = found.filter((pid) => {
       const parent = /^PPid:\s+(\d+)/m.exec(readIfExists(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '')?.[1];
       return parent !== undefined && !found.includes(Number(parent));
     });
-    if (pids.length !== 1) throw new Error(`expected one daemon on ${host}, found ${pids.length}`);
-    for (const pid of pids) process.kill(pid, 'SIGKILL');
+    const [pid] = pids;
+    if (pid === undefined || pids.length > 1) throw new Error(`expected one daemon on ${host}, found ${pids.length}`);
+    return pid;
   }
 
   async start(...hosts: readonly string[]): Promise<void> {

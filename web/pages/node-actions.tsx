@@ -2,12 +2,13 @@ import { useState } from 'react';
 import { Action, Confirm } from '../components/action.tsx';
 import { Badge, Command, Loading, Table } from '../components/basics.tsx';
 import { Entries } from '../components/entries.tsx';
+import { MoveOffer } from '../components/moves.tsx';
 import { ServiceLink } from '../components/objects.tsx';
 import { get, post, useApi, V1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { changeFlags, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import type { State } from '../data/states.ts';
+import { isActive, type State } from '../data/states.ts';
 import type { DrainEffect, Node, NodeSummary } from '../data/types.ts';
 
 type NodeProps = { node: NodeSummary };
@@ -61,6 +62,7 @@ export function NodeActions({ node }: NodeProps) {
       )}
       {node.Availability !== 'drain' && (
         <Action label="Drain" {...shared}>
+          <MoveOffer node={node} />
           <Confirm
             verb="Drain"
             isDestructive
@@ -105,10 +107,10 @@ const outcomes: Record<DrainEffect['Outcome'], State> = {
 };
 
 function DrainPreview({ node }: NodeProps) {
-  const { serviceById } = useCluster();
+  const { serviceById, tasksByNode } = useCluster();
   const { data, error } = useApi<DrainEffect[]>(`${V1}/nodes/${node.ID}/drain-preview`, {
     everyMs: 5_000,
-    version: node.Version,
+    version: `${node.Version} ${tasksByNode.get(node.ID)?.filter(isActive).length}`,
   });
   if (data === undefined) return <Loading error={error} />;
   const rows = Object.keys(outcomes)

@@ -1,11 +1,12 @@
 /**
- * The rules for snapshots and restores. What a request acts on is known only once the repository has been read, so the handlers call
+ * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import type { RestorePlan } from '../../control/index.ts';
+import type { MovePlan, RestorePlan } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   type Permissions,
+  type Service,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
   type VolumeReference,
@@ -55,22 +56,38 @@ export function authorizeSnapshot(view: View, permissions: Permissions | undefin
  */
 export function authorizeRestore(view: View, permissions: Permissions | undefined, plan: RestorePlan): RestorePlan {
   if (permissions === undefined || permissions.isAdmin) return plan;
-  const { Stack } = plan.spec;
-  const authority = authorityOf(view, permissions);
-  const claim = (volume: VolumeReference): VolumeReference => {
-    if (permissions.allowsIn(Stack, `volume:${volume.Name}`)) return volume;
-    if (Stack === undefined || !isNameOfStack(volume.Name, Stack))
-      throw denied(
-        `restoring to ${volume.Name} requires the privilege volume:${volume.Name}, or a name that starts with ${Stack ?? 'STACK'}_`,
-      );
-    return { ...volume, Labels: { ...volume.Labels, [STACK_LABEL]: Stack, [VOLUME_CLAIM_LABEL]: 'true' } };
-  };
+  const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, 'restoring to');
   const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));
-  for (const service of plan.services) {
-    if (!permissions.operates(stackOf(service))) throw denied('a service outside your stacks uses the volume');
-    checkService(authority, `service ${service.Spec.Name}`, service.Spec);
-  }
+  checkUsers(view, permissions, plan.services);
   return { ...plan, spec: { ...plan.spec, Volumes } };
+}
+
+/** Like `authorizeRestore`, for a move. */
+export function authorizeMove(view: View, permissions: Permissions | undefined, plan: MovePlan): MovePlan {
+  if (permissions === undefined || permissions.isAdmin) return plan;
+  checkUsers(view, permissions, plan.services);
+  const Volumes = plan.spec.Volumes.map((volume) => claimVolume(permissions, plan.spec.Stack, volume, 'moving'));
+  return { ...plan, spec: { ...plan.spec, Volumes } };
+}
+
+function checkUsers(view: View, permissions: Permissions, services: readonly Service[]): void {
+  if (!services.every((service) => permissions.operates(stackOf(service))))
+    throw denied('a service that you do not operate uses the volume');
+  for (const { Spec } of services) checkService(authorityOf(view, permissions), `service ${Spec.Name}`, Spec);
+}
+
+function claimVolume(
+  permissions: Permissions,
+  stack: string | undefined,
+  volume: VolumeReference,
+  action: string,
+): VolumeReference {
+  if (permissions.allowsIn(stack, `volume:${volume.Name}`)) return volume;
+  if (stack === undefined || !isNameOfStack(volume.Name, stack))
+    throw denied(
+      `${action} ${volume.Name} requires the privilege volume:${volume.Name}, or a name that starts with ${stack ?? 'STACK'}_`,
+    );
+  return { ...volume, Labels: { ...volume.Labels, [STACK_LABEL]: stack, [VOLUME_CLAIM_LABEL]: 'true' } };
 }
 
 const isNameOfStack = (name: string, stack: string | undefined) => stack !== undefined && name.startsWith(`${stack}_`);

@@ -38,6 +38,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (resource === 'imageUpload' || resource === 'registryLogin') return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'volumeLocation' || resource === 'backupRecord') return 'viewer';
   if (resource === 'snapshot' || resource === 'volumeRestore') return 'operator';
+  if (resource === 'volumeMove') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
   const readable = [
     ...stackKinds,
     'system',

@@ -114,6 +114,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   backupRecord: { list: anyUser },
   snapshot: { list: anyOperator, export: anyOperator },
   volumeRestore: { create: backup.startRestore, read: anyOperator, update: anyOperator },
+  volumeMove: { list: anyUser, read: anyUser, create: backup.startRestore, update: anyOperator },
   plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
   endpoint: { read: adminOnly, update: adminOnly },
   user: { list: adminOnly, read: adminOnly, create: adminOnly, update: adminOnly, delete: adminOnly },

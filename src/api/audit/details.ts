@@ -170,6 +170,7 @@ const byEndpoint: Readonly<Record<string, Describe>> = {
     dryRun: DryRun || undefined,
   }),
   'POST /ruche/v1/restores/{id}/cancel': parameters('force'),
+  'POST /ruche/v1/moves': ({ DryRun }: { DryRun?: boolean }) => ({ dryRun: DryRun || undefined }),
   'POST /containers/create': (_body, exchange) => {
     const body = decodeForwarded(exchange, (text) => decodeJson(containerCreateSchema, text));
     const { Binds = [], Mounts, VolumesFrom = [], Privileged } = body?.HostConfig ?? {};

@@ -1,9 +1,9 @@
-import { isRestoreFinished, nameOf } from '../../model/index.ts';
+import { isMoveFinished, isRestoreFinished, nameOf, type VolumeMove } from '../../model/index.ts';
 import type { Changed, View } from '../../store/index.ts';
 import type { EventSubject } from '../swarm/events/swarm-events.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 
-/** Returns an event if a change records the end of a backup, or the start or the end of a restore. */
+/** Returns an event if a change records the end of a backup, or the start or the end of a restore or a move. */
 export function backupEvent(changed: Changed, view: View): EventSubject | undefined {
   if (changed.table === 'backupRecord' && changed.after !== undefined) {
     const { Subject, Attempt, Snapshots } = changed.after.Spec;
@@ -15,6 +15,7 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
     const bytes = String(Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0));
     return event('backup', 'complete', Subject, stack, { name, bytes });
   }
+  if (changed.table === 'volumeMove') return changed.after && moveEvent(changed.before, changed.after);
   if (changed.table !== 'volumeRestore' || changed.after === undefined) return undefined;
   const { ID, Spec, Status } = changed.after;
   const details = { name: Spec.Volumes.map(({ Volume }) => Volume.Name).join(','), node: Spec.Hostname };
@@ -22,6 +23,15 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
   if (isRestoreFinished(changed.before) || !isRestoreFinished(changed.after)) return undefined;
   if (Status.Phase === 'complete') return event('restore', 'complete', ID, Spec.Stack, details);
   return event('restore', 'fail', ID, Spec.Stack, { ...details, error: Status.Error ?? '' });
+}
+
+function moveEvent(before: VolumeMove | undefined, after: VolumeMove): EventSubject | undefined {
+  const { ID, Spec, Status } = after;
+  const details = { name: Spec.Replica, source: Spec.Source.Hostname, target: Spec.Target.Hostname };
+  if (before === undefined) return event('move', 'start', ID, Spec.Stack, details);
+  if (isMoveFinished(before) || !isMoveFinished(after)) return undefined;
+  if (Status.Phase === 'complete') return event('move', 'complete', ID, Spec.Stack, details);
+  return event('move', 'fail', ID, Spec.Stack, { ...details, error: Status.Error ?? '' });
 }
 
 function event(Type: string, Action: string, ID: string, stack: string | undefined, details: Record<string, string>) {

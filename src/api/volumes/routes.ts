@@ -4,6 +4,7 @@ import type { ApiPorts } from '../ports.ts';
 import type { Operation } from '../v1/openapi.ts';
 import { backupOperations } from './backups.ts';
 import { volumeListOperation } from './list.ts';
+import { moveOperations } from './moves.ts';
 import { requireVolumes, VOLUME_TRANSFER_PATH } from './port.ts';
 import { repositoryOperations } from './repository.ts';
 import { restoreOperations } from './restores.ts';
@@ -14,6 +15,7 @@ export function volumeOperations(ports: ApiPorts): readonly Operation[] {
     ...repositoryOperations(ports),
     ...backupOperations(ports),
     ...restoreOperations(ports),
+    ...moveOperations(ports),
   ];
 }
 

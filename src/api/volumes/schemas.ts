@@ -1,5 +1,6 @@
-/** The requests and responses for volumes, their backups and restores. */
+/** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
+import { MOVE_PHASES } from '../../model/index.ts';
 
 const MAX_SECRET_CHARACTERS = 16_384;
 const MAX_FILE_CHARACTERS = 50_000;
@@ -208,3 +209,68 @@ export const clusterVolumesSchema = Type.Object(
   { title: 'ClusterVolumes' },
 );
 export type ClusterVolumes = Type.Static<typeof clusterVolumesSchema>;
+
+export const dataReplicasSchema = Type.Array(
+  Type.Object(
+    {
+      Name: text('The name of the replica, such as db.1.'),
+      ServiceID: Type.String(),
+      Slot: Type.Integer(),
+      Volumes: Type.Array(Type.String()),
+    },
+    { title: 'DataReplica' },
+  ),
+);
+export type DataReplica = Type.Static<typeof dataReplicasSchema>[number];
+
+export const moveRequestSchema = Type.Object(
+  {
+    Service: Type.String({ maxLength: 255, description: 'the name or ID of a service' }),
+    Slot: Type.Optional(Type.Integer({ minimum: 0, description: 'the number of a replica' })),
+    Node: Type.String({ maxLength: 255, description: 'the name or ID of the target node' }),
+    Confirmed: Type.Optional(Type.Boolean({ description: 'true to accept a plan that needs confirmation' })),
+    DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
+  },
+  strict('MoveRequest', 'Service, Slot, Node, Confirmed and DryRun'),
+);
+export type MoveRequest = Type.Static<typeof moveRequestSchema>;
+
+export const movePlanSchema = Type.Object(
+  {
+    ID: Type.Optional(text('The ID of the move. It is absent in a dry run.')),
+    Source: text('The hostname of the node that has the data.'),
+    Target: Type.String(),
+    Volumes: Type.Array(
+      Type.Object({ Name: Type.String(), Exists: Type.Boolean({ description: 'Whether the target has that name.' }) }),
+    ),
+    Replicas: Type.Array(Type.String(), { description: 'The replicas that move.' }),
+    Services: Type.Array(Type.String()),
+    Warnings: Type.Array(Type.String()),
+    NeedsConfirmation: Type.Boolean(),
+  },
+  { title: 'MovePlan' },
+);
+export type MovePlanInfo = Type.Static<typeof movePlanSchema>;
+
+export const moveSchema = Type.Object(
+  {
+    ID: Type.String(),
+    CreatedAt: time('When the move started.'),
+    Replica: text('The replica that the request named.'),
+    Stack: Type.Optional(Type.String()),
+    Source: Type.String(),
+    Target: Type.String(),
+    Volumes: Type.Array(Type.String()),
+    Phase: choice(MOVE_PHASES, 'The tasks run during copying. The data belongs to the target from starting on.'),
+    Error: Type.Optional(text('Why the move has failed, or why its phase is being repeated.')),
+    SentBytes: Type.Integer({ description: 'It can exceed TotalBytes, because changes and holes are sent too.' }),
+    TotalBytes: Type.Integer({ description: 'The disk usage of the volumes, or 0 until it is known.' }),
+    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes with the data that the target had before.' }),
+    StoppedMs: Type.Optional(
+      Type.Integer({ description: 'The time from the request to stop the tasks until all of them ran again.' }),
+    ),
+  },
+  { title: 'Move' },
+);
+export type MoveInfo = Type.Static<typeof moveSchema>;
+export const movesSchema = Type.Array(moveSchema);

@@ -12,6 +12,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import type { ClusterStatus } from '../v1/schemas.ts';
+import { moveWarnings } from './moves.ts';
 import type { BackupStatus } from './schemas.ts';
 
 /** Describes the backups of the services that have a schedule or an earlier backup, and those of the cluster state. */
@@ -66,14 +67,13 @@ function healthOf(
 
 type Warnings = ClusterStatus['Warnings'];
 
-/** Returns the lines for `ruche status`. The problems make the cluster degraded. */
+/** Returns the lines about backups, restores and moves for `ruche status`. The problems make the cluster degraded. */
 export function backupWarnings(
   view: View,
   now: Instant,
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
-  const problems: ClusterProblem[] = [];
-  const notes: Warnings = [];
+  const { problems, notes } = moveWarnings(view, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of backupStatuses(
     view,
     now,

@@ -1,7 +1,7 @@
 import type { RequestOptions } from 'node:https';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
-import { type BackupSnapshot, Permissions, VOLUME_CLAIM_LABEL } from '../../model/index.ts';
+import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../model/index.ts';
 import { VOLUME_TRANSFER_PATH, type VolumesPort } from './port.ts';
 import { backupWarnings } from './status.ts';
 
@@ -26,6 +26,12 @@ const volumes: VolumesPort = {
   },
 };
 
+const mount = (Source: string) => ({
+  Type: 'volume',
+  Source,
+  Target: '/data',
+  VolumeOptions: { Labels: inStack('shop') },
+});
 const view = () => api.swarm.manager()?.view() ?? expect.unreachable();
 const restore = (body: object) => api.send(operator, 'POST', '/ruche/v1/restores', { Snapshots: ['own'], ...body });
 const exportStatus = async (id: string) =>
@@ -35,12 +41,6 @@ beforeAll(async () => {
   api = await startAccessApi(undefined, { volumes });
   operator = await api.user('ada', { Role: 'operator', Stack: 'shop' });
   viewer = await api.user('bob', { Role: 'viewer', Stack: 'shop' });
-  const mount = (Source: string) => ({
-    Type: 'volume',
-    Source,
-    Target: '/data',
-    VolumeOptions: { Labels: inStack('shop') },
-  });
   await api.deploy(stackService('shop_db', { Mounts: [mount('shop_data')] }));
   await api.deploy(stackService('shop_root', { Mounts: [mount('shop_keys')], CapabilityAdd: ['SYS_ADMIN'] }));
   await api.deploy(stackService('blog_reader', { Mounts: [mount('shop_shared')] }));
@@ -136,4 +136,45 @@ test('serves the transfer route to no user, not even an administrator', async ()
   const admin = await api.user('root', { Role: 'admin' });
   const client = { headers: { ...admin.headers, connection: 'Upgrade', upgrade: 'tcp' } };
   expect((await api.send(client, 'POST', VOLUME_TRANSFER_PATH)).status).toBe(404);
+});
+
+describe('a move', () => {
+  const move = (Service: string, body: object = {}, client = operator) =>
+    api.send(client, 'POST', '/ruche/v1/moves', { Service, Node: 'other', ...body });
+
+  beforeAll(async () => {
+    await api.deploy(stackService('shop_writer', { Mounts: [mount('shop_shared')] }));
+    const [node = expect.unreachable()] = view().list('node');
+    const { ManagerStatus: _status, ...worker } = node;
+    const object = { ...worker, ID: 'other' as NodeId, Description: { ...node.Description, Hostname: 'other' } };
+    const creation = { preconditions: [], changes: [{ kind: 'put', table: 'node', object } as const] };
+    await api.swarm.manager()?.update(() => creation, new AbortController().signal);
+  });
+
+  test.each([
+    ['a service of another stack', 'blog_reader', 404],
+    ['a service with more privileges', 'shop_root', 403],
+    ['a volume that another stack uses', 'shop_writer', 403],
+  ])('is denied to an operator for %s', async (_what, service, expected) => {
+    const { status, raw } = await move(service, { Confirmed: true });
+    expect([status, service === 'shop_writer' && raw.includes('blog_reader')]).toEqual([expected, false]);
+  });
+
+  test('needs a confirmation to replace a volume, and only the operators of its stack can cancel it', async () => {
+    expect((await move('shop_db', { DryRun: true }, viewer)).status).toBe(403);
+    expect((await move('shop_db', { DryRun: true })).body).toMatchObject({ NeedsConfirmation: true });
+    expect([(await move('shop_db')).status, view().count('volumeMove')]).toEqual([400, 0]);
+    const { ID } = (await move('shop_db', { Confirmed: true })).body;
+    expect(view().get('volumeMove', ID)?.Spec.Volumes[0]?.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+    expect(backupWarnings(view(), 0, undefined).notes).toEqual([
+      { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is copying` },
+    ]);
+    const stranger = await api.user('mallory', { Role: 'operator', Stack: 'blog' });
+    expect((await api.send(stranger, 'GET', '/ruche/v1/moves')).body).toEqual([]);
+    expect((await api.send(stranger, 'GET', '/ruche/v1/nodes/vm/data-replicas')).raw).not.toContain('shop_db');
+    const cancel = (client: RequestOptions) => api.send(client, 'POST', `/ruche/v1/moves/${ID}/cancel`);
+    expect([(await cancel(stranger)).status, (await cancel(viewer)).status]).toEqual([404, 403]);
+    expect((await cancel(operator)).body.Phase).toBe('failed');
+    expect(JSON.stringify(await api.root('GET', '/ruche/v1/audit'))).toContain('shop_db.1 to other');
+  });
 });

@@ -3,15 +3,23 @@ import { withConnection } from '../connection.ts';
 import { collect } from '../options.ts';
 import { backUp } from './backup.ts';
 import { listVolumes } from './list.ts';
+import { move } from './move.ts';
 import { restore } from './restore.ts';
 
 export function registerVolume(program: Command): void {
-  const volume = program.command('volume').description('List, back up and restore the volumes of all nodes');
+  const volume = program.command('volume').description('List, move, back up and restore the volumes of all nodes');
   withConnection(volume.command('ls'))
     .description('List the volumes of all nodes, with their size, services and last backup')
     .option('--no-size', 'Do not measure the volumes, which visits every file')
     .option('--json', 'Print JSON')
     .action(listVolumes);
+  withConnection(volume.command('move [service] [node]'))
+    .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes, or list the recent moves')
+    .option('--dry-run', 'Only show what the move would do')
+    .option('-y, --yes', 'Do not ask before replacing a volume on the node or stopping other replicas')
+    .addOption(new Option('--cancel <move>', 'Cancel the move with this ID').conflicts(['dryRun', 'yes', 'json']))
+    .option('--json', 'Print the list as JSON')
+    .action(move);
   withConnection(volume.command('backup [service]'))
     .description('Back up a service now, or show the state of all backups')
     .option('--files', 'Copy the files, even if the service has a backup command')

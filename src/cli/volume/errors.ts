@@ -11,6 +11,10 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ reason }: { reason: string }) => `the restore has failed: ${reason}`,
   },
+  'volume-move-failed': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string }) => `the move has failed: ${reason}`,
+  },
   'volume-list-incomplete': {
     kind: 'unavailable',
     message: ({ lines }: { lines: readonly string[] }) =>

@@ -20,11 +20,6 @@ export const backupError = defineErrors({
     message: ({ service }: { service: string }) => `no requested backup of ${service} is in progress`,
   },
   'restore-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
-  'restore-conflict': {
-    kind: 'conflict',
-    message: ({ id }: { id: string }) =>
-      `restore ${id} is changing the same volume or service; wait for it, or run: ruche volume restore --cancel ${id}`,
-  },
   'restore-too-many': {
     kind: 'conflict',
     message: ({ limit }: { limit: number }) => `${limit} restores are already in progress; wait for one of them`,

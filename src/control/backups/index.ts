@@ -4,7 +4,8 @@
  */
 export { type BackupIo, type BackupResult, backupJob, maintenanceJob } from './backup-job.ts';
 export { type BackupTarget, planBackup } from './backup-plan.ts';
-export { type RestoreIo, restoreJob } from './restore-job.ts';
+export { storedError } from './errors.ts';
+export { type RestoreIo, restoreJob, type SwapResult } from './restore-job.ts';
 export { planRestore, type RestorePlan } from './restore-plan.ts';
 export { type BackupState, backupStateOf, backupSubjects, findRepository, requireRepository } from './state.ts';
 export {

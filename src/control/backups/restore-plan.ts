@@ -14,7 +14,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { constraintsOf } from '../tasks/index.ts';
-import { dataMountsOn, type Replica, replicasWithVolumes, volumeMountsOn } from '../volumes/index.ts';
+import { dataMountsOn, nameOfReplica, type Replica, replicasWithVolumes, volumeMountsOn } from '../volumes/index.ts';
 import { backupError } from './errors.ts';
 
 /** Each moved slot is one change in the last transaction of a restore. */
@@ -40,7 +40,6 @@ export interface RestorePlan {
 }
 
 const impossible = (reason: string) => backupError('restore-impossible', { reason });
-const nameOfReplica = ({ service, slot, nodeId }: Replica) => `${nameOf('service', service)}.${slot ?? nodeId}`;
 const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
 
 /**

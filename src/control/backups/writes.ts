@@ -11,8 +11,10 @@ import {
   type VolumeRestore,
 } from '../../model/index.ts';
 import type { Change, Transaction, View } from '../../store/index.ts';
+import { controlError } from '../errors.ts';
 import { holdRelease } from '../holds/index.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
+import { findConflictingOperation, restoreClaims } from '../volumes/index.ts';
 import { initialMeta } from '../writes/write.ts';
 import { backupError } from './errors.ts';
 import { backupStateOf, findRepository, requireRepository } from './state.ts';
@@ -88,11 +90,11 @@ export function backupProgress(view: View, subject: string, bytes: number, now: 
   return record && pendingRequest && recordUpdate(view, { ...record, ProgressBytes: bytes }, now);
 }
 
-/** @throws {RucheError} `backup-repository-missing`, `restore-conflict` or `restore-too-many` */
+/** @throws {RucheError} `backup-repository-missing`, `volume-operation-conflict` or `restore-too-many` */
 export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spec'], now: Instant): Transaction {
   const active = [...view.list('volumeRestore')].filter((restore) => !isRestoreFinished(restore));
-  const conflicting = active.find((other) => overlap(other.Spec, Spec));
-  if (conflicting !== undefined) throw backupError('restore-conflict', { id: conflicting.ID });
+  const conflicting = findConflictingOperation(view, restoreClaims(Spec));
+  if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
   if (active.filter((other) => other.Spec.Stack === Spec.Stack).length >= MAX_ACTIVE_RESTORES)
     throw backupError('restore-too-many', { limit: MAX_ACTIVE_RESTORES });
   const Status = { Phase: 'staging' } as const;
@@ -100,12 +102,6 @@ export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spe
   // Rewriting the repository makes concurrent creations conflict, so that each sees the other.
   const { preconditions, changes } = putIfUnchanged('backupRepository', requireRepository(view));
   return { preconditions, changes: [...changes, { kind: 'put', table: 'volumeRestore', object }] };
-}
-
-function overlap(a: VolumeRestore['Spec'], b: VolumeRestore['Spec']): boolean {
-  const names = new Set(a.Volumes.map(({ Volume }) => Volume.Name));
-  if (a.NodeID === b.NodeID && b.Volumes.some(({ Volume }) => names.has(Volume.Name))) return true;
-  return a.HeldSlots.some((key) => b.HeldSlots.includes(key));
 }
 
 /** Returns the transaction that replaces the status of a restore, together with other changes. */

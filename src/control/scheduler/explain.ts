@@ -5,11 +5,12 @@ import {
   type Node,
   type NodeCondition,
   type NodeId,
+  type Service,
   type ServiceId,
   type Task,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { AffinityCheck, locateInStore, relationsOf } from '../affinity/index.ts';
+import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
 import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
@@ -97,6 +98,30 @@ export function hasCapacityFor(view: View, node: Node, task: Task, count: number
     candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
   }
   return true;
+}
+
+/**
+ * Returns the first service for which a node could not take a task, if it had to take one for each entry of `services` together.
+ * The affinity rules of services that refer to each other are not checked, because their tasks would all change places.
+ */
+export function findRejection(
+  view: View,
+  node: Node,
+  services: readonly Service[],
+): { readonly service: Service; readonly reasons: readonly Reason[] } | undefined {
+  const { candidate, services: states } = loadCandidate(view, node, () => true);
+  for (const service of services) {
+    const template = view.template(service.ID, service.Internal.SpecVersion);
+    if (template === undefined) continue;
+    const request = states.requestForTemplate(view, template);
+    const relations = relationsOf(view, service);
+    const related = relations === undefined ? [] : relatedServices(relations);
+    const hasPartner = services.some(({ ID }) => ID !== service.ID && related.includes(ID));
+    const reasons = rejectionReasons(candidate, hasPartner ? request : withAffinity(view, request));
+    if (reasons.length > 0) return { service, reasons };
+    candidate.reserve({ request, active: true, generic: candidate.chooseGeneric(request.requirements) });
+  }
+  return undefined;
 }
 
 function loadCandidate(view: View, node: Node, remains: (task: Task) => boolean) {

@@ -8,9 +8,11 @@ export {
   conditionsAgainst,
   explainNode,
   explainVolumes,
+  findRejection,
   fitsOnNode,
   hasCapacityFor,
   type NodeExplanation,
   type VolumeExplanation,
 } from './explain.ts';
 export { scheduleLoop } from './loop.ts';
+export { VOLUME_WAIT_MS } from './volume-affinity.ts';

@@ -12,8 +12,10 @@ export {
   keepDeclaredSites,
 } from './locate.ts';
 export { volumeLocationLoop } from './loop.ts';
+export { findConflictingOperation, moveClaims, restoreClaims } from './operations.ts';
 export {
   dataMountsOn,
+  nameOfReplica,
   type Replica,
   replicasOf,
   replicasWithVolumes,

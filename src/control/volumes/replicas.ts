@@ -29,6 +29,11 @@ export interface Replica {
   readonly runningTask: Task | undefined;
 }
 
+/** Returns a name such as `db.1`. */
+export function nameOfReplica({ service, slot, nodeId }: Replica): string {
+  return `${nameOf('service', service)}.${slot ?? nodeId}`;
+}
+
 /** Returns the slots that have a live task. For a service without any, it returns those that have left data on a node. */
 export function replicasOf(view: View, service: Service): Replica[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), slotKeyOf);

@@ -53,3 +53,10 @@ export function volumeBackupMetrics(view: View, now: Instant): Metric[] {
     ),
   ];
 }
+
+/** Returns the number of moves in each phase. A move that has ended counts for a day. */
+export function volumeMoveMetric(view: View): Metric {
+  const byPhase = Map.groupBy(view.list('volumeMove'), ({ Status }) => Status.Phase);
+  const samples = Array.from(byPhase, ([phase, moves]) => ({ labels: { phase }, value: moves.length }));
+  return gauge('ruche_volume_moves', 'Number of volume moves that are in progress or have ended within a day', samples);
+}

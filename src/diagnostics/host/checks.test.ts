@@ -67,6 +67,7 @@ test('skips the checks for the embedded engine when a Docker Engine is configure
     'WireGuard',
     'haproxy',
     'restic',
+    'rsync',
     'netfilter',
     'cgroups',
     'disk',

@@ -124,6 +124,14 @@ const restic: Program = {
   isOptional: true,
 };
 
+const rsync: Program = {
+  name: 'rsync',
+  files: binaryPaths('rsync'),
+  packageName: 'rsync',
+  purpose: 'without it, volumes cannot move to or from this node',
+  isOptional: true,
+};
+
 const root: Check = async ({ engine }) => {
   if (process.getuid?.() === 0) return { name: 'root', state: 'ok', detail: 'running as root' };
   const fix = 'sudo ruche daemon';
@@ -267,9 +275,18 @@ export function checkHost(configuration: HostSettings): Promise<Finding[]> {
       ? [dockerEngine, ...programs.filter(({ name }) => name === 'nft').map(program), wireguard]
       : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
-    [root, group, program(flock), ...engine, program(haproxy), program(restic), netfilter, cgroups, disk].map((check) =>
-      runCheck(check, configuration),
-    ),
+    [
+      root,
+      group,
+      program(flock),
+      ...engine,
+      program(haproxy),
+      program(restic),
+      program(rsync),
+      netfilter,
+      cgroups,
+      disk,
+    ].map((check) => runCheck(check, configuration)),
   );
 }
 

@@ -102,7 +102,7 @@ export interface TaskInternal extends InternalMeta {
    * rebalanced. On a drained node, it stops at this store time at the latest.
    */
   readonly LeaveBy?: Instant;
-  /** For a replacement that a rebalancing created: the node that the scheduler tries first. */
+  /** For a replacement that a rebalancing or the move of a volume created: the node that the scheduler tries first. */
   readonly MoveTo?: NodeId;
   /** Set if the task attaches a standalone container to one network. Such a task belongs to no service. */
   readonly Attachment?: TaskAttachment;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { apiError, type VolumesPort } from '../../api/index.ts';
 import { Semaphore } from '../../base/index.ts';
-import { backupJob, type LeaderJob, maintenanceJob, restoreJob } from '../../manager/index.ts';
+import { backupJob, type LeaderJob, maintenanceJob, moveJob, restoreJob } from '../../manager/index.ts';
 import { backupPort } from '../backup/backup.ts';
 import type { EngineContext, NodeEnvironment } from '../context.ts';
 import type { SwarmNode } from '../lifecycle/swarm-node.ts';
@@ -11,6 +11,7 @@ import { BackupRunner } from './backups/backup-runner.ts';
 import { Restic } from './backups/restic.ts';
 import { restoreRunner } from './backups/restore-runner.ts';
 import { VolumeHost } from './host/volume-host.ts';
+import { moveRunner } from './move-runner.ts';
 import { VolumeTransport } from './transport/transport.ts';
 import { serveOperation } from './transport/wire.ts';
 
@@ -73,7 +74,9 @@ export async function openNodeVolumes(
       listSnapshots: (access, signal) => listings.run(() => restic.list(access, signal), signal),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
-    jobs: [backupJob(backups), maintenanceJob(backups), restoreJob(restores)].map(onceAttached),
+    jobs: [backupJob(backups), maintenanceJob(backups), restoreJob(restores), moveJob(moveRunner(options))].map(
+      onceAttached,
+    ),
     attach(opened) {
       swarm = opened;
       attached.resolve();

@@ -7,6 +7,8 @@ const MAX_STDERR_BYTES = 2_000;
 
 export interface ProgramOptions extends Pick<ExecOptions, 'cwd' | 'env'> {
   readonly input?: AsyncIterable<Uint8Array> | undefined;
+  /** Whether the input is a response to the output. Such a program decides itself when it has read enough. */
+  readonly isInteractive?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -16,7 +18,7 @@ export interface ProgramOptions extends Pick<ExecOptions, 'cwd' | 'env'> {
  */
 export async function* streamProgram(
   [file, args]: readonly [file: string, args: readonly string[]],
-  { input, signal, ...options }: ProgramOptions,
+  { input, isInteractive = false, signal, ...options }: ProgramOptions,
 ): AsyncGenerator<Buffer, { readonly code: number; readonly stderr: string }> {
   signal.throwIfAborted();
   const child = spawn(file, args, { ...options, stdio: 'pipe' });
@@ -48,7 +50,7 @@ export async function* streamProgram(
       interrupt(error);
     }
     const status = await exited;
-    if (status.code !== 0 || input === undefined) return status;
+    if (status.code !== 0 || input === undefined || isInteractive) return status;
     const [writing] = await Promise.race([written, interrupted.promise]);
     return writing.status === 'fulfilled' ? status : { code: 1, stderr: 'it did not read all of its input' };
   } finally {

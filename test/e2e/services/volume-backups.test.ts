@@ -4,22 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { BackupStatus } from '../../../src/api/index.ts';
-import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME, requiresRestic } from '../../support/backups.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-
-/** Fills a directory with everything that a copy could lose, and with names and links that aim at the host. */
-const FILL = `cd "$1"; mkdir -p dir/empty; echo one > dir/file; head -c 3000000 /dev/urandom > random
-chown 1234:5678 dir/file; chmod 4751 dir/file; ln dir/file hard; ln -s "$2" link; ln -s ../../../.. up; mkfifo fifo
-truncate -s 32M sparse; echo end >> sparse; touch -d 2001-02-03 random; chown 70:71 .; chmod 750 .
-touch -- '--checkpoint-action=exec=touch x' "$(printf 'new\\nline\\377')"
-setfattr -n user.note -v 0x610062 dir/file; setfattr -n security.capability -v 0x0100000200040000000000000000000000000000 random`;
-const DESCRIBE = `cd "$1"; find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort | cat -v; cksum dir/file random; stat -c %s sparse
-test $(stat -c %b sparse) -lt 1000
-getfattr -e hex -n user.note dir/file; getfattr -e hex -n security.capability random`;
 
 describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400_000 }, () => {
   let swarm: LabSwarm;
@@ -89,27 +79,27 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     test('restores every attribute in place, under a new name and on another node', async () => {
       const first = await createService(name, node, '--health-cmd true --health-interval 200ms');
       const marker = join(directory, 'marker');
-      await shell(FILL, await pathOf(node, name), marker);
-      const original = await shell(DESCRIBE, await pathOf(node, name));
+      await shell(FILL_VOLUME, await pathOf(node, name), marker);
+      const original = await shell(DESCRIBE_VOLUME, await pathOf(node, name));
       await ruche(`volume backup ${name}`);
       expect(await pausedOn(node)).toBe('');
       expect(await runningTask(name)).toEqual(first);
       const restore = `volume restore ${name} --snapshot latest`;
 
       await ruche(restore, `--as ${name}-copy`);
-      expect(await shell(DESCRIBE, await pathOf(node, `${name}-copy`))).toBe(original);
+      expect(await shell(DESCRIBE_VOLUME, await pathOf(node, `${name}-copy`))).toBe(original);
       expect(await runningTask(name)).toEqual(first);
 
       await ruche(`exec -n ${name} sh -c`, ['rm /data/random; touch /data/newer']);
       const kept = /is in volume (\S+)/.exec(await ruche(restore, '--yes'))?.[1] ?? '';
       const second = await runningTask(name, first.id);
-      expect(await shell(DESCRIBE, await pathOf(node, name))).toBe(original);
+      expect(await shell(DESCRIBE_VOLUME, await pathOf(node, name))).toBe(original);
       expect(await ruche(`exec -n ${name} ls /data`)).not.toContain('newer');
       expect(existsSync(join(await pathOf(node, kept), 'newer'))).toBe(true);
 
       await ruche(restore, `--yes --node ${other}`);
       expect((await runningTask(name, second.id)).node).toBe(other);
-      expect(await shell(DESCRIBE, await pathOf(other, name))).toBe(original);
+      expect(await shell(DESCRIBE_VOLUME, await pathOf(other, name))).toBe(original);
       expect([...(await volumesOn(node)), ...(await volumesOn(other))].join()).not.toContain('-staged-');
       expect(existsSync(marker)).toBe(false);
     });

@@ -11,7 +11,7 @@ import { STACK_LABEL, stackOf } from '../stacks.ts';
 import type { EventSubject } from './swarm-events.ts';
 
 /** The event types that Swarm does not have. A client receives them only if its `type` filter names them. */
-export const extendedEventTypes: readonly string[] = ['task', 'rollout', 'certificate', 'backup', 'restore'];
+export const extendedEventTypes: readonly string[] = ['task', 'rollout', 'certificate', 'backup', 'restore', 'move'];
 
 /** A change of a task, with the names that its service and node had at the time. */
 export interface TaskTransition {

@@ -1,7 +1,7 @@
 /**
  * Replaces the data of volumes in two steps, so that their tasks stop only for the second one.
  *
- * `stage` unpacks an archive into a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
+ * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
  * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
  */
 import { mkdir, rename, stat, statfs } from 'node:fs/promises';
@@ -17,9 +17,10 @@ import {
   undefinedIfNotFound,
 } from '../../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import type { Staging, SwapRequest, SwapResponse } from '../transport/operations.ts';
+import type { Staging, SwapRequest, SwapResponse, SyncRequest, SyncResponse } from '../transport/operations.ts';
 import { compare, unpack } from './archive.ts';
 import { findDirectory, type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { measure, receive } from './rsync.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
@@ -41,12 +42,44 @@ export async function stage(
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
   const directory = await create(engines, staged, signal);
-  // A full disk would also stop the task that still uses the old data.
-  const { bavail, bsize } = await statfs(directory);
-  if (bavail * bsize < staging.sizeBytes)
-    throw refused(`the data needs ${formatBytes(staging.sizeBytes)}, but only ${formatBytes(bavail * bsize)} are free`);
+  await requireSpace(directory, staging.sizeBytes);
   await unpack(directory, input, signal);
+  await syncFileSystem(directory, signal);
+}
+
+/** A full disk would also stop the tasks that run on the node. */
+async function requireSpace(directory: string, sizeBytes: number): Promise<void> {
+  const { bavail, bsize } = await statfs(directory);
+  if (bavail * bsize < sizeBytes)
+    throw refused(`the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(bavail * bsize)} are free`);
+}
+
+async function syncFileSystem(directory: string, signal: AbortSignal): Promise<void> {
   await execOutput('sync', ['--file-system', '--', directory], { env: TOOL_ENVIRONMENT, signal });
+}
+
+/** Runs the receiving end of rsync on the staged volume. It continues with what earlier passes have left there. */
+export async function* receiveStaged(
+  engines: HostEngines,
+  request: SyncRequest,
+  input: Input,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, SyncResponse> {
+  const { pass, sizeBytes } = request;
+  // A volume that the swap would refuse is not worth the transfer.
+  await findDirectory(engines, request.volume, signal);
+  const staged = stagedVolume(request);
+  const directory = await (pass === 'live' ? create : requireDirectory)(engines, staged, signal);
+  if (sizeBytes !== undefined) await requireSpace(directory, sizeBytes - (await measure(directory, signal)));
+  // A verification writes nothing, so the sync of the previous pass can overlap with it.
+  const earlySync = pass === 'verify' ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
+  const difference = yield* receive(directory, pass, input, signal);
+  if (difference !== undefined) return { difference };
+  const [synced] = (await earlySync) ?? [];
+  if (synced?.status === 'rejected') throw synced.reason;
+  // This keeps the bulk of the writes out of the time in which the tasks are stopped.
+  if (pass === 'live') await syncFileSystem(directory, signal);
+  return { receipt: await receiptOf(directory) };
 }
 
 /** Compares the staged files with an archive. Returns the receipt that `swap` needs. */
@@ -58,6 +91,10 @@ export async function verify(
 ): Promise<string> {
   const directory = await requireDirectory(engines, stagedVolume(staging), signal);
   await compare(directory, input, signal);
+  return await receiptOf(directory);
+}
+
+async function receiptOf(directory: string): Promise<string> {
   const receipt = await identityOf(directory);
   if (receipt === undefined) throw failed('the staged data has disappeared');
   return receipt;

@@ -6,11 +6,21 @@ import { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { succeed } from '../../../../test/support/command.ts';
 import { skipUnless } from '../../../../test/support/skip.ts';
+import type { ManagerPort } from '../../../api/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
-import { type ContainerId, STACK_LABEL, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
+import {
+  type ContainerId,
+  type NodeId,
+  STACK_LABEL,
+  VOLUME_CLAIM_LABEL,
+  type VolumeMove,
+} from '../../../model/index.ts';
+import { moveRunner } from '../move-runner.ts';
 import { resultOf } from '../streams.ts';
 import { PAUSE_LEASE_MS, type VolumeRequest } from '../transport/operations.ts';
+import { VolumeTransport } from '../transport/transport.ts';
 import type { HostEngines } from './directories.ts';
 import { VolumeHost } from './volume-host.ts';
 
@@ -167,6 +177,67 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     await vi.waitFor(
       () => expect([State.Paused, existsSync(join(root, 'paused-for-backup'))]).toEqual([false, false]),
       20_000,
+    );
+  });
+});
+
+const canMove = process.getuid?.() === 0 && existsSync('/usr/bin/rsync');
+
+describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'), timeout: 120_000 }, () => {
+  /** Connects two hosts. Both count as the local node, and the operation decides which one runs it. */
+  async function connect() {
+    const [source, target] = [await open(), await open()];
+    const end = { NodeID: 'node' as NodeId, Hostname: 'node' };
+    const transport = new VolumeTransport({
+      clock: source.clock,
+      selfId: () => end.NodeID,
+      runLocally: (request, input, signal) =>
+        (['measure', 'send'].includes(request.operation) ? source : target).host.run(request, input, signal),
+      findNode: () => undefined,
+      openTunnel: () => expect.unreachable(),
+    });
+    // The clock stands still, so no progress is stored.
+    const io = moveRunner({ clock: source.clock, manager: () => ({}) as ManagerPort, transport });
+    const move = { ID: 'op', Spec: { Source: end, Target: end, Volumes: [volume] } } as unknown as VolumeMove;
+    const inVolume = (host: typeof source, script: string) =>
+      succeed('sh', ['-ec', `cd "$1"; ${script}`, 'sh', host.pathOf(volume.Name)]);
+    return { source, target, io, move, inVolume };
+  }
+
+  test('copies the changes that a comparison of sizes and times would miss', async () => {
+    const { source, target, io, move, inVolume } = await connect();
+    await inVolume(
+      source,
+      'echo one > same; touch -d 2001-02-03 same; echo 1 > a; ln a b; ln a c; ln a d; mkdir dir; touch dir/x gone; echo data > zeroed',
+    );
+    source.State.Running = true;
+    await io.copy(move, never);
+    await inVolume(
+      source,
+      `echo two > same; touch -d 2001-02-03 same; rm b gone; echo 2 > b; cp -p c e; mv e c; rm -r dir; ln -s / dir
+      truncate -s 0 zeroed; truncate -s 1M zeroed; mknod device c 1 3; chown 7:8 .`,
+    );
+    await expect(io.finish(move, 0, never)).rejects.toThrow('container db still uses volume shop_data');
+    source.State.Running = false;
+    expect(await io.swap(move, await io.finish(move, 0, never), never)).toEqual({
+      keptVolumes: ['shop_data-before-op'],
+    });
+    const describeFiles = "find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum";
+    expect(await inVolume(target, describeFiles)).toBe(await inVolume(source, describeFiles));
+  });
+
+  test('fails if the staged volume was removed, or if the source does not exist', async () => {
+    const { source, io, move } = await connect();
+    await expect(io.finish(move, 0, never)).rejects.toThrow('volume shop_data-staged-op does not exist');
+    await source.engines.volumes.remove(volume.Name);
+    await expect(io.copy(move, never)).rejects.toThrow('volume shop_data does not exist');
+  });
+
+  test('fails if the sender does not speak the protocol', async () => {
+    const { run } = await open();
+    const noise = Readable.from([Buffer.alloc(1_000, 'noise')]);
+    await expect(run({ operation: 'receive', pass: 'live', ...staging }, noise)).rejects.toThrow(
+      'writing the copy failed',
     );
   });
 });

@@ -6,11 +6,18 @@ import { type ContainerId, STACK_LABEL, type VolumeReference } from '../../../mo
 import type { Log } from '../../context.ts';
 import { failed, refused } from '../errors.ts';
 import { withStallTimeout } from '../streams.ts';
-import { type NodeVolume, type OperationStream, PAUSE_LEASE_MS, type VolumeRequest } from '../transport/operations.ts';
+import {
+  type NodeVolume,
+  type OperationStream,
+  PAUSE_LEASE_MS,
+  type SyncPass,
+  type VolumeRequest,
+} from '../transport/operations.ts';
 import { pack } from './archive.ts';
 import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
 import { Pauses } from './pauses.ts';
-import { discard, stage, swap, verify } from './staging.ts';
+import { measure, send } from './rsync.ts';
+import { discard, receiveStaged, stage, swap, verify } from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
@@ -52,37 +59,50 @@ export class VolumeHost {
       case 'pause':
         return yield* this.#pause(request.volumes, input, signal);
       case 'read':
-        return yield* this.#read(request.volume, signal);
+        return yield* this.#readUnused(request.volume, signal, (directory) => pack(directory, signal));
+      case 'measure':
+        return await measure(await requireDirectory(engines, request.volume, signal), signal);
+      case 'send':
+        return yield* this.#send(request.volume, request.pass, input, signal);
+      case 'receive':
+        return yield* this.#step(request.operationId, signal, (inner) => receiveStaged(engines, request, input, inner));
       case 'dump':
         return yield* this.#dump(request.containerId, request.command, signal);
       case 'stage':
-        return await this.#step(request.operationId, signal, (inner) => stage(engines, request, input, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => stage(engines, request, input, inner));
       case 'verify':
-        return await this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
       case 'swap':
-        return await this.#step(request.operationId, signal, (inner) => swap(engines, request, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, request, inner));
       case 'discard':
-        return await this.#step(request.operationId, signal, () => discard(engines, request));
+        return yield* this.#step(request.operationId, signal, () => discard(engines, request));
       default:
         return unreachable(request);
     }
   }
 
   /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */
-  async #step<T>(operationId: string, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async *#step<T>(
+    operationId: string,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => AsyncGenerator<Uint8Array, T> | Promise<T>,
+  ): AsyncGenerator<Uint8Array, T> {
     const previous = this.#steps.get(operationId);
     previous?.superseded.abort(failed('a newer request has taken over'));
-    const superseded = new AbortController();
-    const combined = AbortSignal.any([signal, superseded.signal]);
-    const result = Promise.resolve(previous?.ended).then(() => {
-      combined.throwIfAborted();
-      return work(combined);
-    });
-    const step = { superseded, ended: Promise.allSettled([result]) };
+    const ended = Promise.withResolvers<void>();
+    const step = { superseded: new AbortController(), ended: ended.promise };
     this.#steps.set(operationId, step);
+    const combined = AbortSignal.any([signal, step.superseded.signal]);
     try {
-      return await result;
+      await previous?.ended;
+      combined.throwIfAborted();
+      const running = work(combined);
+      if (running instanceof Promise) return await running;
+      // A stream whose reader is gone never continues, and the abort has killed its program.
+      combined.addEventListener('abort', () => ended.resolve());
+      return yield* running;
     } finally {
+      ended.resolve();
       if (this.#steps.get(operationId) === step) this.#steps.delete(operationId);
     }
   }
@@ -132,16 +152,31 @@ export class VolumeHost {
     }
   }
 
-  async *#read(volume: VolumeReference, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  /** Runs a reader of a volume's directory, and fails unless every container that can write to it is paused or stopped throughout. */
+  async *#readUnused<T>(
+    volume: VolumeReference,
+    signal: AbortSignal,
+    read: (directory: string) => AsyncGenerator<Uint8Array, T>,
+  ): AsyncGenerator<Uint8Array, T> {
     const directory = await requireDirectory(this.#engines, volume, signal);
     const before = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
     const running = before.find(({ State }) => State.Running && !State.Paused);
     if (running !== undefined) throw refused(`container ${running.Name.slice(1)} is writing to volume ${volume.Name}`);
-    yield* pack(directory, signal);
-    // tar notices a file that changes while it reads that file, but not one that changes before or afterward.
+    const result = yield* read(directory);
+    // A reader may notice a file that changes while it reads that file, but not one that changes before or afterward.
     const writer = findWriter(before, await inspectUsers(this.#engines, volume.Name, 'writers', signal));
     if (writer !== undefined)
       throw failed(`container ${writer.Name.slice(1)} ran while volume ${volume.Name} was copied`);
+    return result;
+  }
+
+  async *#send(volume: VolumeReference, pass: SyncPass, input: Input, signal: AbortSignal): OperationStream {
+    if (pass === 'live') return yield* send(await requireDirectory(this.#engines, volume, signal), pass, input, signal);
+    // Unlike a backup, a move cannot accept a paused writer, which would continue on the old copy.
+    const writers = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
+    const running = writers.find(({ State }) => State.Running);
+    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${volume.Name}`);
+    return yield* this.#readUnused(volume, signal, (directory) => send(directory, pass, input, signal));
   }
 
   /**

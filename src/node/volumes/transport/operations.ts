@@ -17,7 +17,22 @@ export interface SwapRequest {
   readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
 }
 
+/**
+ * One run of rsync. `live` copies a volume that may be in use, and skips the files whose size and time are equal. The others require
+ * that no container writes to the source: `final` copies in the same way, `repair` copies by checksum, and `verify` only compares.
+ */
+export type SyncPass = 'live' | 'final' | 'repair' | 'verify';
+
+export interface SyncRequest extends Staging {
+  readonly pass: SyncPass;
+  /** If it is set, the target refuses unless it has space for a copy of this size. */
+  readonly sizeBytes?: number;
+}
+
 export type VolumeRequest =
+  | { readonly operation: 'measure'; readonly volume: VolumeReference }
+  | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
+  | ({ readonly operation: 'receive' } & SyncRequest)
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
   | { readonly operation: 'read'; readonly volume: VolumeReference }
@@ -51,6 +66,15 @@ export type NodeVolume = Type.Static<typeof nodeVolume>;
 export const listResponseSchema = Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES });
 
 export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
+
+export const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
+
+/** Only the pass `verify` can have a difference, and only its receipt is meant for a swap. */
+export const syncResponseSchema = Type.Union([
+  Type.Object({ receipt: receiptSchema }, { additionalProperties: false }),
+  Type.Object({ difference: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
+]);
+export type SyncResponse = Type.Static<typeof syncResponseSchema>;
 
 export const swapResponseSchema = Type.Union([
   Type.Object(

@@ -1,8 +1,8 @@
 /**
  * Lets a manager stream the data of volumes from and to any node, on either engine. It knows nothing about backups.
  *
- * To copy a volume between two nodes, pass the result of `read` on one to `stage` on the other, do the same with `verify`, and then call
- * `swap`. `src/control/holds` keeps the tasks stopped for that. `host/archive.ts` says what an archive preserves.
+ * To replace a volume, fill a staged one with `stage` and `verify`, or from another node with `sync`, and then call `swap`.
+ * `src/control/holds` keeps the tasks stopped for that. `host/archive.ts` says what a copy preserves.
  *
  * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read.
  * - Aborting the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`.
@@ -11,13 +11,14 @@
  *
  * To add an operation, extend `VolumeRequest`, implement it in `VolumeHost`, and add a method here.
  */
+import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { type Duplex, PassThrough } from 'node:stream';
 import type { Static, TSchema } from 'typebox';
 import { VOLUME_TRANSFER_PATH } from '../../../api/index.ts';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../../base/index.ts';
 import { findViolation, type Node, type NodeId, nameOf, type VolumeReference } from '../../../model/index.ts';
-import { volumeDataError } from '../errors.ts';
+import { failed, volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
   listResponseSchema,
@@ -29,7 +30,11 @@ import {
   type Staging,
   type SwapRequest,
   type SwapResponse,
+  type SyncRequest,
+  type SyncResponse,
+  sizeSchema,
   swapResponseSchema,
+  syncResponseSchema,
   type VolumeRequest,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
@@ -115,6 +120,58 @@ export class VolumeTransport {
     return this.#result(receiptSchema, nodeId, { operation: 'verify', ...staging }, signal, archive);
   }
 
+  /** Returns the disk usage of a volume in bytes. */
+  measure(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<number> {
+    return this.#result(sizeSchema, nodeId, { operation: 'measure', volume }, signal);
+  }
+
+  /**
+   * Runs one pass of rsync from a volume on one node to its staged volume on another, and relays the bytes between them.
+   *
+   * @param onBytes Receives the size of each chunk, in either direction.
+   */
+  async sync(
+    { from, to }: { readonly from: NodeId; readonly to: NodeId },
+    request: SyncRequest,
+    onBytes: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<SyncResponse> {
+    const ended = new AbortController();
+    const inner = AbortSignal.any([signal, ended.signal]);
+    const [toSender, toReceiver] = [new PassThrough(), new PassThrough()];
+    // An end that fails leaves the other's input open, so that the first error is the cause and not its effect.
+    const relay = async (call: OperationStream, destination: PassThrough) => {
+      try {
+        for (let next = await call.next(); ; next = await call.next()) {
+          if (next.done) return next.value;
+          onBytes(next.value.length);
+          if (!destination.write(next.value)) await once(destination, 'drain', { signal: inner });
+        }
+      } finally {
+        await call.return(undefined);
+      }
+    };
+    const { volume, pass } = request;
+    const sending = relay(this.#call(from, { operation: 'send', volume, pass }, inner, toSender), toReceiver);
+    const receiving = relay(this.#call(to, { operation: 'receive', ...request }, inner, toReceiver), toSender);
+    try {
+      const [hasSent, result] = await Promise.all([
+        sending.then((value) => {
+          toReceiver.end();
+          return value;
+        }),
+        receiving,
+      ]);
+      if (hasSent !== true)
+        throw volumeDataError('volume-node-failed', { node: this.#nameOf(from), reason: 'rsync has failed' });
+      const response = this.#validate(syncResponseSchema, to, result);
+      return 'difference' in response ? { difference: sanitizeLine(response.difference) } : response;
+    } finally {
+      ended.abort(failed('the transfer has ended'));
+      for (const stream of [toSender, toReceiver]) stream.destroy();
+    }
+  }
+
   /**
    * Replaces the data of volumes with the staged data, and keeps the old data in new volumes. No container may be running with them.
    * After a refusal, nothing has changed. After an error, repeat the call until it has a result.
@@ -135,7 +192,10 @@ export class VolumeTransport {
     signal: AbortSignal,
     input?: Bytes,
   ): Promise<Static<Schema>> {
-    const result = await resultOf(this.#call(nodeId, request, signal, input));
+    return this.#validate(schema, nodeId, await resultOf(this.#call(nodeId, request, signal, input)));
+  }
+
+  #validate<Schema extends TSchema>(schema: Schema, nodeId: NodeId, result: unknown): Static<Schema> {
     if (findViolation(schema, result) === undefined) return result as Static<Schema>;
     throw volumeDataError('volume-node-failed', { node: this.#nameOf(nodeId), reason: 'the result is invalid' });
   }

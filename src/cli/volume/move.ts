@@ -1,0 +1,113 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { MoveInfo, MovePlanInfo, MoveRequest } from '../../api/index.ts';
+import { formatBytes, formatList } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { describeVolumes } from '../../model/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { printable } from '../output.ts';
+import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { confirm } from '../stack/submit.ts';
+import { printJson } from '../stack/wait.ts';
+import { usageError, volumeCliError } from './errors.ts';
+import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter } from './output.ts';
+
+const MOVES = '/ruche/v1/moves';
+
+interface MoveOptions {
+  readonly dryRun?: true;
+  readonly yes?: true | undefined;
+}
+
+interface MoveFlags extends ConnectionOptions, MoveOptions {
+  readonly cancel?: string;
+  readonly json?: true;
+}
+
+export async function move(name: string | undefined, node: string | undefined, flags: MoveFlags): Promise<void> {
+  if (name !== undefined && (flags.cancel ?? flags.json) !== undefined)
+    throw usageError('--cancel and --json take no service');
+  if (node === undefined && (name ?? flags.dryRun ?? flags.yes) !== undefined)
+    throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
+  const daemon = await resolveDaemon(flags);
+  if (flags.cancel !== undefined) return print(await cancel(daemon, flags.cancel));
+  if (name === undefined || node === undefined) return await listMoves(daemon, flags);
+  // The name of a service has no dot.
+  const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
+  await moveReplica(daemon, { Service, ...(slot !== undefined && { Slot: Number(slot) }), Node: node }, flags);
+}
+
+/**
+ * Shows the plan of a move, asks for a confirmation if the plan needs one, and follows the move until its tasks run.
+ *
+ * @throws {RucheError} `volume-move-failed`
+ */
+export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, options: MoveOptions): Promise<void> {
+  const submit = (body: MoveRequest) => fetchApi<MovePlanInfo>(daemon, MOVES, { body, timeoutMs: 0 });
+  const plan = await submit({ ...request, DryRun: true });
+  print(...describePlan(plan));
+  if (options.dryRun) return;
+  if (plan.NeedsConfirmation && !options.yes) await confirm('Move?');
+
+  const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
+  const result = await cancelOnInterrupt(
+    () => cancel(daemon, ID),
+    () => follow(daemon, ID),
+  );
+  if (result.Phase === 'failed') throw volumeCliError('volume-move-failed', { reason: printable(result.Error ?? '') });
+  const seconds = ((result.StoppedMs ?? 0) / 1000).toFixed(1);
+  print(`Moved ${formatList(plan.Replicas)} to ${result.Target}. The stop lasted ${seconds} seconds.`);
+  if (result.KeptVolumes.length > 0)
+    print(`The data that ${result.Target} had before is now in ${describeVolumes(result.KeptVolumes)}.`);
+  print(`${result.Source} keeps the old copy until you run there: docker volume rm ${result.Volumes.join(' ')}`);
+}
+
+function describePlan({ Source, Target, Volumes, Replicas, Warnings }: MovePlanInfo): string[] {
+  const existing = Volumes.filter(({ Exists }) => Exists);
+  return [
+    `Copy ${describeVolumes(Volumes.map(({ Name }) => Name))} from ${Source} to ${Target}.`,
+    ...existing.map(({ Name }) => `Replace volume ${Name} on ${Target}, and keep its data under another name.`),
+    `Stop ${formatList(Replicas)} for the last changes, and start ${Replicas.length === 1 ? 'it' : 'them'} on ${Target}.`,
+    ...Warnings.map((warning) => `Warning: ${warning}.`),
+  ];
+}
+
+async function follow(daemon: DaemonAddress, id: string): Promise<MoveInfo> {
+  const report = progressPrinter();
+  report(`Started move ${id}`);
+  for (;;) {
+    const status = await retryDuringOutage('move', () => fetchApi<MoveInfo>(daemon, `${MOVES}/${id}`));
+    const { Phase, SentBytes, TotalBytes, Target, Error: problem } = status;
+    if (Phase === 'complete' || Phase === 'failed') return status;
+    const steps = {
+      copying: SentBytes === 0 ? 'Copying' : `Copying ${formatBytes(TotalBytes)}: sent ${formatBytes(SentBytes)}`,
+      stopping: 'Stopping the tasks',
+      finishing: 'Copying the last changes and verifying',
+      swapping: 'Putting the volumes in place',
+      starting: `Starting the tasks on ${Target}`,
+    };
+    report(problem === undefined ? steps[Phase] : `${steps[Phase]} (trying again, because ${problem})`);
+    await sleep(POLL_MS);
+  }
+}
+
+async function cancel(daemon: DaemonAddress, id: string): Promise<string> {
+  const path = `${MOVES}/${encodeURIComponent(id)}/cancel`;
+  return `Move ${id} has ended: ${(await fetchApi<MoveInfo>(daemon, path, { body: {} })).Error}.`;
+}
+
+async function listMoves(daemon: DaemonAddress, flags: MoveFlags): Promise<void> {
+  const moves = await fetchApi<MoveInfo[]>(daemon, MOVES, { since: '0.3' });
+  if (flags.json) return printJson(flags, moves);
+  printTable(
+    ['ID', 'STARTED (UTC)', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],
+    moves.map((one) => [
+      one.ID,
+      formatTime(one.CreatedAt),
+      one.Replica,
+      one.Source,
+      one.Target,
+      one.Phase,
+      one.Error ?? '',
+    ]),
+  );
+}

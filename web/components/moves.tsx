@@ -1,0 +1,166 @@
+import { useMutation } from '@tanstack/react-query';
+import { useState } from 'react';
+import { post, refresh, useApi, V1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
+import { bytes, quote, sentence } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import type { State } from '../data/states.ts';
+import type { DataReplica, MoveInfo, MovePlanInfo, MoveRequest, NodeSummary } from '../data/types.ts';
+import { Ago, Badge, Card, Command, Failure, Notice, Table } from './basics.tsx';
+import { Select } from './fields.tsx';
+
+const MOVES = `${V1}/moves`;
+const ACTIVE_REFRESH_MS = 1_000;
+const REFRESH_MS = 5_000;
+
+const phases: Readonly<Record<MoveInfo['Phase'], State>> = {
+  copying: { tone: 'busy', label: 'Copying' },
+  stopping: { tone: 'busy', label: 'Stopping' },
+  finishing: { tone: 'busy', label: 'Verifying' },
+  swapping: { tone: 'busy', label: 'Renaming' },
+  starting: { tone: 'busy', label: 'Starting' },
+  complete: { tone: 'good', label: 'Complete' },
+  failed: { tone: 'bad', label: 'Failed' },
+};
+
+const hasEnded = ({ Phase }: MoveInfo) => Phase === 'complete' || Phase === 'failed';
+const isCancelable = (move: MoveInfo) => !hasEnded(move) && move.Phase !== 'starting';
+
+function MoveTable({ moves }: { moves: MoveInfo[] }) {
+  const cancel = useMutation({ mutationFn: (id: string) => post(`${MOVES}/${id}/cancel`), onSuccess: refresh(MOVES) });
+  const detailsOf = ({ Phase, Error: problem, SentBytes, TotalBytes }: MoveInfo) => {
+    if (problem !== undefined) return sentence(problem);
+    return Phase === 'copying' && SentBytes > 0 ? `Sent ${bytes(SentBytes)} of about ${bytes(TotalBytes)}.` : '';
+  };
+  return (
+    <>
+      <Table
+        rows={moves.toReversed()}
+        empty="No volumes have moved."
+        columns={{
+          Replica: ({ Replica }) => Replica,
+          Nodes: ({ Source, Target }) => `${Source} to ${Target}`,
+          Started: ({ CreatedAt }) => <Ago time={CreatedAt} />,
+          State: ({ Phase }) => <Badge {...phases[Phase]} />,
+          Details: (move) => <span className="muted">{detailsOf(move)}</span>,
+          Actions: (move) =>
+            isCancelable(move) &&
+            denial.operate(move.Stack) === undefined && (
+              <button type="button" className="quiet" onClick={() => cancel.mutate(move.ID)}>
+                Cancel the move
+              </button>
+            ),
+        }}
+      />
+      <Failure error={cancel.error} />
+    </>
+  );
+}
+
+/** The moves of the last day. It renders nothing if there are none. */
+export function Moves() {
+  const { data = [] } = useApi<MoveInfo[]>(MOVES, { everyMs: REFRESH_MS });
+  if (data.length === 0) return null;
+  return (
+    <Card title="Moves">
+      <MoveTable moves={data} />
+    </Card>
+  );
+}
+
+/** Offers to move the data that a drain would leave behind. */
+export function MoveOffer({ node }: { node: NodeSummary }) {
+  const { data: all } = useApi<MoveInfo[]>(MOVES, { everyMs: ACTIVE_REFRESH_MS });
+  // The moves that had ended before the dialog was opened are on the page of the volumes.
+  const [earlier, setEarlier] = useState<readonly string[]>();
+  if (all !== undefined && earlier === undefined) setEarlier(all.filter(hasEnded).map(({ ID }) => ID));
+  const moves = (all ?? []).filter(({ ID, Source }) => Source === node.Name && !earlier?.includes(ID));
+  const { data: replicas = [], error } = useApi<DataReplica[]>(`${V1}/nodes/${node.ID}/data-replicas`, {
+    everyMs: REFRESH_MS,
+    version: moves.map(({ Phase }) => Phase).join(),
+  });
+  const isMoving = ({ Name }: DataReplica) => moves.some((move) => move.Replica === Name && isCancelable(move));
+  const remaining = replicas.filter((replica) => !isMoving(replica));
+  if (replicas.length + moves.length === 0) return <Failure error={error} />;
+  return (
+    <div className="stack">
+      {replicas.length > 0 && (
+        <Notice tone="warn">
+          A drain leaves the data of {replicas.map(({ Name }) => Name).join(', ')} on this node. Move it first.
+        </Notice>
+      )}
+      {remaining.length > 0 && <MoveForm source={node} replicas={remaining} />}
+      {moves.length > 0 && <MoveTable moves={moves} />}
+      <h3>Effect of the drain</h3>
+    </div>
+  );
+}
+
+function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonly DataReplica[] }) {
+  const targets = useCluster().nodes.filter(
+    ({ ID, State: state, Availability }) => ID !== source.ID && state === 'ready' && Availability === 'active',
+  );
+  const [replicaName, setReplicaName] = useState('');
+  const [targetId, setTargetId] = useState('');
+  const start = useMutation({
+    mutationFn: (request: MoveRequest) => post<MovePlanInfo>(MOVES, request),
+    onSuccess: refresh(MOVES),
+  });
+  const replica = replicas.find(({ Name }) => Name === replicaName) ?? replicas[0];
+  const target = targets.find(({ ID }) => ID === targetId) ?? targets[0];
+  if (replica === undefined || target === undefined) return <p className="muted">No other node can take the data.</p>;
+  const request = { Service: replica.ServiceID, Slot: replica.Slot, Node: target.ID };
+  const { Service, Slot, Node, DryRun } = start.variables ?? {};
+  const isPlanned = DryRun === true && Service === request.Service && Slot === request.Slot && Node === request.Node;
+  const plan = isPlanned ? start.data : undefined;
+  return (
+    <>
+      <div className="row">
+        <Select
+          label="Replica"
+          value={replica.Name}
+          options={Object.fromEntries(replicas.map(({ Name }) => [Name, Name]))}
+          onChange={setReplicaName}
+        />
+        <Select
+          label="Target node"
+          value={target.ID}
+          options={Object.fromEntries(targets.map(({ ID, Name }) => [ID, Name]))}
+          onChange={setTargetId}
+        />
+      </div>
+      {plan && <Plan plan={plan} />}
+      <Command text={`ruche volume move ${quote(replica.Name)} ${quote(target.Name)}`} />
+      <div className="row">
+        <button
+          type="button"
+          className={plan && 'primary'}
+          disabled={start.isPending}
+          onClick={() => start.mutate(plan ? { ...request, Confirmed: true } : { ...request, DryRun: true })}
+        >
+          {plan ? 'Move the data' : 'Plan the move'}
+        </button>
+        <Failure error={start.error} />
+      </div>
+    </>
+  );
+}
+
+function Plan({ plan: { Volumes, Replicas, Target, Warnings } }: { plan: MovePlanInfo }) {
+  const replaced = Volumes.filter(({ Exists }) => Exists).map(
+    ({ Name }) => `${Target} already has a volume ${Name}, whose data is kept under another name`,
+  );
+  return (
+    <>
+      <p>
+        This copies {Volumes.map(({ Name }) => Name).join(', ')} to {Target}, stops {Replicas.join(', ')} for the last
+        changes, and starts the tasks there.
+      </p>
+      {[...replaced, ...Warnings].map((text) => (
+        <Notice key={text} tone="warn">
+          Note that {text}.
+        </Notice>
+      ))}
+    </>
+  );
+}
