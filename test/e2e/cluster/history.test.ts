@@ -72,6 +72,23 @@ describe('the history', () => {
     }
   }, 300_000);
 
+  test('a manager that is cut off reports that, and later has the failure that it missed', async () => {
+    await swarm.isolate('node3');
+    await waitFor('node3 reports its history as incomplete', async () => {
+      const { status, stdout, stderr } = await history('node3', 'web');
+      return status === 2 && stdout.includes('the database is corrupt') && stderr.includes('has no leader');
+    });
+    await swarm.leader();
+    await ok(
+      `${CREATE} --constraint node.hostname==node1 --name brief --restart-condition none busybox sh -c 'echo gone; exit 1'`,
+    );
+    for (const host of ['node1', 'node2']) await entriesOn(host, ['brief'], hasLog);
+    await ok('docker service rm brief');
+    await swarm.heal();
+    const entries = await entriesOn('node3', ['brief', '--kind', 'failure'], hasLog);
+    expect(entries).toMatchObject([{ Count: 1, Logs: [{ Lines: ['gone'] }] }]);
+  }, 300_000);
+
   test('a manager that starts from a snapshot copies the history, which then outlives all earlier managers', async () => {
     await ok('docker swarm update --snapshot-interval 5 --max-snapshots 0');
     // The Docker CLI has no option for the number of entries that stay in the Raft log.
