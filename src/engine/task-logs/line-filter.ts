@@ -3,6 +3,8 @@ import { LineSplitter, type LogLine } from '../embedded/logs/line.ts';
 
 const NEWLINE = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
+/** Lines are decoded in slices of about this size. V8 would request new pages from the kernel for each larger string. */
+const SLICE_BYTES = 32 * 1024;
 /** Offsets in a line such as `2030-01-31T08:00:00.000000000+00:00 stdout F text`. */
 const ZONE_OFFSET = 29;
 const SPACE_OFFSET = 35;
@@ -38,16 +40,30 @@ export class FilteringSplitter {
   }
 
   push(chunk: Buffer): LogLine[] {
-    const joined = this.#remainder.length === 0 ? chunk : Buffer.concat([this.#remainder, chunk]);
-    const bytes = joined.subarray(0, joined.lastIndexOf(NEWLINE) + 1);
-    this.#remainder = joined.subarray(bytes.length);
+    const [firstEnd, lastEnd] = [chunk.indexOf(NEWLINE) + 1, chunk.lastIndexOf(NEWLINE) + 1];
+    if (firstEnd === 0) {
+      this.#remainder = Buffer.concat([this.#remainder, chunk]);
+      return [];
+    }
+    const kept: Buffer[] = [];
+    // Only the line that spans two chunks is copied.
+    this.#filter(Buffer.concat([this.#remainder, chunk.subarray(0, firstEnd)]), kept);
+    for (let start = firstEnd; start < lastEnd; ) {
+      const end = chunk.indexOf(NEWLINE, Math.min(start + SLICE_BYTES, lastEnd - 1)) + 1;
+      this.#filter(chunk.subarray(start, end), kept);
+      start = end;
+    }
+    this.#remainder = chunk.subarray(lastEnd);
+    return this.#splitter.push(Buffer.concat(kept));
+  }
+
+  /** Adds the lines that may match to `kept`. `bytes` consists of whole lines. */
+  #filter(bytes: Buffer, kept: Buffer[]): void {
     // In Latin-1, characters have the same offsets as bytes.
     const text = bytes.toString('latin1');
     const utf8 = isAscii(bytes) ? undefined : bytes;
-    const kept: Buffer[] = [];
     for (let start = 0, end = text.indexOf('\n'); end >= 0; start = end + 1, end = text.indexOf('\n', start))
       if (this.#mayMatch(text, start, end, utf8)) kept.push(bytes.subarray(start, end + 1));
-    return this.#splitter.push(Buffer.concat(kept));
   }
 
   /** @param utf8 The bytes of `text`, unless they are all ASCII. */

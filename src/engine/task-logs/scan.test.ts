@@ -61,6 +61,13 @@ test('finds exactly the matching lines, however they are split into fragments an
   await fc.assert(property, { seed: 1, numRuns: 50 });
 });
 
+test('finds every match in a file of many chunks, and in a line that is longer than a chunk', async () => {
+  const texts = Array.from({ length: 20_000 }, (_, at) => `${at === 9_007 ? 'x'.repeat(1_040_000) : ''}line ${at}`);
+  const logs = [await writeLog({ log: texts.map((text) => record(1, text)) })];
+  const found = await scan({ logs, pattern: '[1-9]$' });
+  expect(found.join() === texts.filter((text) => !text.endsWith('0')).join()).toBe(true);
+});
+
 test('merges logs by time, including compressed files, and applies the tail after the pattern', async () => {
   const logs = [
     await writeLog({ 'log.1.7.gz': [gzipSync(record(1, 'error 1'))], log: [record(4, 'error 4'), record(5, 'ok 5')] }),

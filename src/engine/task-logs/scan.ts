@@ -13,7 +13,7 @@ import type { ContainerLogBatch, ContainerLogOptions } from '../interface/contai
 import { type LogScan, MAX_TAIL_CHARACTERS, type ScanMessage, type ScannedLine } from '../interface/task-logs.ts';
 import { FilteringSplitter, isInRange, type LineCriteria } from './line-filter.ts';
 
-/** Larger reads than those of `docker logs` halve the time of a search. */
+/** A search reads more at a time than `docker logs`, because it discards most of it. */
 const CHUNK_BYTES = 512 * 1024;
 const NEWLINE = 0x0a;
 const CARRIAGE_RETURN = 0x0d;

@@ -117,8 +117,9 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Pause').click();
     const searched = page.waitForResponse((response) => response.url().includes('/ruche/v1/logs?grep=onerror'));
     await page.getByRole('searchbox').fill('onerror');
-    expect(await (await searched).text()).toContain('onerror');
+    expect((await searched).status()).toBe(200);
     await page.getByText('Searching…').first().waitFor({ state: 'detached' });
+    expect(await page.getByText(/search has failed|may be missing/).count()).toBe(0);
     await page.getByRole('log').getByText(HOSTILE).first().waitFor();
     expect(await page.locator('img').count()).toBe(0);
     const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);
