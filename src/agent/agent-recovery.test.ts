@@ -1,5 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { AgentWorld, complete, increment, task, template, worldWith } from '../../test/support/agent/world.ts';
+import {
+  AgentWorld,
+  complete,
+  increment,
+  silentLog,
+  task,
+  template,
+  worldWith,
+} from '../../test/support/agent/world.ts';
 import { eachRecord } from '../../test/support/engine/log-records.ts';
 import { RucheError } from '../base/index.ts';
 import { engineError } from '../engine/index.ts';
@@ -136,6 +144,38 @@ describe('process restarts', () => {
     await world.crash();
     await expect(world.agent.start()).rejects.toBeInstanceOf(RucheError);
   });
+});
+
+test('the warnings about the network and the cleanup of a task name its service, even after its removal', async () => {
+  const warnings: string[] = [];
+  const log = {
+    ...silentLog,
+    warn: ({ service }: Record<string, unknown>, event: string) => void warnings.push(`${service}: ${event}`),
+  };
+  const tasks = {
+    ...noNetwork.tasks,
+    prepare: async () => ({ ports: [], warning: 'no connectivity' }),
+    release: () => Promise.reject(new Error('busy')),
+  };
+  const world = new AgentWorld({ agent: { log, network: { ...noNetwork, tasks } } });
+  world.files.remove = () => Promise.reject(new Error('busy'));
+  world.manager.assign(complete(1, [task('t1')]));
+  await world.start();
+  await world.advance(3000);
+  world.manager.assign(increment(1, 2, { removedTasks: ['t1' as TaskId] }));
+  await world.advance(15_000);
+  expect([...new Set(warnings)].sort()).toEqual([
+    'web: failed to release task network',
+    'web: failed to remove task secrets and configs',
+    'web: no connectivity',
+  ]);
+});
+
+test('the status of a task does not quote the password of a mount that has failed', async () => {
+  const world = await worldWith(['t1']);
+  world.engine.failNext('start', new Error('mount //nas/x:/d, data: username=u,password=top secret: no such device'));
+  await world.advance(3000);
+  expect(world.manager.statusOf('t1')?.Err).toBe('mount //nas/x:/d, data: username=u,password=***: no such device');
 });
 
 describe('reboot', () => {

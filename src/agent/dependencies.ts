@@ -48,6 +48,8 @@ export interface TaskSandbox {
   readonly hasGatewayBridge?: boolean;
   /** The networks that the task is attached to, as the engine should report them. */
   readonly networks?: readonly JoinedNetwork[];
+  /** A limitation of the sandbox, for the daemon's log. */
+  readonly warning?: string;
   /**
    * Set if network setup continues while the container is created. Resolves when the container may start, and rejects
    * if the setup fails.

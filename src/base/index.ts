@@ -32,5 +32,6 @@ export {
 export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
 export { IdMap } from './id-map.ts';
 export { withServiceNames } from './log-fields.ts';
+export { maskPasswords } from './passwords.ts';
 export type { Random } from './random.ts';
 export { FRAME_HEADER_BYTES, FrameParser, frameStreams, readFrameHeader } from './stream-frames.ts';

@@ -131,7 +131,7 @@ const { signal } = new AbortController();
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 test('leaves the kernel alone until there is a task, and starts a task without connectivity if another daemon manages the host', async () => {
-  const { kernel, setRecords, applied, networks, warnings } = setUp();
+  const { kernel, setRecords, applied, networks } = setUp();
   setRecords();
   kernel.ownsHost = false;
   expect(await networks.prepare(web, [], [], signal)).toEqual({
@@ -139,10 +139,10 @@ test('leaves the kernel alone until there is a task, and starts a task without c
     ports: [],
     addresses: [],
     networks: [],
+    warning: expect.stringContaining('no external connectivity'),
   });
   await networks.release(web);
   expect(applied).toEqual([]);
-  expect(warnings).toHaveLength(1);
 });
 
 test('links tasks without networks in one pass and keeps the host configured after they are released', async () => {

@@ -114,7 +114,7 @@ export class NodeNetworks {
     requestedPorts: readonly HostPortConfig[],
     signal: AbortSignal,
   ): Promise<TaskSandbox> {
-    const { hostLock, isNftMissing, log } = this.#options;
+    const { hostLock, isNftMissing } = this.#options;
     await this.#state.restore();
     await this.waitForIngressRelease(requestedPorts, signal);
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
@@ -122,8 +122,8 @@ export class NodeNetworks {
     if (networks.length === 0 || isNftMissing) {
       // A task without networks or ports can start even if another daemon manages the host's networks.
       if (networks.length + ports.length === 0 && !(await hostLock.tryAcquire())) {
-        log.warn({ taskId }, 'task has no external connectivity because another daemon manages networks on this host');
-        return { path, ports, addresses: [], networks: [] };
+        const warning = 'task has no external connectivity because another daemon manages networks on this host';
+        return { path, ports, addresses: [], networks: [], warning };
       }
       const address = this.#state.allocations.allocateAddress(taskId);
       const linked = this.waitForJoin(taskId, [], signal);

@@ -32,6 +32,8 @@ export interface TaskSandbox extends AttachedNetworks {
   readonly ports: readonly PortConfig[];
   /** Set for a task without networks. Resolves when the task is linked to the host. */
   readonly linked?: Promise<void>;
+  /** A limitation of the sandbox. The agent logs it, because only the agent knows the task's service. */
+  readonly warning?: string;
 }
 
 /** Describes a task's network attachments from the managers' records. */

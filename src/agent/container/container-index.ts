@@ -1,6 +1,13 @@
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
-import { type ContainerId, NODE_ID_LABEL, type NodeId, type TaskId, taskIdOf } from '../../model/index.ts';
+import {
+  type ContainerId,
+  NODE_ID_LABEL,
+  type NodeId,
+  SERVICE_NAME_LABEL,
+  type TaskId,
+  taskIdOf,
+} from '../../model/index.ts';
 import type { AgentLog } from '../dependencies.ts';
 import type { AbortGroup } from '../task/abort-group.ts';
 import type { StepRunner } from '../task/step-runner.ts';
@@ -11,7 +18,7 @@ export interface ContainerIndexOptions {
   readonly runner: StepRunner;
   /** Cancels removals that are in flight. */
   readonly stopping: AbortGroup;
-  readonly onRemoved: (taskId: TaskId) => void;
+  readonly onRemoved: (taskId: TaskId, service: string | undefined) => void;
 }
 
 /** Indexes this node's containers by task, and removes containers that have no task. */
@@ -56,14 +63,15 @@ export class ContainerIndex {
 
   removeStray(taskId: TaskId, id: ContainerId): void {
     const { log, runner, stopping, onRemoved } = this.#options;
-    log.info({ taskId, container: id }, 'removing stale container');
+    const service = this.get(taskId)?.Config.Labels?.[SERVICE_NAME_LABEL];
+    const fields = { service, taskId, container: id };
+    log.info(fields, 'removing stale container');
     this.delete(taskId);
     const removed = stopping.run((signal) => runner.removeContainer(id, signal));
     removed.then(
-      () => onRemoved(taskId),
+      () => onRemoved(taskId, service),
       // The next container list includes the container again, which retries the removal.
-      (error: unknown) =>
-        log.warn({ taskId, container: id, reason: messageOf(error) }, 'failed to remove stale container'),
+      (error: unknown) => log.warn({ ...fields, reason: messageOf(error) }, 'failed to remove stale container'),
     );
   }
 }

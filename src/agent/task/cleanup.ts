@@ -11,6 +11,11 @@ export interface TaskCleanupOptions {
   readonly stopping: AbortGroup;
 }
 
+interface TaskFields {
+  readonly taskId: TaskId;
+  readonly service?: string | undefined;
+}
+
 /**
  * Removes a task's network and files from the node in the background. A failure is logged. The cleanup is retried when
  * the task is removed, and again by the next agent process.
@@ -24,7 +29,7 @@ export class TaskCleanup {
 
   /** Cleans up after a task that reached a terminal state. Its container is left in place for inspection. */
   onFinished(taskId: TaskId): void {
-    this.#releaseNetwork(taskId);
+    this.#releaseNetwork({ taskId });
     this.clearFiles(taskId);
   }
 
@@ -35,12 +40,11 @@ export class TaskCleanup {
       .catch(this.#failureLogger({ taskId }, 'failed to clear task secrets and configs'));
   }
 
-  /** Cleans up after a task whose container has been removed. */
-  onRemoved(taskId: TaskId): void {
-    this.#releaseNetwork(taskId);
-    this.#options.files
-      .remove(taskId)
-      .catch(this.#failureLogger({ taskId }, 'failed to remove task secrets and configs'));
+  /** Cleans up after a task whose container has been removed. The log can no longer look up the name of its service. */
+  onRemoved(taskId: TaskId, service: string | undefined): void {
+    const fields = { taskId, service };
+    this.#releaseNetwork(fields);
+    this.#options.files.remove(taskId).catch(this.#failureLogger(fields, 'failed to remove task secrets and configs'));
   }
 
   /**
@@ -60,14 +64,14 @@ export class TaskCleanup {
       );
   }
 
-  #releaseNetwork(taskId: TaskId): void {
+  #releaseNetwork(fields: TaskFields): void {
     const { runner, stopping } = this.#options;
     stopping
-      .run((signal) => runner.releaseNetwork(taskId, signal))
-      .catch(this.#failureLogger({ taskId }, 'failed to release task network'));
+      .run((signal) => runner.releaseNetwork(fields.taskId, signal))
+      .catch(this.#failureLogger(fields, 'failed to release task network'));
   }
 
-  #failureLogger(fields: { readonly taskId?: TaskId }, event: string): (error: unknown) => void {
+  #failureLogger(fields: Partial<TaskFields>, event: string): (error: unknown) => void {
     return (error) => this.#options.log.warn({ ...fields, reason: messageOf(error) }, event);
   }
 }

@@ -1,3 +1,4 @@
+import { maskPasswords } from '../../base/index.ts';
 import { type ContainerInspect, parseImageId } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -40,7 +41,7 @@ export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
     phase: phaseOf(inspect),
     pid: State.Pid,
     exitCode: State.ExitCode,
-    error: truncateError(State.Error),
+    error: truncateError(maskPasswords(State.Error)),
     oomKilled: State.OOMKilled,
     ...toHealthInfo(inspect),
     ...(ports.length === 0 ? {} : { ports }),

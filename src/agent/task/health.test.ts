@@ -71,3 +71,17 @@ test('reports the last failed check with truncated output', () => {
   ).toBeUndefined();
   expect(healthInfoFor({ Status: 'healthy', FailingStreak: 0, Log: null }).health).toBe('healthy');
 });
+
+test('reports the check that made the container unhealthy, not one that its stop has killed', () => {
+  const Log = [
+    ...['first', 'second', 'cause'].map((Output) => ({ ExitCode: 1, Output })),
+    { ExitCode: 137, Output: '' },
+  ];
+  expect(healthInfoFor({ Status: 'unhealthy', FailingStreak: 4, Log }).healthReport).toBe(
+    'the health check failed 3 times in a row, most recently with exit code 1: cause',
+  );
+  // An engine keeps only the last few checks.
+  expect(healthInfoFor({ Status: 'unhealthy', FailingStreak: 20, Log }).healthReport).toBe(
+    'the health check failed 17 times in a row, most recently with exit code 1: first',
+  );
+});

@@ -7,7 +7,7 @@ export interface HealthInfo {
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy';
   /** Time after the start by which the engine should report a health result. Absent without a health check. */
   readonly healthTimeoutMs?: number;
-  /** A description of the latest check for users. Present only if that check failed. */
+  /** Describes the latest check, or the one that made the container unhealthy. Present only if that check failed. */
   readonly healthReport?: string;
 }
 
@@ -33,12 +33,15 @@ export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' 
   // Docker also reports a paused or exited container as unhealthy, because it has stopped checking it. Only failed
   // checks justify a stop.
   const isConclusive = Health.Status !== 'unhealthy' || streak === undefined || streak >= retriesOf(check);
-  const last = Log?.at(-1);
+  // The checks after the one that used up the retries run while the task is stopped, so they do not show the cause.
+  const excessChecks = Health.Status === 'unhealthy' ? Math.max(0, (streak ?? 0) - retriesOf(check)) : 0;
+  const skippedChecks = Math.min(excessChecks, Math.max(0, (Log?.length ?? 0) - 1));
+  const last = Log?.at(-1 - skippedChecks);
   const hasFailed = last !== undefined && last.ExitCode !== 0;
   return {
     health: isConclusive ? Health.Status : 'starting',
     healthTimeoutMs: healthTimeoutMs(check),
-    ...(hasFailed ? { healthReport: describeFailure(streak ?? 1, last) } : {}),
+    ...(hasFailed ? { healthReport: describeFailure((streak ?? 1) - skippedChecks, last) } : {}),
   };
 }
 
@@ -66,6 +69,7 @@ function milliseconds(duration: Integer | undefined): number {
   return Math.ceil(nanosToMs(duration ?? 0));
 }
 
+/** Notifications recognize this wording, in order to leave out the output. See `api/notifications/findings.ts`. */
 function describeFailure(
   streak: number,
   { ExitCode, Output }: { readonly ExitCode: number; readonly Output: string },

@@ -358,7 +358,7 @@ export class StepRunner {
     { task, template }: Pick<StepTarget, 'task' | 'template'>,
     signal: AbortSignal,
   ): Promise<TaskSandbox | undefined> {
-    const { clock } = this.#options;
+    const { clock, log } = this.#options;
     const { ID: taskId, Status } = task;
     // The `host` and `none` modes need no preparation. A task that names no network uses `bridge`.
     const mode = template && networkMode(template.Spec);
@@ -369,6 +369,7 @@ export class StepRunner {
     const sandbox = await withDeadline(clock, deadline, (inner) =>
       this.#trackPreparation(taskId, networksOf(task), ports, inner),
     );
+    if (sandbox?.warning !== undefined) log.warn({ taskId }, sandbox.warning);
     this.#prepared.set(taskId, sandbox?.linked);
     // If the link fails, the next start prepares the network again.
     sandbox?.linked?.catch(() => this.#prepared.delete(taskId));

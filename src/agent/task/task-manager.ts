@@ -1,4 +1,12 @@
-import { AssertionFailed, type Clock, isRetryable, messageOf, RucheError, wallTime } from '../../base/index.ts';
+import {
+  AssertionFailed,
+  type Clock,
+  isRetryable,
+  maskPasswords,
+  messageOf,
+  RucheError,
+  wallTime,
+} from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -104,7 +112,10 @@ export class TaskManager {
     this.#durability = new Durability(options.clock, options.save);
     const common = { ...options, stopping: this.#stopping };
     this.#cleanup = new TaskCleanup(common);
-    this.#containers = new ContainerIndex({ ...common, onRemoved: (taskId) => this.#cleanup.onRemoved(taskId) });
+    this.#containers = new ContainerIndex({
+      ...common,
+      onRemoved: (taskId, service) => this.#cleanup.onRemoved(taskId, service),
+    });
     this.#inspector = new ContainerInspector({
       ...common,
       onInspected: (taskId, id, found) => this.#onInspected(taskId, id, found),
@@ -462,8 +473,10 @@ export class TaskManager {
         if (error instanceof AssertionFailed || !(error instanceof RucheError))
           log.error({ taskId: task.ID, step, reason: messageOf(error), error }, 'task step failed unexpectedly');
         const temporary = isRetryable(error);
-        if (isStartStep) this.starts.fail(task.ID, messageOf(error));
-        this.#dispatch(entry, { kind: 'failed', token, text: messageOf(error), temporary });
+        // An engine quotes the options of a mount that fails, and viewers can read the error but not the options.
+        const text = maskPasswords(messageOf(error));
+        if (isStartStep) this.starts.fail(task.ID, text);
+        this.#dispatch(entry, { kind: 'failed', token, text, temporary });
       },
     );
   }
@@ -478,11 +491,12 @@ export class TaskManager {
 
   #forget(entry: TaskEntry): void {
     const { ID } = entry.task;
+    const service = this.serviceNameOf(ID);
     entry.cancelTimer?.();
     this.#entries.delete(ID);
     this.#exclusive.delete(entry);
     this.#containers.delete(ID);
-    this.#cleanup.onRemoved(ID);
+    this.#cleanup.onRemoved(ID, service);
     this.#releaseNetworks();
     const reassigned = this.#assignments.tasks.get(ID);
     if (reassigned !== undefined) {

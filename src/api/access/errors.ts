@@ -46,7 +46,7 @@ export const accessError = defineErrors({
   'access-unconfirmed': {
     kind: 'unavailable',
     message: () =>
-      'this manager has no leader and may have missed a revocation, so users can only read; use another manager or the local socket',
+      "this manager has no leader and may have missed a revocation, so users can only read the cluster's state, and no logs or history; use another manager or the local socket",
   },
   'viewer-no-manager': {
     kind: 'unavailable',

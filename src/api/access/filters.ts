@@ -1,6 +1,6 @@
 /** Removes the objects and values that a user may not see from responses. */
 import { buffer } from 'node:stream/consumers';
-import { assert } from '../../base/index.ts';
+import { assert, maskPasswords } from '../../base/index.ts';
 import { type Permissions, SERVICE_ID_LABEL } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -50,6 +50,8 @@ const optionFields = new Set(['Options', 'DriverOpts', 'StorageOpt']);
 
 /** Copies a document without environment values and the values of driver options, which can have passwords. */
 export function redact(value: unknown, parent = ''): unknown {
+  // The error of a container quotes the options of a mount that has failed, and so does that of a task on a 0.2 node.
+  if (typeof value === 'string' && (parent === 'Error' || parent === 'Err')) return maskPasswords(value);
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value))
     return value.map((item) => (parent === 'Env' ? String(item).replace(/=.*/s, `=${REDACTED}`) : redact(item)));

@@ -164,10 +164,9 @@ export class StatusUpdater {
     if (result.status === 'fulfilled') return !result.value.applied;
     if (result.reason instanceof RucheError && !isRetryable(result.reason)) {
       // A retry can never succeed, so drop the status instead of blocking its batch forever.
-      this.#options.log.error(
-        { taskId, error: messageOf(result.reason) },
-        'dropped a task status that cannot be written',
-      );
+      const { view, log } = this.#options;
+      const service = view.get('service', view.get('task', taskId)?.ServiceID ?? '')?.Spec.Name;
+      log.error({ service, taskId, error: messageOf(result.reason) }, 'dropped a task status that cannot be written');
       return false;
     }
     return true;

@@ -3,7 +3,13 @@ import { chmod, chown, mkdir, rm, symlink } from 'node:fs/promises';
 import { join, resolve as resolvePath } from 'node:path';
 import { type Cancel, type Clock, messageOf, Semaphore } from '../../../base/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
-import { type ContainerId, DOCKER_SOCKETS, TASK_ID_LABEL, VIEWER_SOCKET_SOURCE } from '../../../model/index.ts';
+import {
+  type ContainerId,
+  DOCKER_SOCKETS,
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+  VIEWER_SOCKET_SOURCE,
+} from '../../../model/index.ts';
 import {
   findHelperProcesses,
   helperProgram,
@@ -143,7 +149,7 @@ export class ContainerApiSocket {
   /** A running container cannot get a new mount, so it must be replaced or restarted. */
   async #recover(users: SocketUsers, container: ContainerInspect): Promise<void> {
     const { log } = this.#options;
-    const fields = { container: container.Name };
+    const fields = { service: container.Config.Labels?.[SERVICE_NAME_LABEL], container: container.Name };
     if (container.Config.Labels?.[TASK_ID_LABEL] !== undefined) {
       log.warn(fields, 'the API socket of a task was lost; killing the task so that it is replaced');
       // A graceful stop could end with status 0, and the restart condition `on-failure` would not replace the task.
