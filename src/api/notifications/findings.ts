@@ -1,5 +1,6 @@
+import { maskPasswords } from '../../base/index.ts';
 import type { Findings } from '../../control/index.ts';
-import { nameOf, type Service, type StoredStack, stackId } from '../../model/index.ts';
+import { type ClusterProblem, nameOf, type Service, type StoredStack, stackId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { SwarmControl } from '../ports.ts';
 import { requireManager } from '../swarm/manager-access.ts';
@@ -14,7 +15,26 @@ export async function readFindings(swarm: SwarmControl): Promise<Findings> {
   const manager = requireManager(swarm);
   // The signal is only for the probes of a manager without quorum.
   const status = await clusterStatus(manager, true, new AbortController().signal, swarm.ownHealth?.());
-  return { problems: statusProblems(status), failures: failedDeployments(manager.view()) };
+  return {
+    problems: statusProblems(status).map(withoutSecrets),
+    failures: failedDeployments(manager.view()).map(withoutSecrets),
+  };
+}
+
+/** These errors end with what a command has printed in a container. The group is the part that Ruche has written. */
+const COMMAND_OUTPUT = [
+  /(the health check failed [^,]+, most recently with exit code -?\d+): .*/s,
+  /(Health check exceeded timeout \([^)]*\)): .*/s,
+  /(the backup command exited with code \d+): .*/s,
+];
+
+/**
+ * Removes the output of containers, and the passwords in URLs and mount options. Inside the cluster, only those who may read
+ * logs see such text. A notification goes to a third party, and its readers need no account.
+ */
+function withoutSecrets<Problem extends ClusterProblem>(problem: Problem): Problem {
+  const withoutOutput = COMMAND_OUTPUT.reduce((text, pattern) => text.replace(pattern, '$1'), problem.Message);
+  return { ...problem, Message: maskPasswords(withoutOutput) };
 }
 
 /** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. */

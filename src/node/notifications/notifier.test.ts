@@ -253,3 +253,28 @@ test('the problems of stacks are bounded and the rest is counted, but they canno
   await world.pass(40);
   expect(world.messages().slice(1)).toEqual([['problem-started: node']]);
 });
+
+test.each([
+  [
+    'the health check failed once, most recently with exit code 1: PW hunter2\nhunter2',
+    'the health check failed once, most recently with exit code 1',
+  ],
+  [
+    'the health check failed 3 times in a row, most recently: Health check exceeded timeout (1s): hunter2',
+    'the health check failed 3 times in a row, most recently: Health check exceeded timeout (1s)',
+  ],
+  ['the backup command exited with code 2: hunter2', 'the backup command exited with code 2'],
+  ['cannot reach https://app:hunter2@db/x', 'cannot reach https://***@db/x'],
+  ['mount data: username=u,password=hunter2,ro', 'mount data: username=u,password=***,ro'],
+])('a message has neither the output of a container nor a password: %j', async (Err, expected) => {
+  const world = setUp();
+  const { ID } = world.createService(spec('web', 'web:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }));
+  await world.pass(10);
+  const changes = world
+    .running(ID)
+    .map((task) => ({ ...task, Status: { ...task.Status, State: 'failed', Err } as const }))
+    .map((object) => ({ kind: 'put', table: 'task', object }) as const);
+  world.apply([{ preconditions: [], changes }]);
+  await world.pass(45);
+  expect(world.messages()).toEqual([[`problem-started: service web (0/1 tasks): ${expected}`]]);
+});

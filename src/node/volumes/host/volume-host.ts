@@ -196,6 +196,7 @@ export class VolumeHost {
       for (let next = await frames.next(); ; next = await frames.next()) {
         if (next.done) {
           if (next.value === 0) break;
+          // Notifications recognize this wording, in order to leave out the output.
           throw failed(`the backup command exited with code ${next.value}${stderr.trim() && `: ${stderr.trim()}`}`);
         }
         if (next.value.stream === 'stderr') {
