@@ -58,7 +58,8 @@ async function showHistory(service: string | undefined, flags: HistoryFlags): Pr
   const note = (line: string) => process.stderr.write(`${printable(line)}\n`);
   if (report.Omitted > 0) note(`Older entries are not shown (${report.Omitted}). Raise --limit, or use --until.`);
   for (const period of report.Incomplete) note(`ruche: ${describeIncomplete(period, localTime)}`);
-  if (report.Incomplete.length > 0) process.exitCode = EXIT_INCOMPLETE;
+  // Every history starts somewhere. That is an error only if the user has asked for an earlier time.
+  if (report.Incomplete.some(({ IsStart }) => !IsStart)) process.exitCode = EXIT_INCOMPLETE;
 }
 
 /** Formats a time in the local time zone, as `2030-01-31 08:00:00`. */

@@ -50,7 +50,7 @@ export function Timeline({ filter = {}, args = [] }: Scope) {
         <Select label="Show" options={kinds} value={kind} onChange={setKind} />
         <Select label="Period" options={periods} value={period} onChange={setPeriod} />
       </div>
-      {data?.Incomplete.map((missing) => (
+      {data?.Incomplete.filter(({ IsStart }) => !IsStart).map((missing) => (
         <Notice key={`${missing.From} ${missing.Reason}`} tone="warn">
           {sentence(describeIncomplete(missing, dateTime))}.
         </Notice>
@@ -70,6 +70,11 @@ export function Timeline({ filter = {}, args = [] }: Scope) {
                 ))}
               </ol>
             </div>
+          ))}
+          {data.Incomplete.filter(({ IsStart }) => IsStart).map((missing) => (
+            <p key={missing.Reason} className="muted">
+              {sentence(describeIncomplete(missing, dateTime))}.
+            </p>
           ))}
           {data.Omitted > 0 && (
             <button

@@ -10,8 +10,11 @@ export interface Retention {
 export interface SegmentOptions {
   /** Whether `append` waits until its lines are on the disk. */
   readonly isDurable?: boolean;
-  /** Receives the lines of a segment before it is deleted for lack of space. If it rejects, the segment stays. */
-  readonly beforeOverflow?: (lines: readonly string[]) => Promise<void>;
+  /**
+   * Receives the lines of a segment before it is deleted for lack of space. The lines that it returns move to a new
+   * segment, so it must not keep returning all of them. If it rejects, the segment stays.
+   */
+  readonly beforeOverflow?: (lines: readonly string[]) => Promise<readonly string[]>;
 }
 
 /** Stores lines in the numbered files of a directory, and deletes the oldest file when there are too many. */
@@ -33,22 +36,32 @@ export class SegmentedFile {
     const tail = this.#tail;
     this.#tail = undefined;
     let { number, bytes } = tail ?? (await this.#findTail());
-    if (bytes >= this.#retention.segmentBytes) {
+    while (bytes >= this.#retention.segmentBytes) {
       [number, bytes] = [number + 1, 0];
       for (const old of (await this.#numbers()).slice(this.#retention.segments - 1)) {
-        await this.#options.beforeOverflow?.(await this.#lines(old));
+        const kept = (await this.#options.beforeOverflow?.(await this.#lines(old))) ?? [];
+        if (kept.length > 0) bytes += await this.#write(number, `${kept.join('\n')}\n`);
         await rm(this.#path(old));
       }
     }
     // A crash or a full disk may have left an incomplete line.
     const text = `${tail === undefined && bytes > 0 ? '\n' : ''}${lines.join('\n')}\n`;
-    await appendFile(this.#path(number), text, { mode: 0o600, flush: this.#options.isDurable === true });
-    this.#tail = { number, bytes: bytes + Buffer.byteLength(text) };
+    this.#tail = { number, bytes: bytes + (await this.#write(number, text)) };
   }
 
   /** Yields the lines of each segment, starting with the newest segment. A line can be incomplete. */
   async *read(): AsyncGenerator<string[]> {
     for (const number of await this.#numbers()) yield await this.#lines(number);
+  }
+
+  /** Like `read`, but starts with the oldest segment. It also yields the lines that move while it is reading. */
+  async *readOldestFirst(): AsyncGenerator<string[]> {
+    let lastRead = 0;
+    for (;;) {
+      const unread = (await this.#numbers()).filter((number) => number > lastRead).reverse();
+      if (unread.length === 0) return;
+      for (lastRead of unread) yield await this.#lines(lastRead);
+    }
   }
 
   /** Deletes the oldest segments for as long as their lines satisfy the predicate. It must not overlap with `append`. */
@@ -58,6 +71,12 @@ export class SegmentedFile {
       this.#tail = undefined;
       await rm(this.#path(number));
     }
+  }
+
+  /** Appends text to a segment, and returns its size in bytes. */
+  async #write(number: number, text: string): Promise<number> {
+    await appendFile(this.#path(number), text, { mode: 0o600, flush: this.#options.isDurable === true });
+    return Buffer.byteLength(text);
   }
 
   async #lines(number: number): Promise<string[]> {

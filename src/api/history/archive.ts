@@ -3,20 +3,11 @@ import { join } from 'node:path';
 import type { Static, TSchema } from 'typebox';
 import { findViolation } from '../../model/index.ts';
 import { type Retention, SegmentedFile } from '../audit/segments.ts';
-import { type Coverage, coverageSchema, type HistoryKind, type HistoryRecord, recordSchema } from './schemas.ts';
+import { type Coverage, coverageSchema, type HistoryRecord, recordSchema } from './schemas.ts';
+import { type Group, parseShareKey, protectedShares, shareKeyOf } from './shares.ts';
 import { lastTimeOf } from './timeline.ts';
 
 export const MAX_AGE_MS = 30 * 24 * 3_600_000;
-
-/** Each group has its own space, so that neither a container nor a worker can displace the deployments. */
-export type Group = 'failures' | 'deployments' | 'nodes';
-export const groupOfKind: Readonly<Record<HistoryKind, Group>> = {
-  failure: 'failures',
-  deployment: 'deployments',
-  scaling: 'deployments',
-  node: 'nodes',
-  condition: 'nodes',
-};
 
 /** A segment is parsed in one turn of the event loop. */
 const SEGMENT_BYTES = 256 * 1024;
@@ -25,7 +16,10 @@ const RETENTION: Readonly<Record<Group, Retention>> = {
   deployments: { segmentBytes: SEGMENT_BYTES, segments: 32 },
   nodes: { segmentBytes: SEGMENT_BYTES, segments: 16 },
 };
-export const groups = Object.keys(RETENTION) as readonly Group[];
+/** The shares are measured again when this fraction of a group's segments has been replaced. */
+const MEASURE_AFTER_FRACTION = 1 / 4;
+/** The losses of further shares are noted for their whole group. */
+const MAX_DISCARDED_SHARES = 200;
 
 const COVERAGE_FILE = 'coverage.json';
 const NO_COVERAGE: Coverage = { Index: 0, Time: '', Gaps: [], Discarded: {} };
@@ -42,14 +36,17 @@ export interface ArchiveOptions {
 export class HistoryArchive {
   readonly #options: ArchiveOptions;
   readonly #files: Readonly<Record<Group, SegmentedFile>>;
+  readonly #measured = new Map<Group, { readonly protectedKeys: ReadonlySet<string>; overflowsLeft: number }>();
   #coverage = NO_COVERAGE;
+  /** The records that ended before this time have expired. */
+  #expiredBefore = '';
 
   constructor(options: ArchiveOptions) {
     this.#options = options;
     const file = (group: Group) =>
       new SegmentedFile(join(options.directory, group), options.retention ?? RETENTION[group], {
         isDurable: true,
-        beforeOverflow: (lines) => this.noteDiscarded(group, newestTime(lines)),
+        beforeOverflow: (lines) => this.#selectSurvivors(group, lines),
       });
     this.#files = { failures: file('failures'), deployments: file('deployments'), nodes: file('nodes') };
   }
@@ -79,10 +76,16 @@ export class HistoryArchive {
     await replaceFile(join(directory, COVERAGE_FILE), JSON.stringify(this.#coverage));
   }
 
-  /** Stores the fact that records of a group up to this time may be missing. */
-  async noteDiscarded(group: Group, time: string): Promise<void> {
-    const { Discarded } = this.#coverage;
-    if (time > (Discarded[group] ?? '')) await this.save({ Discarded: { ...Discarded, [group]: time } });
+  /** Stores the fact that the records of each share may be missing up to its time. */
+  async noteDiscarded(losses: ReadonlyArray<readonly [shareKey: string, time: string]>): Promise<void> {
+    if (losses.length === 0) return;
+    const known = Object.entries(this.#coverage.Discarded);
+    const times = new Map(known.filter(([, time]) => time >= this.#expiredBefore));
+    for (const [shareKey, time] of losses) {
+      const key = times.has(shareKey) || times.size < MAX_DISCARDED_SHARES ? shareKey : parseShareKey(shareKey).group;
+      if (time > (times.get(key) ?? '')) times.set(key, time);
+    }
+    await this.save({ Discarded: Object.fromEntries(times) });
   }
 
   /** Appends records of one group, in pieces that keep the segments near their size. */
@@ -103,17 +106,46 @@ export class HistoryArchive {
 
   /** Deletes the oldest segments whose records all ended before `time`. */
   async expire(time: string): Promise<void> {
+    this.#expiredBefore = time;
     for (const file of Object.values(this.#files)) await file.deleteWhile((lines) => newestTime(lines) < time);
   }
 
   /**
-   * Yields the records of a group, one segment at a time and newest segment first.
+   * Yields the records of a group, one segment at a time and in no particular order.
    *
    * @param hint Text that the JSON of every requested record contains. Other lines are not parsed.
    */
   async *read(group: Group, hint = ''): AsyncGenerator<HistoryRecord[]> {
-    for await (const lines of this.#files[group].read())
+    for await (const lines of this.#files[group].readOldestFirst())
       yield parseRecords(lines.filter((line) => line.includes(hint)));
+  }
+
+  /** Returns the lines of an overflowing segment that must be kept, and notes the loss of the others. */
+  async #selectSurvivors(group: Group, lines: readonly string[]): Promise<string[]> {
+    const protectedKeys = await this.#protectedKeys(group);
+    const current = parseRecords(lines).filter((record) => lastTimeOf(record) >= this.#expiredBefore);
+    const isProtected = (record: HistoryRecord) => protectedKeys.has(shareKeyOf(record));
+    const lost = current.filter((record) => !isProtected(record));
+    await this.noteDiscarded(lost.map((record) => [shareKeyOf(record), lastTimeOf(record)]));
+    return current.filter(isProtected).map((record) => JSON.stringify(record));
+  }
+
+  /** Measuring reads the whole group, so one result serves several overflows. */
+  async #protectedKeys(group: Group): Promise<ReadonlySet<string>> {
+    let measured = this.#measured.get(group);
+    if (measured === undefined || measured.overflowsLeft <= 0) {
+      const sizes = new Map<string, number>();
+      for await (const records of this.read(group))
+        for (const record of records) {
+          const key = shareKeyOf(record);
+          sizes.set(key, (sizes.get(key) ?? 0) + Buffer.byteLength(JSON.stringify(record)));
+        }
+      const { segments } = this.#options.retention ?? RETENTION[group];
+      measured = { protectedKeys: protectedShares(sizes), overflowsLeft: segments * MEASURE_AFTER_FRACTION };
+      this.#measured.set(group, measured);
+    }
+    measured.overflowsLeft--;
+    return measured.protectedKeys;
   }
 }
 

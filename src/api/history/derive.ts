@@ -1,10 +1,11 @@
 /** Derives history records from commits. Every manager derives the same records, with the same IDs. */
-import { formatList, sanitizeLine } from '../../base/index.ts';
+import { formatList, maskPasswords, sanitizeLine } from '../../base/index.ts';
 import {
   conditionsOf,
   conditionTraits,
   equalCanonical,
   imageReferenceOf,
+  interruptionMessages,
   isInProgress,
   isTerminal,
   type Node,
@@ -62,7 +63,8 @@ export function deriveRecords(commit: Commit, view: View): { changes: HistoryRec
     Time: timeOf(commit),
     Count: 1,
     ...details,
-    Message: boundedText(details.Message),
+    // A node that runs version 0.2 does not mask the passwords in its errors.
+    Message: boundedText(maskPasswords(details.Message)),
     // An empty label is no stack. Sanitizing cannot turn a label into a valid name, because names have no spaces.
     ...(details.Stack && { Stack: boundedText(details.Stack, MAX_NAME_CHARACTERS) }),
     Index: commit.index,
@@ -121,8 +123,11 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
   const { Message: status, Err, ContainerStatus } = task.Status;
   const node = view.get('node', task.NodeID ?? '');
   const nodeName = (node && nameOf('node', node)) || task.NodeID;
+  // A Docker Engine reports only an exit code for a container that a reboot has killed, as it does after a crash.
+  const isBareExit = /^task: non-zero exit \(\d+\)$/.test(Err ?? '');
+  const rebootNote = isBareExit && status === interruptionMessages.reboot ? `, because ${status}` : '';
   const error = {
-    failed: Err || status,
+    failed: (Err || status) + rebootNote,
     rejected: Err || status,
     exited: 'the container exited with code 0',
     lost: node === undefined ? 'the node was removed' : 'the node went down',
@@ -148,7 +153,7 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
     TaskID: task.ID,
     ...(ExitCode !== undefined && { ExitCode }),
   };
-  const pattern = error.slice(0, MAX_MESSAGE_CHARACTERS).replaceAll(/\w{25,}|\d+/g, '#');
+  const pattern = maskPasswords(error.slice(0, MAX_MESSAGE_CHARACTERS)).replaceAll(/\w{25,}|\d+/g, '#');
   const cause = `${ending} ${ExitCode ?? '-'} ${boundedText(pattern, MAX_CAUSE_CHARACTERS)}`;
   return { details, cause, hasLog: ExitCode !== undefined };
 }

@@ -5,13 +5,21 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { job, seconds, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
-import type { ContainerId, NodeId, ServiceId, ServiceSpec, TaskStatus } from '../../model/index.ts';
+import {
+  type ContainerId,
+  interruptionMessages,
+  type NodeId,
+  type ServiceId,
+  type ServiceSpec,
+  type TaskStatus,
+} from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { runInSlices } from '../v1/slices.ts';
-import { groups, MAX_AGE_MS } from './archive.ts';
+import { HistoryArchive, MAX_AGE_MS } from './archive.ts';
 import { CHECKPOINT_MS, History, type HistoryOptions, LOG_COPY_DELAY_MS, WRITE_DELAY_MS } from './history.ts';
 import { type Excerpt, type IndexRange, uncovered } from './peers.ts';
 import type { HistoryRecord } from './schemas.ts';
+import { groupOfKind, groups } from './shares.ts';
 import { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
 
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
@@ -193,6 +201,26 @@ describe('entries', () => {
     ]);
   });
 
+  test('a task that a reboot has killed says so, and does not count as a crash with the same exit code', async () => {
+    const { startManager, create, crash } = await setUp();
+    const history = await startManager('a');
+    const id = create(web(1));
+    crash(id, 255);
+    crash(id, 255, { Message: interruptionMessages.reboot });
+    expect(await linesOf(history, 'failure')).toEqual([
+      'failed: task: non-zero exit (255)',
+      'failed: task: non-zero exit (255), because the host restarted',
+    ]);
+  });
+
+  test('the password in the error of an older node is not stored', async () => {
+    const { startManager, create, crash } = await setUp();
+    const history = await startManager('a');
+    crash(create(web(1)), 0, { Err: 'data: username=u,password=confidential: no such device' });
+    expect(await linesOf(history, 'failure')).toEqual(['failed: data: username=u,password=***: no such device']);
+    expect(JSON.stringify(await recordsOf(history))).not.toContain('confidential');
+  });
+
   test('errors and log lines are bounded and cannot control a terminal', async () => {
     const { startManager, create, crash } = await setUp();
     const hostile = `\x1b]0;title\x07\u202e${'x'.repeat(10_000)}`;
@@ -343,8 +371,53 @@ describe('limits', () => {
     const failures = await entriesOf(restarted, 'failure');
     expect(failures.length).toBeLessThan(20);
     expect(await linesOf(restarted, 'deployment')).toEqual(['created: with the image web:1']);
-    const { failures: discarded = '', ...others } = restarted.coverage.Discarded;
+    const { 'failures/': discarded = '', ...others } = restarted.coverage.Discarded;
     expect([Date.parse(failures[0]?.Time ?? '') - Date.parse(discarded), others]).toEqual([3_610_000, {}]);
+  });
+
+  /** Returns an archive of four small segments, and a function that appends the records of a stack or node. */
+  async function openArchive(Kind: HistoryRecord['Kind']) {
+    const { root } = await setUp();
+    const options = { directory: root, replaceFile: writeFile, retention: { segmentBytes: 1_000, segments: 4 } };
+    const archive = new HistoryArchive(options);
+    const group = groupOfKind[Kind];
+    let Index = 0;
+    const append = async (owner: string, count: number) => {
+      for (let added = 0; added < count; added++) {
+        const Time = new Date(++Index).toISOString();
+        const subject = group === 'nodes' ? { Nodes: [owner] } : { Stack: owner };
+        const details = { Kind, Action: 'x', Severity: 'info', Message: owner, Count: 1 } as const;
+        await archive.append(group, [{ ID: String(Index), Index, Time, ...details, ...subject }]);
+      }
+    };
+    const count = async (owner: string, batches = archive.read(group)) =>
+      (await Array.fromAsync(batches)).flat().filter(({ Message }) => Message === owner).length;
+    return { archive, group, append, count, directory: join(root, group) };
+  }
+
+  test.each([
+    'failure',
+    'deployment',
+    'node',
+  ] as const)('a flood of the kind %s displaces only its own entries', async (kind) => {
+    const { archive, group, append, count, directory } = await openArchive(kind);
+    // These fill more than one segment.
+    await append('quiet', 10);
+    await append('noisy', 60);
+    expect(await count('quiet')).toBe(10);
+    expect(await readdir(directory)).toHaveLength(4);
+    expect(Object.keys(archive.coverage.Discarded)).toEqual([`${group}/noisy`]);
+  });
+
+  test('a reader finds the entries that move while it is reading', async () => {
+    const { archive, group, append, count } = await openArchive('failure');
+    await append('noisy', 10);
+    await append('quiet', 1);
+    await append('noisy', 15);
+    const batches = archive.read(group);
+    await batches.next();
+    await append('noisy', 30);
+    expect(await count('quiet', batches)).toBe(1);
   });
 
   test('old files and gaps expire', async () => {

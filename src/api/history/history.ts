@@ -4,11 +4,12 @@ import type { LogTailReader } from '../../control/index.ts';
 import { clockOffsetMs, type Node, type NodeId, type Task } from '../../model/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { ApiLog, ManagerPort } from '../ports.ts';
-import { type ArchiveOptions, type Group, groupOfKind, groups, HistoryArchive, MAX_AGE_MS } from './archive.ts';
+import { type ArchiveOptions, HistoryArchive, MAX_AGE_MS } from './archive.ts';
 import { deriveRecords, timeOf } from './derive.ts';
 import { CrashLoops } from './loops.ts';
 import { type Excerpt, type IndexRange, uncovered } from './peers.ts';
 import type { Coverage, Gap, HistoryRecord } from './schemas.ts';
+import { type Group, groupOfKind, groups } from './shares.ts';
 import { readFailureLog } from './task-log.ts';
 import { lastTimeOf } from './timeline.ts';
 
@@ -129,6 +130,11 @@ export class History {
     const { Index, timeMs } = this.#position;
     const Time = timeOf({ storeTime: timeMs });
     return { Index, Time, Gaps: [...this.#gaps], Discarded: this.#archive.coverage.Discarded };
+  }
+
+  /** Whether another manager may still have records of the gaps. */
+  get isCopying(): boolean {
+    return this.#isCopying;
   }
 
   get health(): HistoryHealth {
@@ -323,15 +329,13 @@ export class History {
       const oldestFirst = records.toSorted((a, b) => Date.parse(lastTimeOf(a)) - Date.parse(lastTimeOf(b)));
       await this.#writing.run(async () => {
         signal.throwIfAborted();
-        for (const group of groups) {
-          const discarded = coverage.Discarded[group] ?? '';
-          if (discarded >= gap.From)
-            await this.#archive.noteDiscarded(group, discarded < gap.Until ? discarded : gap.Until);
+        const losses = Object.entries(coverage.Discarded).filter(([, time]) => time >= gap.From);
+        await this.#archive.noteDiscarded(losses.map(([key, time]) => [key, time < gap.Until ? time : gap.Until]));
+        for (const group of groups)
           await this.#archive.append(
             group,
             oldestFirst.filter(({ Kind }) => groupOfKind[Kind] === group),
           );
-        }
       });
       const remaining = uncovered(gap, coverage);
       for (const part of remaining) shared.add(part);

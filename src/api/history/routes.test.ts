@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
 import type { ContainerId } from '../../model/index.ts';
-import type { HistoryReport } from './schemas.ts';
+import type { History } from './history.ts';
+import type { Coverage, HistoryReport } from './schemas.ts';
 
 const PATH = '/ruche/v1/history';
 let api: AccessApi;
@@ -100,9 +101,49 @@ test('a gap is reported to the queries whose period it touches', async () => {
   const spy = vi.spyOn(history, 'coverage', 'get').mockReturnValue(coverage);
   const ends = async (query: string) =>
     ((await api.root('GET', `${PATH}?${query}`)) as HistoryReport).Incomplete.map(({ Until }) => Until);
-  expect(await ends('service=unknown')).toEqual([at(-30), at(-10)]);
+  expect(await ends(`service=unknown&since=${at(-40)}`)).toEqual([at(-30), at(-10)]);
   expect(await ends('kind=deployment')).toEqual([at(-10)]);
   expect(await ends(`until=${at(-25)}`)).toEqual([at(-30)]);
   expect(await ends(`since=${at(-5)}`)).toEqual([]);
   spy.mockRestore();
+});
+
+/** Runs a check while the manager's history claims to lack something. */
+async function withCoverage(changes: Partial<Coverage>, check: (history: History) => Promise<void>): Promise<void> {
+  const history = api.swarm.history?.();
+  if (history === undefined) throw new Error('the manager has no history');
+  const coverage = { ...history.coverage, ...changes };
+  vi.spyOn(history, 'coverage', 'get').mockReturnValue(coverage);
+  await check(history).finally(() => vi.restoreAllMocks());
+}
+
+const TIME = new Date(10_000).toISOString();
+
+test('the start of the history is marked, unless the query names a period or another manager may have more', async () => {
+  const gap = { After: 0, Through: 1, From: TIME, Until: TIME };
+  const marks = async (query: string) =>
+    ((await api.root('GET', `${PATH}?${query}`)) as HistoryReport).Incomplete.map(({ IsStart }) => IsStart);
+  await withCoverage({ Gaps: [gap, { ...gap, After: 2, Through: 3 }] }, async () =>
+    expect(await marks('')).toEqual([true, undefined]),
+  );
+  await withCoverage({ Gaps: [gap] }, async (history) => {
+    expect(await marks(`since=${TIME}`)).toEqual([undefined]);
+    await expect(marks('service=misspelled')).rejects.toThrow('no service');
+    vi.spyOn(history, 'isCopying', 'get').mockReturnValue(true);
+    expect(await marks('')).toEqual([undefined]);
+  });
+});
+
+test('the entries that one stack has lost are reported only to the queries and the users that they concern', async () => {
+  const blog = await api.user('reader', { Role: 'viewer', Stack: 'blog' });
+  const reasons = ({ Incomplete }: HistoryReport) => Incomplete.map(({ Reason }) => Reason);
+  await withCoverage({ Discarded: { 'deployments/shop': TIME } }, async () => {
+    for (const query of ['', 'stack=shop', 'service=removed&since=1970-01-01T00:00:00Z'])
+      expect(reasons(await api.root('GET', `${PATH}?${query}`))).toEqual([
+        'older deployments of stack shop were deleted to limit the size of the history',
+      ]);
+    for (const query of ['stack=blog', 'service=blog_app', 'kind=failure'])
+      expect(reasons(await api.root('GET', `${PATH}?${query}`))).toEqual([]);
+    expect(reasons((await api.send(blog, 'GET', PATH)).body)).toEqual([]);
+  });
 });

@@ -8,19 +8,22 @@ import { json } from '../http/response.ts';
 import { type Route, route, unboundedRoute } from '../http/route.ts';
 import type { ApiPorts, SwarmControl } from '../ports.ts';
 import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
+import { stackOf } from '../swarm/stacks.ts';
 import type { Operation } from '../v1/openapi.ts';
 import { runInSlices } from '../v1/slices.ts';
-import { type Group, groupOfKind, groups, MAX_AGE_MS } from './archive.ts';
+import { MAX_AGE_MS } from './archive.ts';
 import type { History } from './history.ts';
 import { type IndexRange, RECORDS_PATH } from './peers.ts';
 import {
   type Coverage,
+  type Gap,
   type HistoryKind,
   type HistoryRecord,
   type HistoryReport,
   historyKinds,
   historyReportSchema,
 } from './schemas.ts';
+import { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';
 import { lastIndexOf, lastTimeOf, mergeRecords, mostRecent } from './timeline.ts';
 
 const DEFAULT_LIMIT = 100;
@@ -39,8 +42,12 @@ interface Query {
   readonly kinds: readonly HistoryKind[];
   readonly since: string;
   readonly until: string;
+  /** False if the query asks for whatever the history has. */
+  readonly hasPeriod: boolean;
   readonly limit: number;
 }
+
+type Period = HistoryReport['Incomplete'][number];
 
 export function historyOperation({ swarm }: ApiPorts): Operation {
   const queries = new Semaphore(MAX_CONCURRENT_QUERIES);
@@ -106,19 +113,27 @@ async function report(swarm: SwarmControl, exchange: Exchange, queries: Semaphor
   const selected = [...new Set(query.kinds.map((kind) => groupOfKind[kind]))];
   // The gaps are taken before the records and the discarded periods after them, because both can change in between.
   const { Gaps, Time } = history.coverage;
+  const gaps = Gaps.map((gap) => describeGap(gap, history.isCopying));
   const matching = await queries.run(() => search(history, selected, query, identity?.permissions, signal), signal);
   const Entries = mostRecent(matching, query.limit);
   const Omitted = matching.length - Entries.length;
 
   const view = visibleView(manager.view(), identity?.permissions);
-  const periods = incompletePeriods({ ...history.coverage, Gaps, Time }, selected, hasLeader);
+  const isSelected = shareFilter(view, query, matching, identity?.permissions);
+  const periods: Period[] = [
+    ...discardedPeriods(history.coverage, isSelected),
+    ...gaps,
+    ...(hasLeader ? [] : [{ From: Time, Reason: 'this manager has no leader' }]),
+  ];
   // What is missing does not matter before the oldest entry that fits, or before the service with this ID existed.
   const createdMs = parseInstant(view.get('service', query.service ?? '')?.CreatedAt ?? '');
   const starts = [query.since, Omitted > 0 ? (Entries[0]?.Time ?? '') : '', isoTime(createdMs ?? 0)];
-  const Incomplete = periods.filter(
+  const relevant = periods.filter(
     ({ From = '', Until = LATEST_TIME }) => From <= query.until && starts.every((start) => Until >= start),
   );
-  if (Entries.length === 0 && Incomplete.length === 0) requireKnownNames(view, query, identity?.permissions);
+  const Incomplete: Period[] = query.hasPeriod ? relevant.map(({ IsStart: _isStart, ...period }) => period) : relevant;
+  if (Entries.length === 0 && Incomplete.every(({ IsStart }) => IsStart))
+    requireKnownNames(view, query, identity?.permissions);
   return { Entries, Omitted, Incomplete };
 }
 
@@ -154,18 +169,57 @@ function refersTo(reference: string, name: string | undefined, id = ''): boolean
   return reference === name || (reference.length >= SHORT_ID_LENGTH && id.startsWith(reference));
 }
 
-function incompletePeriods(
-  { Gaps, Discarded, Time }: Coverage,
-  selected: readonly Group[],
-  hasLeader: boolean,
-): HistoryReport['Incomplete'] {
-  const discarded = selected.flatMap((group) => {
-    const Until = Discarded[group];
-    return Until === undefined ? [] : { Until, Reason: `older ${group} were deleted to limit the size of the history` };
+/** The first gap is the start of the history once every other manager has confirmed that it has nothing older. */
+function describeGap({ After, From, Until }: Gap, isCopying: boolean): Period {
+  if (After > 0 || isCopying)
+    return {
+      From,
+      Until,
+      Reason: 'this manager did not record that period, and it could not copy it from another one',
+    };
+  const Reason = 'no current manager recorded that period, as is normal after an upgrade from Ruche 0.2 or a restore';
+  return { From, Until, Reason, IsStart: true };
+}
+
+/** Returns a function that reports whether a share can have entries that the query selects and the user may see. */
+function shareFilter(
+  view: View,
+  { service, stack, node, kinds }: Query,
+  matching: readonly HistoryRecord[],
+  permissions: Permissions | undefined,
+): (share: Share) => boolean {
+  const services = service === undefined ? [] : [...view.byName('service', service), view.get('service', service)];
+  const knownStacks = new Set([
+    ...services.flatMap((found) => (found === undefined ? [] : (stackOf(found) ?? ''))),
+    ...matching.map(({ Stack = '' }) => Stack),
+  ]);
+  return ({ group, owner }) => {
+    if (!kinds.some((kind) => groupOfKind[kind] === group)) return false;
+    if (group === 'nodes' && (service !== undefined || stack !== undefined)) return false;
+    if (owner === undefined) return true;
+    if (group === 'nodes') return node === undefined || node === owner;
+    if (permissions?.views(owner || undefined) === false || (stack !== undefined && stack !== owner)) return false;
+    // A service that has left no trace may have belonged to any stack.
+    return service === undefined || knownStacks.size === 0 || knownStacks.has(owner);
+  };
+}
+
+function discardedPeriods({ Discarded }: Coverage, isSelected: (share: Share) => boolean): Period[] {
+  return Object.entries(Discarded).flatMap(([key, Until]) => {
+    const share = parseShareKey(key);
+    if (!isSelected(share)) return [];
+    return {
+      Until,
+      Reason: `older ${describeShare(share)} were deleted to limit the size of the history`,
+      IsStart: true,
+    };
   });
-  const Reason = 'this manager did not record that period, and it could not copy it from another one';
-  const gaps = Gaps.map(({ From, Until }) => ({ From, Until, Reason }));
-  return [...discarded, ...gaps, ...(hasLeader ? [] : [{ From: Time, Reason: 'this manager has no leader' }])];
+}
+
+function describeShare({ group, owner }: Share): string {
+  if (group === 'nodes') return owner === undefined ? 'changes of nodes' : `changes of node ${owner}`;
+  if (owner === undefined) return group;
+  return owner === '' ? `${group} outside stacks` : `${group} of stack ${owner}`;
 }
 
 /** A misspelled name must not look like a quiet night. Hidden objects get the same error as missing ones. */
@@ -218,6 +272,7 @@ function parseQuery(query: URLSearchParams, view: View, nowMs: number): Query {
     kinds,
     since: isoTime(Math.max(sinceMs, oldestMs)),
     until: isoTime(untilMs),
+    hasPeriod: Boolean(query.get('since') || query.get('until')),
     limit,
   };
 }

@@ -53,6 +53,11 @@ export const historyReportSchema = Type.Object(
         From: optional('It is absent if the period has no known start.'),
         Until: optional('It is absent if the period has not ended.'),
         Reason: Type.String(),
+        IsStart: Type.Optional(
+          Type.Boolean({
+            description: 'Set if the history only starts after this period, and the query has neither since nor until.',
+          }),
+        ),
       }),
       { description: 'The periods of which entries may be missing.' },
     ),
@@ -89,7 +94,7 @@ export const coverageSchema = Type.Object({
   Time: Type.String(),
   /** The earlier commits that were not recorded, oldest first. */
   Gaps: Type.Array(gapSchema),
-  /** For each group of files, the time of the newest record that was deleted for lack of space. */
+  /** By the key of a share or a group, the time of the newest record that was deleted for lack of space. */
   Discarded: Type.Record(Type.String(), Type.String()),
 });
 export type Coverage = Type.Static<typeof coverageSchema>;

@@ -23,7 +23,7 @@ export function describeLog({ Time, TaskID, Node, Lines, Error: error }: History
   const task = `task ${TaskID.slice(0, 12)}${Node === undefined ? '' : ` on ${Node}`}`;
   if (error !== undefined) return `The log of ${task} is unavailable: ${error}`;
   if (Lines === undefined) return `The log of ${task} has not been read.`;
-  if (Lines.length === 0) return `The log of ${task} was empty.`;
+  if (Lines.length === 0) return `The log of ${task} was empty, or its container had been removed.`;
   return `Last log lines of ${task}${Time === undefined ? '' : `, at ${formatTime(Time)}`}:`;
 }
 

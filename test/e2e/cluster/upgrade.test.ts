@@ -195,6 +195,22 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     await expect.poll(featureLevel).toBe(2);
   });
 
+  test('starts a history, which is incomplete only for those who ask for an earlier time', {
+    timeout: 180_000,
+  }, async () => {
+    const { swarm, dockerOk, install } = await startOldCluster(1, 0);
+    // The new version derives entries from the Raft log, so only what a snapshot contains is missing.
+    await dockerOk('node1', 'swarm update --snapshot-interval 2');
+    for (const value of [1, 2, 3, 4, 5]) await dockerOk('node1', `node update --label-add n=${value} node1`);
+    await install(newRelease, 'node1');
+    const history = (...args: string[]) =>
+      run(process.execPath, [newRelease.program, 'history', ...args, '--socket', swarm.socketOf('node1')]);
+    const stderr = expect.stringContaining('no current manager recorded that period');
+    await expect.poll(() => history(), { timeout: 60_000 }).toMatchObject({ status: 0, stderr });
+    expect(await history('--since', '1d')).toMatchObject({ status: 2, stderr });
+    expect(await history('misspelled')).toMatchObject({ status: 1 });
+  });
+
   test('never gives a task the privileges of a label that the old version stored', { timeout: 240_000 }, async () => {
     const { swarm, dockerOk, install, featureLevel } = await startOldCluster(1, 0);
     const socket = swarm.socketOf('node1');
