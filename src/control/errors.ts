@@ -34,6 +34,11 @@ export const controlError = defineErrors({
     rpc: 'FailedPrecondition',
     message: ({ id }: { id: string }) => `node ${id} is not down and can't be removed`,
   },
+  'node-may-write': {
+    kind: 'conflict',
+    message: ({ node, service, advice }: { node: string; service: string; advice: string }) =>
+      `node ${node} may still run a task of ${service}, which must never run twice; ${advice}, or turn off the machine and use --force`,
+  },
   'network-not-attachable': {
     kind: 'forbidden',
     message: ({ name }: { name: string }) =>

@@ -7,8 +7,9 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { decideReplacement } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
+import { isAssigned, isLive, needsStopReport, replaceTask, withObservedStatus } from '../tasks/index.ts';
 import type { RequirementsCache, TaskRequirements } from './requirements.ts';
 
 interface Reservation {
@@ -41,12 +42,19 @@ export function decideEnforcement(
     else if (reservesResources(task, requirements)) reserving.push({ task, requirements });
   }
   evicted.push(...tasksOverCapacity(reserving, node));
+  return { transactions: evicted.flatMap((task) => evict(view, task, context)), scanned };
+}
+
+function evict(view: View, task: Task, context: LoopContext): readonly Transaction[] {
+  const service = view.get('service', task.ServiceID);
+  if (service !== undefined && needsStopReport(service, task))
+    return decideReplacement(view, service, task, context).transactions;
   const status = {
     State: 'rejected',
     Message: interruptionMessages.constraints,
     Err: 'assigned node no longer meets constraints',
   } as const;
-  return { transactions: evicted.map((task) => replaceTask(task, withObservedStatus(task, status, context))), scanned };
+  return [replaceTask(task, withObservedStatus(task, status, context))];
 }
 
 /** Returns whether a task is subject to enforcement: it is assigned, and running or about to run. */

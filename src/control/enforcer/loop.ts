@@ -3,7 +3,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
-import { isTerminationReverted, placementChanged } from '../tasks/index.ts';
+import { isShutdownReverted, isTerminationReverted, placementChanged } from '../tasks/index.ts';
 import { decideEnforcement } from './decide.ts';
 import { NodeSurvey } from './node-survey.ts';
 import { RequirementsCache } from './requirements.ts';
@@ -44,7 +44,10 @@ export function enforceLoop(): Loop {
       for (const changed of commit.changes) {
         if (changed.table === 'task' && changed.after?.NodeID !== undefined) {
           const isNewlyAssigned = isStarting && changed.after.NodeID !== changed.before?.NodeID;
-          if (isNewlyAssigned || isTerminationReverted(changed.before, changed.after)) nodes.mark(changed.after.NodeID);
+          const isReverted = [isTerminationReverted, isShutdownReverted].some((test) =>
+            test(changed.before, changed.after),
+          );
+          if (isNewlyAssigned || isReverted) nodes.mark(changed.after.NodeID);
         }
         if (changed.table === 'node' && placementChanged(changed.before, changed.after))
           nodes.mark(changed.id as NodeId);

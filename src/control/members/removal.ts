@@ -1,9 +1,10 @@
-import type { Instant } from '../../base/index.ts';
-import { clockOffsetMs, type Node } from '../../model/index.ts';
+import { formatMs, type Instant } from '../../base/index.ts';
+import { clockOffsetMs, type Node, nameOf } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { cooldownWrites } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
+import { findUnstoppedWriter } from '../tasks/index.ts';
 
 /**
  * Returns the transaction that removes a node and starts the cooldown of its addresses.
@@ -11,19 +12,30 @@ import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
  * It does not touch the node's tasks, because there may be too many for one transaction. The control loops clean up
  * tasks whose node no longer exists.
  *
- * @throws If the node is a manager, or if it is neither down nor has left and `isForced` is false.
+ * @throws If the node is a manager, or, unless `isForced` is set, if it is neither down nor has left, or may run an exclusive task.
  */
 export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Instant): Transaction {
   if (node.ManagerStatus !== undefined || node.Internal.Role === 'manager')
     throw controlError('node-is-manager', { id: node.ID });
-  if (!isForced && node.Status.State !== 'down' && node.Internal.HasLeft !== true)
-    throw controlError('node-not-down', { id: node.ID });
+  if (!isForced && node.Internal.HasLeft !== true) {
+    if (node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
+    rejectUnstoppedWriter(view, node, now);
+  }
   const cooldowns = cooldownWrites(view, node.Internal.Attachments ?? [], now);
   const formerManager = recordFormerManager(view, node, now + clockOffsetMs(view));
   return {
     preconditions: [unchanged('node', node), ...cooldowns.preconditions, ...formerManager.preconditions],
     changes: [{ kind: 'remove', table: 'node', id: node.ID }, ...cooldowns.changes, ...formerManager.changes],
   };
+}
+
+/** The removal gives up the node's tasks, so their replacements would start at once, beside containers that may still write. */
+function rejectUnstoppedWriter(view: View, node: Node, now: Instant): void {
+  const writer = findUnstoppedWriter(view, node, now);
+  if (writer === undefined) return;
+  const { service, stoppedBy } = writer;
+  const advice = stoppedBy === undefined ? 'start its daemon' : `try again in ${formatMs(stoppedBy - now)}`;
+  throw controlError('node-may-write', { node: nameOf('node', node), service: nameOf('service', service), advice });
 }
 
 /**

@@ -28,6 +28,7 @@ import {
   isInCurrentIteration,
   isLive,
   isMigrating,
+  needsStopReport,
   newestOf,
   put,
   replaceTask,
@@ -79,7 +80,7 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
 }
 
 /** Decides whether to replace a task that has terminated or must leave its node. */
-function decideReplacement(view: View, service: Service, task: Task, context: LoopContext): Decision {
+export function decideReplacement(view: View, service: Service, task: Task, context: LoopContext): Decision {
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
   const isTerminated = isTerminal(task.Status.State);
   if (slotRefOf(task).kind === 'node' && !mayRunGlobal(service, node))
@@ -118,7 +119,7 @@ function replace(view: View, service: Service, task: Task, node: Node | undefine
 /**
  * Shuts down a task that its node has not started, and replaces it. The task has not failed, so the restart policy does
  * not apply, and a rolling update monitors the replacement instead. The replacement does not wait for the node, which
- * may be unable to report that the task has stopped.
+ * may be unable to report that the task has stopped, unless the service is exclusive.
  */
 export function replaceUnstarted(
   view: View,
@@ -127,7 +128,8 @@ export function replaceUnstarted(
   status: Pick<TaskStatus, 'Message' | 'Err'>,
   context: LoopContext,
 ): Transaction {
-  const stopped = withObservedStatus(task, { ...status, State: 'shutdown' }, context);
+  const State = needsStopReport(service, task) ? task.Status.State : 'shutdown';
+  const stopped = withObservedStatus(task, { ...status, State }, context);
   const startDelay = inheritStartDelay(startDelayFor(view, stopped, context.now, 0), task, context);
   const replacement = hasSuccessor(view, task)
     ? []

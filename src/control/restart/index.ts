@@ -5,7 +5,7 @@
  * - A task gets at most one replacement, created in the transaction that shuts it down.
  * - All state that a decision needs, such as attempts and deadlines, is in the store.
  */
-export { isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
+export { decideReplacement, isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { startMove } from './migration.ts';
 export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, retryLimit, taskSpec } from './policy.ts';

@@ -46,7 +46,7 @@ export {
   tasksInSlot,
 } from './slot.ts';
 export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
-export { takeoverObstacles } from './takeover.ts';
+export { findUnstoppedWriter, needsStopReport, takeoverObstacles } from './takeover.ts';
 export {
   put,
   replaceTask,

@@ -16,14 +16,45 @@ export interface TakeoverObstacle {
  */
 export function takeoverObstacles(view: View, service: Service, task: Task): TakeoverObstacle[] {
   if (!isExclusive(service.Spec.Labels)) return [];
-  return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other): TakeoverObstacle | [] => {
-    if (other.ID === task.ID || !isAssigned(other) || isTerminal(other.Status.State) || other.DesiredState === 'ready')
-      return [];
-    const node = view.get('node', other.NodeID ?? '');
-    const { DownSince, MarkedDown } = node?.Internal ?? {};
-    // Only a running daemon enforces the lease, and only for a task that had the label when it was created.
-    const hasLease = isExclusive(view.template(service.ID, other.Internal.SpecVersion)?.ServiceLabels);
-    const isEnforced = hasLease && node?.Status.State === 'down' && MarkedDown?.HasLostDaemon !== true;
-    return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + TAKEOVER_DELAY_MS } : { node };
-  });
+  return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other) =>
+    other.ID === task.ID ? [] : (obstacleOf(view, other) ?? []),
+  );
+}
+
+/**
+ * Reports whether only its node may declare that a task has ended. A terminal state lets the next task of an exclusive slot start, so
+ * a control loop must request a shutdown instead of writing such a state.
+ */
+export function needsStopReport(service: Service, task: Task): boolean {
+  return isExclusive(service.Spec.Labels) && mayHaveStarted(task);
+}
+
+function mayHaveStarted(task: Task): boolean {
+  return isAssigned(task) && !isTerminal(task.Status.State) && task.DesiredState !== 'ready';
+}
+
+/** Returns a task of an exclusive service that may still run on a node, with its service. Scans the tasks of the node. */
+export function findUnstoppedWriter(
+  view: View,
+  node: Node,
+  now: Instant,
+): (TakeoverObstacle & { readonly service: Service }) | undefined {
+  for (const task of view.tasksOfNode(node.ID)) {
+    const service = view.get('service', task.ServiceID);
+    if (service === undefined || !isExclusive(service.Spec.Labels)) continue;
+    const obstacle = obstacleOf(view, task);
+    if (obstacle !== undefined && now < (obstacle.stoppedBy ?? Number.POSITIVE_INFINITY))
+      return { ...obstacle, service };
+  }
+  return undefined;
+}
+
+function obstacleOf(view: View, task: Task): TakeoverObstacle | undefined {
+  if (!mayHaveStarted(task)) return undefined;
+  const node = view.get('node', task.NodeID ?? '');
+  const { DownSince, MarkedDown } = node?.Internal ?? {};
+  // Only a running daemon enforces the lease, and only for a task that had the label when it was created.
+  const hasLease = isExclusive(view.template(task.ServiceID, task.Internal.SpecVersion)?.ServiceLabels);
+  const isEnforced = hasLease && node?.Status.State === 'down' && MarkedDown?.HasLostDaemon !== true;
+  return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + TAKEOVER_DELAY_MS } : { node };
 }

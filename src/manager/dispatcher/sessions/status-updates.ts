@@ -2,6 +2,7 @@ import { type Clock, type Instant, isRetryable, messageOf, RucheError, sleep } f
 import {
   compareStates,
   equalCanonical,
+  isTerminal,
   MOVED_MESSAGE,
   reportedAt,
   type Task,
@@ -222,7 +223,7 @@ function shouldStore(task: Task, status: TaskStatus): boolean {
   // back, and the task has no addresses allocated.
   if (compareStates(task.Status.State, 'assigned') < 0) return false;
   if (status.State === 'remove' || status.State === 'orphaned') return false;
-  // The agent's report that it has stopped the task would hide why the task was moved.
-  if (task.Status.Message === MOVED_MESSAGE) return false;
+  // The agent's report that it has stopped the task would hide why the task was moved. An exclusive task needs that report.
+  if (task.Status.Message === MOVED_MESSAGE && isTerminal(task.Status.State)) return false;
   return compareStates(status.State, task.Status.State) >= 0 && !equalCanonical(status, task.Status);
 }
