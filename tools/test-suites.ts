@@ -26,6 +26,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-one-manager', randomSeeds],
   ['sim-lifecycle', `--plan lifecycle --seeds ${repetitions(30)}`],
   ['sim-automation', `--plan automation --seeds ${repetitions(20)}`],
+  ['sim-single-writer', `--plan single-writer --seeds ${repetitions(20)}`],
   ['sim-stacks', `--plan stacks --seeds ${repetitions(20)}`],
   ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
   ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],

@@ -1,5 +1,6 @@
 import { compareStates, isTerminal } from '../../../src/model/index.ts';
 import type { Assignments, ManagerMessage } from '../../../src/rpc/index.ts';
+import { singleWriterPlan } from '../plan/named-plans.ts';
 import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
 import { mapReadTasks } from './loop-wrappers.ts';
@@ -38,6 +39,18 @@ export const messageBugs: readonly Bug[] = [
         }),
       };
     },
+  },
+  {
+    name: 'missing-lease',
+    description: 'nodes are not told that a task is exclusive, so it keeps running during a partition',
+    plan: singleWriterPlan,
+    seams: () => ({
+      toAgent: (message) => {
+        if (message.kind !== 'assignments') return message;
+        const templates = message.assignments.templates.map((template) => ({ ...template, ServiceLabels: {} }));
+        return { ...message, assignments: { ...message.assignments, templates } };
+      },
+    }),
   },
   {
     name: 'withheld-secret',

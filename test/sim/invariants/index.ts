@@ -27,6 +27,7 @@ import { nodeStatusAccurate } from './node-status-accurate.ts';
 import { oneContainerPerTask } from './one-container-per-task.ts';
 import { oneImagePerVersion } from './one-image-per-version.ts';
 import { oneTaskPerSlot } from './one-task-per-slot.ts';
+import { oneWriterPerSlot } from './one-writer-per-slot.ts';
 import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
 import { placementMatchesSpec } from './placement-matches-spec.ts';
@@ -51,6 +52,7 @@ import { vxlanIdCooldown } from './vxlan-id-cooldown.ts';
 export const invariants: readonly Invariant[] = [
   statesAreMonotonic,
   oneTaskPerSlot,
+  oneWriterPerSlot,
   oneImagePerVersion,
   reservationsFit,
   placementMatchesSpec,

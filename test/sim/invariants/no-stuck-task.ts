@@ -1,5 +1,5 @@
 import { WAITING_MESSAGE } from '../../../src/control/index.ts';
-import { compareStates, isTerminal, type Task, type TaskId } from '../../../src/model/index.ts';
+import { compareStates, isExclusive, isTerminal, type Task, type TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
@@ -33,6 +33,7 @@ export const noStuckTask: Invariant = {
       onTick: (view) => {
         if (view === undefined) return;
         for (const task of view.list('task')) {
+          if (awaitsEarlierWriter(view, task)) since.set(task.ID, world.timeline.now);
           const limit = stateTimeLimit(view, task);
           if (limit === undefined) continue;
           const host = [...world.hosts.values()].find(({ nodeId }) => nodeId === task.NodeID);
@@ -43,6 +44,14 @@ export const noStuckTask: Invariant = {
     };
   },
 };
+
+/** An exclusive task waits for the earlier tasks of its slot, which have time limits of their own. */
+function awaitsEarlierWriter(view: View, task: Task): boolean {
+  if (task.DesiredState !== 'ready' || !isExclusive(view.get('service', task.ServiceID)?.Spec.Labels)) return false;
+  return [...view.tasksOfSlot(task.ServiceID, task.Slot)].some(
+    (other) => other.ID !== task.ID && !isTerminal(other.Status.State),
+  );
+}
 
 function fail(world: World, view: View, task: Task, duration: Micros): void {
   const { State, Message, Err } = task.Status;

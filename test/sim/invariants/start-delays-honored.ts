@@ -1,5 +1,5 @@
 import type { Instant } from '../../../src/base/index.ts';
-import { isTerminal, type Task } from '../../../src/model/index.ts';
+import { isExclusive, isTerminal, type Task } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
@@ -37,7 +37,9 @@ export const startDelaysHonored: Invariant = {
           const slot = slotName(view, after);
           if (storeTime < StartAt)
             world.fail('start-delays-honored', `${slot} started ${StartAt - storeTime} ms before its delay had passed`);
-          const due = earliestStart(view, after);
+          // An exclusive task also waits for the other tasks of its slot. `no-stuck-task` limits its delay after that.
+          const mayWait = isExclusive(view.get('service', after.ServiceID)?.Spec.Labels);
+          const due = mayWait ? undefined : earliestStart(view, after);
           if (due !== undefined && isLate(world, due, storeTime, commitTimes))
             world.fail('start-delays-honored', `${slot} started ${storeTime - due} ms late`);
           const predecessor = StartAfter === undefined ? undefined : view.get('task', StartAfter);

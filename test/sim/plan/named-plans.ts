@@ -86,6 +86,30 @@ const automationPlan: Plan = {
   workload: { ...clusterPlan(3).workload, hasAutomation: true },
 };
 
+/**
+ * Exclusive services under the faults that their guarantee covers: any failure of the network or of a whole machine, steps of the
+ * time of day, and nodes that lose resources or start nothing. Many partitions outlast a lease.
+ */
+export const singleWriterPlan: Plan = {
+  ...basePlan,
+  name: 'single-writer',
+  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_3 },
+  faultPhaseMs: 300_000,
+  workload: { everyMs: 10_000, services: 4, isExclusive: true },
+  faults: [
+    { kind: 'partition', everyMs: 60_000, on: 'any', forMs: [5_000, 70_000] },
+    { kind: 'partition', everyMs: 150_000, on: 'leader', forMs: [5_000, 70_000] },
+    { kind: 'managerPartition', everyMs: 80_000, on: 'managers', forMs: [500, 60_000] },
+    { kind: 'powerLoss', everyMs: 150_000, on: 'any', forMs: [2_000, 60_000] },
+    { kind: 'disconnect', everyMs: 60_000, on: 'any' },
+    { kind: 'loss', everyMs: 90_000, on: 'any', forMs: [2_000, 15_000], fraction: 0.05 },
+    { kind: 'delay', everyMs: 90_000, on: 'workers', forMs: [2_000, 30_000], byMs: [20, 2_500] },
+    { kind: 'clockJump', everyMs: 60_000, on: 'any', byMs: [-60_000, 60_000] },
+    { kind: 'reduceResources', everyMs: 120_000, on: 'workers', forMs: [10_000, 60_000], fraction: 0.2 },
+    { kind: 'startsHang', everyMs: 200_000, on: 'any', forMs: [30_000, 120_000] },
+  ],
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -105,6 +129,7 @@ export const namedPlans: readonly Plan[] = [
   stackPlan,
   affinityPlan,
   automationPlan,
+  singleWriterPlan,
   {
     ...basePlan,
     name: 'join-storm',

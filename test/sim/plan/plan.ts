@@ -95,6 +95,8 @@ export const planSchema = Type.Object(
         stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
+        /** Whether replicated services have the label `ruche.unreachable.action=stop`. */
+        isExclusive: Type.Optional(Type.Boolean()),
       },
       { additionalProperties: false },
     ),

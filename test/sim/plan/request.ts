@@ -46,6 +46,8 @@ export const paramsSchema = Type.Object(
     drainTimeoutMs: Type.Optional(Type.Integer({ minimum: 0 })),
     /** How long tasks stay assigned to a node that is down. */
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** Whether the service has the label `ruche.unreachable.action=stop`. */
+    exclusive: Type.Optional(Type.Boolean()),
     /** The values of `ruche.placement.with` and `ruche.placement.apart`. */
     together: Type.Optional(Type.String()),
     apart: Type.Optional(Type.String()),

@@ -66,6 +66,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
       mode,
       canaryRandom,
     );
+    if (workload.isExclusive === true) return withExclusiveTasks(placed, mode);
     if (workload.hasAutomation === true) return withAutomation(placed, probeRandom);
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
@@ -105,6 +106,14 @@ function withCanary(request: Request, mode: ServiceParams['mode'] | undefined, r
   const canary = withProbability(random, 0.4) ? randomBetween(random, [1, 2]) : 0;
   const promotion = withProbability(random, 0.3) ? { promoteMs: randomBetween(random, [1_000, 20_000]) } : {};
   return { ...request, defaultSpec: { ...request.defaultSpec, canary, ...promotion } };
+}
+
+/** Makes a replicated service exclusive, and replaces the settings that it then must not have. */
+function withExclusiveTasks(request: Request, mode: ServiceParams['mode'] | undefined): Request {
+  if (mode !== 'replicated') return request;
+  const settings = { exclusive: true, order: 'stop-first', drainOrder: 'stop-first', unreachableMs: 0 } as const;
+  if (request.kind === 'create') return { ...request, defaultSpec: { ...request.defaultSpec, ...settings } };
+  return request.kind === 'update' ? { ...request, defaultSpec: { ...request.defaultSpec, ...settings } } : request;
 }
 
 /** Gives a new job a schedule, and lets a new replicated service scale with its load. */

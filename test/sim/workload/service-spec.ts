@@ -135,6 +135,7 @@ function labelsOf(params: ServiceParams): Record<string, string> {
       'ruche.autoscale.memory': '50',
       'ruche.autoscale.window': '20s',
     }),
+    ...(params.exclusive && { 'ruche.unreachable.action': 'stop' }),
     ...(canary > 0 && { 'ruche.update.canary': String(canary) }),
     ...(canary > 0 && promoteMs !== undefined && { 'ruche.update.promote': `${promoteMs}ms` }),
     ...(volume === undefined ? {} : { 'ruche.volume.affinity': volume }),
