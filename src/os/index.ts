@@ -20,6 +20,7 @@ export {
   spawn,
   waitForExit,
 } from './exec.ts';
+export { runOnExit } from './exit-guard.ts';
 export {
   type BundledHelpers,
   findHelperProcesses,

@@ -284,6 +284,10 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return unpauseContainer(this.#context, this.#require(id));
   }
 
+  resumeCommand(id: ContainerId): readonly string[] {
+    return this.#context.runc.resumeCommand(id);
+  }
+
   async renameContainer(id: ContainerId, name: string): Promise<void> {
     return renameContainer(this.#context, this.#require(id), name);
   }

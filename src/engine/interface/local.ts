@@ -110,6 +110,8 @@ export interface LocalEngine extends Engine, ExecEngine {
   /** Freezes all processes of the container until `unpauseContainer` is called. */
   pauseContainer(id: ContainerId): Promise<void>;
   unpauseContainer(id: ContainerId): Promise<void>;
+  /** Returns a command that resumes a paused container while no daemon runs. The engine notices that when it starts. */
+  resumeCommand(id: ContainerId): readonly string[];
   /** Connects a standalone container to the network with this name or ID. A stopped container joins it when it starts. */
   connectNetwork(id: ContainerId, network: string, settings: EndpointSettings): Promise<void>;
   disconnectNetwork(id: ContainerId, network: string): Promise<void>;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
-import type { JailMount } from '../../../os/index.ts';
+import { type JailMount, runOnExit, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import { pauseContainer, unpauseContainer } from '../containers/stop.ts';
 import type { EngineContext } from '../context.ts';
@@ -47,7 +47,10 @@ export async function* readLayerPaused(
   // Otherwise, the first of two commits would resume the container while the second one is still reading.
   const unlock = await acquire(container.commitLock, signal);
   let hasPaused = false;
+  let cancelGuard: (() => void) | undefined;
   try {
+    if (container.isRunning && !container.isPaused)
+      cancelGuard = await runOnExit(context.runc.resumeCommand(container.record.id), TOOL_ENVIRONMENT);
     hasPaused = await succeeds(pauseContainer(context, container), [
       'container-not-running',
       'container-already-paused',
@@ -56,7 +59,10 @@ export async function* readLayerPaused(
   } finally {
     // A user may have resumed or killed the container meanwhile.
     const resumed = hasPaused ? succeeds(unpauseContainer(context, container), ['container-not-paused']) : undefined;
-    await Promise.resolve(resumed).finally(unlock);
+    await Promise.resolve(resumed).finally(() => {
+      cancelGuard?.();
+      unlock();
+    });
   }
 }
 

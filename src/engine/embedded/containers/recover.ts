@@ -11,7 +11,7 @@ import { recordExit, wasOomKilled } from './exit.ts';
 import type { ContainerRecord } from './record.ts';
 import { decideRecovery, type ObservedState } from './recovery.ts';
 import { cleanUpRun, monitorPid, startLogRotation } from './start.ts';
-import { discard } from './stop.ts';
+import { discard, unfreeze } from './stop.ts';
 
 /** Returns the monitor of a container that was starting, if it is still alive. */
 async function findLiveMonitor(context: EngineContext, container: Container): Promise<ObservedState['monitor']> {
@@ -62,6 +62,8 @@ async function recoverContainer(context: EngineContext, record: ContainerRecord,
       await (phase.kind === 'exited' ? recordExit(context, container, phase) : container.transition(phase));
     context.log.info({ container: record.id, from: record.state.kind, to: decision.phase.kind }, 'container recovered');
   }
+  // A pause for a backup or a commit ends when the daemon dies.
+  if (container.isPaused && !(await context.cgroups.isFrozen(record.id))) await unfreeze(context, container);
   container.health = await readHealth(container);
   if (container.isRunning) await startLogRotation(context, container);
   else if (container.isSaved) await context.exits.remove(record.id);

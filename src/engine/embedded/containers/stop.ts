@@ -209,8 +209,8 @@ export function unpauseContainer(context: EngineContext, container: Container): 
   });
 }
 
-/** The caller must hold the container's lock. */
-async function unfreeze(context: EngineContext, container: Container): Promise<void> {
+/** The caller must hold the container's lock, unless the engine is still starting. */
+export async function unfreeze(context: EngineContext, container: Container): Promise<void> {
   const { id, state } = container.record;
   await context.cgroups.thaw(id);
   if (state.kind !== 'running') return;

@@ -69,17 +69,23 @@ export class Cgroups {
         tool: 'cgroup freezer',
         reason: 'the freezer controller is not mounted',
       });
-    const { file, frozen, statusFile, isFrozen } = FREEZERS[this.#options.version];
+    const { file, frozen } = FREEZERS[this.#options.version];
     for (let attempts = 0; attempts < MAX_FREEZE_ATTEMPTS; attempts++) {
       // Write on every attempt, because cgroup v1 may miss a process that was just forked.
       await writeFile(join(directory, file), frozen, { flag: 'r+' });
-      if (isFrozen.test((await readIfExists(join(directory, statusFile))) ?? '')) return;
+      if (await this.isFrozen(id)) return;
       await delay(FREEZE_POLL_MS);
     }
     throw osError('engine-tool-failed', {
       tool: 'cgroup freezer',
       reason: 'timed out waiting for the processes to freeze',
     });
+  }
+
+  async isFrozen(id: string): Promise<boolean> {
+    const directory = this.directory(id, 'freezer');
+    const { statusFile, isFrozen } = FREEZERS[this.#options.version];
+    return directory !== undefined && isFrozen.test((await readIfExists(join(directory, statusFile))) ?? '');
   }
 
   /** Thaws a container. With cgroup v1, even killed processes do not exit while they are frozen. */

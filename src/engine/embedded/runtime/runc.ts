@@ -43,6 +43,11 @@ export class Runc {
     return this.#launcher.run(this.path, ['--root', this.root, ...args]);
   }
 
+  /** Returns the command line that thaws a container. */
+  resumeCommand(id: string): readonly string[] {
+    return [this.path, '--root', this.root, 'resume', id];
+  }
+
   /** Kills the container's monitor and runc processes. This scans all of /proc, so use it only for recovery. */
   async killHelperProcesses(id: string): Promise<void> {
     for (const pid of await findByArguments((args) => isHelperProcess(args, id, this.root))) killNow(pid);
