@@ -159,7 +159,9 @@ export class LabSwarm {
 
   /** Kills a host's daemon with SIGKILL. Its containers keep running. */
   async kill(host: string): Promise<void> {
-    process.kill(await this.daemonPid(host), 'SIGKILL');
+    const other = this.#docker?.host === host ? this.#docker.daemon : undefined;
+    if (other === undefined) process.kill(await this.daemonPid(host), 'SIGKILL');
+    else await other.kill();
   }
 
   async daemonPid(host: string): Promise<number> {

@@ -130,6 +130,7 @@ export const snapshotsSchema = Type.Array(
       Hostname: Type.String(),
       Stack: Type.Optional(Type.String()),
       Service: Type.Optional(Type.String()),
+      ServiceID: Type.Optional(Type.String()),
       Slot: Type.Optional(Type.Integer()),
       Volume: Type.Optional(Type.String()),
       Path: text("The snapshot's only file."),

@@ -16,6 +16,9 @@ interface BackupFlags extends ConnectionOptions {
   readonly json?: true;
 }
 
+/** A backup that has read nothing for this long gets an explanation. */
+const SILENCE_MS = 15_000;
+
 const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/backup`;
 
 export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
@@ -51,8 +54,11 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
   const request = started.PendingRequest ?? started.ServedRequest;
   const report = progressPrinter();
   let status = started;
+  const startedAt = performance.now();
   while (status.PendingRequest !== undefined && status.PendingRequest === request) {
-    report(status.ProgressBytes ? `Read ${formatBytes(status.ProgressBytes)}` : `Backing up ${Name}`);
+    if (status.ProgressBytes) report(`Read ${formatBytes(status.ProgressBytes)}`);
+    else if (performance.now() - startedAt < SILENCE_MS) report(`Backing up ${Name}`);
+    else report('No data has arrived yet. The backup waits for other backups, for pruning, or for its command.');
     await sleep(POLL_MS);
     status = await retryDuringOutage('backup', () => fetchApi<BackupStatus>(daemon, pathOf(ServiceID)));
   }

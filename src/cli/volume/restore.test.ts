@@ -22,6 +22,15 @@ test('"latest" never chooses between nodes, even if they have the same hostname'
   expect(() => selectSnapshots(withReplacement, 'latest', 'db')).toThrow('choose one by its ID');
 });
 
+test('"latest" never chooses between a removed service and its successor', () => {
+  const recreated = { ...snapshot('c1', '3', 'data'), ServiceID: 'new' };
+  expect(() => selectSnapshots([...series, recreated], 'latest', 'db')).toThrow('choose one by its ID');
+});
+
+test('"latest" refuses a backup that has saved only some of the volumes', () => {
+  expect(() => selectSnapshots([...series, snapshot('c1', '3', 'data')], 'latest', 'db')).toThrow('lacks volume wal');
+});
+
 test('a prefix must match exactly one snapshot', () => {
   expect(selectSnapshots(series, 'a2', undefined)).toEqual([series[1]]);
   expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');

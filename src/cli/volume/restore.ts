@@ -69,12 +69,21 @@ export function selectSnapshots(
   if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');
   const newest = snapshots.at(-1);
   if (newest === undefined) throw usageError(`there is no snapshot${scope}`);
-  // After the loss of a node, the newest snapshot is often that of an empty replacement.
-  if (snapshots.some(({ NodeID, Slot }) => NodeID !== newest.NodeID || Slot !== newest.Slot))
+  // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
+  const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
+  if (snapshots.some((snapshot) => seriesOf(snapshot) !== seriesOf(newest)))
     throw usageError(
-      `the snapshots${scope} come from several nodes or replicas, so choose one by its ID: ruche volume restore ${name}`,
+      `the snapshots${scope} come from several nodes, replicas or services, so choose one by its ID: ruche volume restore ${name}`,
     );
   const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
+  // A backup that has failed, or is still running, may have saved only some of the volumes.
+  const missing = snapshots.find(
+    ({ Kind, Path }) => Kind === newest.Kind && !ofBackup.some((one) => one.Path === Path),
+  );
+  if (missing?.Volume !== undefined)
+    throw usageError(
+      `the newest backup${scope} lacks volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume restore ${name}`,
+    );
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }
 

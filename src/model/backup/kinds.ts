@@ -108,6 +108,8 @@ export interface BackupSnapshot {
   readonly Hostname: string;
   readonly Stack?: string;
   readonly Service?: string;
+  /** It differs for a service that was removed and created again, whose volumes may be new and empty. */
+  readonly ServiceID?: string;
   /** It is 0 for a global service. */
   readonly Slot?: number;
   readonly Volume?: string;

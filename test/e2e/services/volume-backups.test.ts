@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -122,6 +122,17 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       expect((await tryRuche('status')).stdout).not.toContain(service);
     });
 
+    test('stops all processes of a command that is canceled', async () => {
+      const service = `${name}-hanging`;
+      await createService(service, node, '--label', ['ruche.backup.command=echo start; sleep 7777 | cat; echo end']);
+      const isRunning = async () => (await ruche(`exec -n ${service} ps`)).includes('sleep 7777');
+      const backup = tryRuche(`volume backup ${service}`);
+      await waitFor('the command runs', isRunning, 60_000);
+      await ruche(`volume backup --cancel ${service}`);
+      expect((await backup).stderr).toContain('it was canceled');
+      await waitFor('the command has ended', async () => !(await isRunning()), 60_000);
+    });
+
     test('changes nothing while a container outside the swarm uses the volume', async () => {
       const service = `${name}-busy`;
       const first = await createService(service, node);
@@ -142,7 +153,10 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     expect((await tryRuche('volume backup device')).stderr).toContain('only plain local volumes can be copied');
   });
 
-  test('never lets an empty replacement expire the snapshots of another node', async () => {
+  test('never lets an empty replacement expire the snapshots of another node or an earlier service', async () => {
+    await docker('service rm embedded-dump');
+    await createService('embedded-dump', 'node4', '--label', ['ruche.backup.command=echo empty']);
+    await ruche('volume backup embedded-dump');
     await ruche('volume backup embedded');
     await ruche('exec -n embedded sh -c', ['rm -r /data/*']);
     await ruche('volume backup embedded');
@@ -152,6 +166,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       async () => /checked \(UTC\): \d/.test(await ruche('backup repository show')),
       120_000,
     );
+    expect((await snapshots('embedded-dump')).map(({ SizeBytes }) => SizeBytes)).toEqual([30_000_000, 6]);
     const remaining = await snapshots('embedded');
     expect(remaining.map(({ Hostname, SizeBytes }) => [Hostname, SizeBytes > 3_000_000])).toEqual([
       ['node4', true],
@@ -189,6 +204,13 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     const readChecksum = async () => shell('cksum < "$1/file"', await pathOf('node4', 'large'));
     const waitForPause = () => waitFor('the task is paused', async () => (await pausedOn('node4')) !== '', 60_000);
 
+    /** Returns the file that says whether a container is frozen, with either version of cgroups. */
+    const freezerOf = (id: string) =>
+      shell(
+        'find /sys/fs/cgroup -path "*/$1*" "(" -name freezer.state -o -name cgroup.freeze ")" | sort | head -1',
+        id,
+      );
+
     async function killLeader(when: () => Promise<unknown>, command: string) {
       const leader = await swarm.leader();
       client = swarm.managers.find((name) => name !== leader) ?? client;
@@ -211,8 +233,10 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     test("resumes the task when its node's daemon is killed, and stores no partial snapshot", async () => {
       const backup = tryRuche('volume backup large');
       await waitForPause();
+      const freezer = await freezerOf(await pausedOn('node4'));
       await swarm.kill('node4');
       expect((await backup).stderr).toContain('the connection to node4 failed');
+      await waitFor('the task is thawed', async () => /^(THAWED|0)$/m.test(await readFile(freezer, 'utf8')));
       await swarm.start('node4');
       await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
       expect(await snapshots('large')).toEqual([]);
@@ -243,6 +267,18 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       );
       await runningTask('large', before.id);
       expect(await readChecksum()).toBe(checksum);
+    });
+
+    test('resumes a task of a Docker Engine when the daemon is killed', async () => {
+      await createService('large-docker', 'node5');
+      await ruche('exec -n large-docker sh -c', ['head -c 60000000 /dev/urandom > /data/file']);
+      const backup = tryRuche('volume backup large-docker');
+      const freezer = await freezerOf(
+        await waitFor('the task is paused', async () => (await pausedOn('node5')) || undefined, 60_000),
+      );
+      await swarm.kill('node5');
+      expect((await backup).stderr).toContain('the connection to node5 failed');
+      await waitFor('the task is thawed', async () => /^(THAWED|0)$/m.test(await readFile(freezer, 'utf8')));
     });
   });
 });

@@ -44,7 +44,7 @@ export interface RunnerOptions {
 /** One backup in progress. */
 interface Run {
   readonly access: RepositoryAccess;
-  readonly origin: Pick<SnapshotOrigin, 'ClusterID' | 'Time' | 'Stack' | 'Service'>;
+  readonly origin: Pick<SnapshotOrigin, 'ClusterID' | 'Time' | 'Stack' | 'Service' | 'ServiceID'>;
   readonly startedAt: number;
   readonly snapshots: SavedSnapshot[];
   readonly onBytes: (bytes: number) => void;
@@ -139,7 +139,12 @@ export class BackupRunner implements BackupIo {
   async #backUpService(service: Service, copiesFiles: boolean, run: Run): Promise<string[]> {
     const plan = planBackup(this.#options.manager().view(), service, copiesFiles);
     const Stack = service.Spec.Labels?.[STACK_LABEL];
-    const origin = { ...run.origin, Service: nameOf('service', service), ...(Stack !== undefined && { Stack }) };
+    const origin = {
+      ...run.origin,
+      Service: nameOf('service', service),
+      ServiceID: service.ID,
+      ...(Stack !== undefined && { Stack }),
+    };
     const errors = [...plan.errors];
     for (const target of plan.targets) {
       try {

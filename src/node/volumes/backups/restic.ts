@@ -287,14 +287,19 @@ export class Restic {
     if (status.code === 0) return;
     // The last lines have the cause, and the earlier ones report retries.
     const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
-    // restic often exits before it has passed on the message of ssh.
-    const hint = reason.includes('sftp session') ? "; check the address, the SSH key and the server's host key" : '';
-    throw this.#error(command, reason + hint);
+    throw this.#error(command, reason + hintFor(reason));
   }
 
   #error(command: string, reason: string): RucheError {
     return volumeDataError('restic-failed', { command, node: this.#options.nodeName(), reason });
   }
+}
+
+function hintFor(reason: string): string {
+  // restic often exits before it has passed on the message of ssh.
+  if (reason.includes('sftp session')) return "; check the address, the SSH key and the server's host key";
+  if (reason.includes('is already locked')) return '; Ruche removes the lock of a dead process after 30 minutes';
+  return '';
 }
 
 /** restic splits this text at spaces, without a shell. The parts of the location contain none. */

@@ -17,13 +17,14 @@ export const tagOf = (name: string, value: string | number) =>
  * all snapshots of one volume on one node. The host is the node's ID, because a replacement machine often has the same hostname.
  */
 export function backupOptions(origin: SnapshotOrigin): string[] {
-  const { Kind, ClusterID, NodeID, Hostname, Stack, Service, Slot, Volume, Time } = origin;
+  const { Kind, ClusterID, NodeID, Hostname, Stack, Service, ServiceID, Slot, Volume, Time } = origin;
   const values = {
     kind: Kind,
     cluster: ClusterID,
     hostname: Hostname,
     stack: Stack,
     service: Service,
+    'service-id': ServiceID,
     slot: Slot,
     volume: Volume,
   };
@@ -54,6 +55,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
   const [Path] = snapshot.paths;
   if (Kind === undefined || Path === undefined) return undefined;
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
+  const ServiceID = tags.get('service-id');
   return {
     ID: snapshot.id,
     Time: new Date(snapshot.time).toISOString(),
@@ -63,6 +65,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     Hostname: tags.get('hostname') ?? '',
     ...(Stack && { Stack }),
     ...(Service && { Service }),
+    ...(ServiceID && { ServiceID }),
     ...(slot && { Slot: Number(slot) }),
     ...(Volume && { Volume }),
     Path,

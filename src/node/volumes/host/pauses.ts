@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { messageOf, Semaphore } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { readIfExists, replaceFile } from '../../../os/index.ts';
+import { readIfExists, replaceFile, runOnExit, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { Log } from '../../context.ts';
 import { failed } from '../errors.ts';
 import type { HostEngines } from './directories.ts';
@@ -10,8 +10,10 @@ const INSPECT_TIMEOUT_MS = 30_000;
 const RETRY_MS = 5_000;
 
 /**
- * Pauses containers for copies, which may overlap. A file lists them before they are paused, so that the next daemon resumes them if
- * this one is killed. A container that someone else has paused is left alone.
+ * Pauses containers for copies, which may overlap. A container that someone else has paused is left alone.
+ *
+ * If this daemon is killed, a guard process resumes each container at once. A file also lists them before they are paused, so that
+ * the next daemon resumes them if the guard was killed too.
  */
 export class Pauses {
   readonly #engines: HostEngines;
@@ -20,6 +22,8 @@ export class Pauses {
   readonly #lock = new Semaphore(1);
   /** The containers that this daemon must resume, with the copies that still need each of them paused. */
   readonly #holders = new Map<ContainerId, Set<object>>();
+  /** The functions that cancel the guards. */
+  readonly #guards = new Map<ContainerId, () => void>();
   #retry: NodeJS.Timeout | undefined;
 
   constructor(engines: HostEngines, file: string, log: Pick<Log, 'error'>) {
@@ -45,6 +49,7 @@ export class Pauses {
         this.#holders.set(id, (this.#holders.get(id) ?? new Set()).add(holder));
         if (state.Paused) continue;
         await this.#save();
+        await this.#guard(id);
         await this.#engines.volumes.pause(id);
       }
     });
@@ -68,6 +73,12 @@ export class Pauses {
     await resumed.finally(() => clearTimeout(this.#retry));
   }
 
+  async #guard(id: ContainerId): Promise<void> {
+    const command = this.#engines.volumes.resumeCommand(id);
+    if (command !== undefined && !this.#guards.has(id))
+      this.#guards.set(id, await runOnExit(command, TOOL_ENVIRONMENT));
+  }
+
   #resumeInBackground(): void {
     this.#lock
       .run(() => this.#resumeUnheld())
@@ -84,6 +95,8 @@ export class Pauses {
       try {
         if ((await this.#stateOf(id))?.Paused) await this.#engines.volumes.unpause(id);
         this.#holders.delete(id);
+        this.#guards.get(id)?.();
+        this.#guards.delete(id);
       } catch (error) {
         problems.push(`container ${id.slice(0, 12)} could not be resumed: ${messageOf(error)}`);
       }

@@ -23,6 +23,8 @@ export interface VolumeEngine {
   containersOf(volume: string): Promise<readonly ListedContainer[]>;
   pause(id: ContainerId): Promise<void>;
   unpause(id: ContainerId): Promise<void>;
+  /** Returns a command that does the same as `unpause` without this daemon, if there is one. */
+  resumeCommand(id: ContainerId): readonly string[] | undefined;
   /** Runs a command in a container, yields its output with back pressure, and returns its exit code. */
   exec(id: ContainerId, command: readonly string[], signal: AbortSignal): AsyncGenerator<OutputFrame, number>;
 }
@@ -42,6 +44,7 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
       engine.listContainerSummaries({ all: true, filters: { volume: [volume] } }) as unknown as ListedContainer[],
     pause: (id) => engine.pauseContainer(id),
     unpause: (id) => engine.unpauseContainer(id),
+    resumeCommand: (id) => engine.resumeCommand(id),
     async *exec(id, Cmd, signal) {
       const stream = await engine.startExec(await engine.createExec(id, { Cmd, ...attached }, signal), signal);
       let hasExited = false;
@@ -67,6 +70,9 @@ const DOCKER_TIMEOUT_MS = 60_000;
 /** Measuring and removing visit every file. */
 const DOCKER_TREE_TIMEOUT_MS = 30 * 60_000;
 
+/** A program for Node.js that sends the HTTP request in its argument. A host need not have the docker CLI or curl. */
+const SEND_REQUEST = 'http.request(JSON.parse(process.argv[1]), () => process.exit()).end()';
+
 /** The casts in this function follow the Engine API. */
 export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
   const never = new AbortController().signal;
@@ -88,6 +94,12 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
       call('GET', '/containers/json', { query: { all: 'true', filters: JSON.stringify({ volume: [volume] }) } }),
     pause: (id) => call('POST', `/containers/${id}/pause`),
     unpause: (id) => call('POST', `/containers/${id}/unpause`),
+    resumeCommand(id) {
+      const [, socketPath] = /^unix:\/\/(.+)$/.exec(connection.address) ?? [];
+      if (socketPath === undefined) return undefined;
+      const request = { socketPath, method: 'POST', path: `/containers/${id}/unpause` };
+      return [process.execPath, '--eval', SEND_REQUEST, JSON.stringify(request)];
+    },
     async *exec(id, Cmd, signal) {
       const { Id } = await call<{ Id: string }>('POST', `/containers/${id}/exec`, {
         body: { Cmd, ...attached },

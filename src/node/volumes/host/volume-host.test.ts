@@ -43,6 +43,7 @@ async function open() {
     },
     volumes: {
       ...{ list: unused, usage: unused, exec: unused },
+      resumeCommand: () => undefined,
       mountPoint: async (name) => pathOf(name),
       create: async (name) => void (await mkdir(pathOf(name), { recursive: true })),
       remove: (name) => rm(join(root, name), { recursive: true, force: true }),
@@ -68,7 +69,15 @@ async function open() {
 }
 
 const archiveOf =
-  (...entries: ReadonlyArray<{ name: string; type?: 'symlink' | 'link'; linkname?: string; text?: string }>) =>
+  (
+    ...entries: ReadonlyArray<{
+      name: string;
+      type?: 'symlink' | 'link';
+      linkname?: string;
+      text?: string;
+      pax?: object;
+    }>
+  ) =>
   () => {
     const archive = pack();
     for (const { text = '', ...header } of entries) archive.entry({ ...header, mtime: new Date(1_000_000) }, text);
@@ -130,6 +139,26 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     ];
     for (const attack of attacks) await expect(stage(attack)).rejects.toThrow('unpacking the archive failed');
     expect(await readFile(marker, 'utf8')).toBe('untouched');
+  });
+
+  test('fails to copy a path that could not be restored, and restores the longest one that can', async () => {
+    const { pathOf, host, stage } = await open();
+    const read = () => host.run({ operation: 'read', volume }, Readable.from([]), never);
+    // Node.js can neither create nor delete such a path.
+    const inVolume = (script: string) => succeed('bash', ['-ec', `cd "$1"; ${script}`, 'bash', pathOf(volume.Name)]);
+    const descend = `for _ in $(seq 20); do mkdir -p ${'é'.repeat(100)}; cd é*; done`;
+    onTestFinished(async () => void (await inVolume('rm -r ../../*/_data/é*')));
+    await inVolume(`${descend}; touch ${'x'.repeat(73)}`);
+    await stage(read);
+    await inVolume(`${descend}; touch ${'x'.repeat(74)}`);
+    await expect(resultOf(read())).rejects.toThrow('is too long to be restored');
+  });
+
+  test('restores files that have a security attribute which the jail cannot set', async () => {
+    const { stage, pathOf } = await open();
+    const pax = { 'SCHILY.xattr.security.ima': 'x' };
+    await (await stage(archiveOf({ name: 'new', pax })))();
+    expect(await readdir(pathOf(volume.Name))).toEqual(['new']);
   });
 
   test("refuses an operator's claim on a volume that belongs to no stack", async () => {

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { type Clock, unreachable } from '../../../base/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
@@ -15,6 +14,7 @@ import {
 } from '../transport/operations.ts';
 import { pack } from './archive.ts';
 import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { dump } from './dump.ts';
 import { Pauses } from './pauses.ts';
 import { measure, send } from './rsync.ts';
 import { discard, receiveStaged, stage, swap, verify } from './staging.ts';
@@ -22,7 +22,6 @@ import { discard, receiveStaged, stage, swap, verify } from './staging.ts';
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
 const SIZE_TIMEOUT_MS = 10 * 60_000;
-const MAX_STDERR_CHARACTERS = 400;
 
 type Input = AsyncIterable<Uint8Array>;
 
@@ -31,20 +30,22 @@ export class VolumeHost {
   readonly #engines: HostEngines;
   readonly #clock: Clock;
   readonly #pauses: Pauses;
+  readonly #log: Log;
   /** The running step of each staging operation. */
   readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
   #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
 
-  private constructor(engines: HostEngines, clock: Clock, pauses: Pauses) {
+  private constructor(engines: HostEngines, clock: Clock, pauses: Pauses, log: Log) {
     this.#engines = engines;
     this.#clock = clock;
     this.#pauses = pauses;
+    this.#log = log;
   }
 
   static async open(engines: HostEngines, stateDirectory: string, clock: Clock, log: Log): Promise<VolumeHost> {
     const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
     await pauses.recover();
-    return new VolumeHost(engines, clock, pauses);
+    return new VolumeHost(engines, clock, pauses, log);
   }
 
   close(): Promise<void> {
@@ -67,7 +68,7 @@ export class VolumeHost {
       case 'receive':
         return yield* this.#step(request.operationId, signal, (inner) => receiveStaged(engines, request, input, inner));
       case 'dump':
-        return yield* this.#dump(request.containerId, request.command, signal);
+        return yield* dump(engines, request, this.#log, signal);
       case 'stage':
         return yield* this.#step(request.operationId, signal, (inner) => stage(engines, request, input, inner));
       case 'verify':
@@ -177,43 +178,6 @@ export class VolumeHost {
     const running = writers.find(({ State }) => State.Running);
     if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${volume.Name}`);
     return yield* this.#readUnused(volume, signal, (directory) => send(directory, pass, input, signal));
-  }
-
-  /**
-   * A Docker Engine drops the end of the output if its reader is slow when the process exits, and still reports success. The shell
-   * therefore appends a marker after a successful command, and the output counts only if it ends with that marker.
-   */
-  async *#dump(containerId: string, command: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    const container = await this.#engines.engine.inspectContainer(containerId, signal);
-    if (!container?.State.Running) throw refused("the task's container is not running");
-    const marker = Buffer.from(randomUUID());
-    const script = ['/bin/sh', '-c', '/bin/sh -c "$1" && printf %s "$2"', 'sh', command, marker.toString()];
-    const frames = this.#engines.volumes.exec(container.Id, script, signal);
-    let tail = Buffer.alloc(0);
-    let stderr = '';
-    let isEmpty = true;
-    try {
-      for (let next = await frames.next(); ; next = await frames.next()) {
-        if (next.done) {
-          if (next.value === 0) break;
-          // Notifications recognize this wording, in order to leave out the output.
-          throw failed(`the backup command exited with code ${next.value}${stderr.trim() && `: ${stderr.trim()}`}`);
-        }
-        if (next.value.stream === 'stderr') {
-          stderr = (stderr + Buffer.from(next.value.bytes)).slice(-MAX_STDERR_CHARACTERS);
-          continue;
-        }
-        const bytes = Buffer.concat([tail, next.value.bytes]);
-        tail = bytes.subarray(-marker.length);
-        if (bytes.length <= marker.length) continue;
-        isEmpty = false;
-        yield bytes.subarray(0, -marker.length);
-      }
-    } finally {
-      await frames.return(0);
-    }
-    if (!tail.equals(marker)) throw failed('the output of the backup command is incomplete');
-    if (isEmpty) throw failed('the backup command has written nothing to its standard output');
   }
 }
 
