@@ -105,3 +105,16 @@ test('so does a manager that is cut off, although it has a session with itself',
   await expect.poll(() => Date.now() - startedAt, patiently).toBeGreaterThan(3_000);
   expect(await turns('exclusive')).toHaveLength(3);
 });
+
+test('a task whose daemon dies while no manager runs is not replaced', slow, async () => {
+  await swarm.heal();
+  await docker('service', 'rm', 'exclusive');
+  await createWriter('unseen', 'node4', '--label', 'ruche.unreachable.action=stop');
+  for (const host of [...swarm.managers, 'node4']) await swarm.kill(host);
+  await swarm.start(...swarm.managers);
+  const explain = async () =>
+    (await run(process.execPath, ['dist/ruche.mjs', 'explain', 'unseen', ...address()])).stdout;
+  await expect.poll(explain, patiently).toContain('the previous task may still run on node4');
+  await expect(docker('node', 'rm', 'node4')).rejects.toThrow('must never run twice');
+  expect(await turns('unseen')).toHaveLength(1);
+});

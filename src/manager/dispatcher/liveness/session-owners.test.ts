@@ -227,6 +227,28 @@ test.each([
   expect(node(store, other).Status.State).toBe('down');
 });
 
+test.each([
+  true,
+  undefined,
+])('probes the host of an exclusive task whose daemon was lost together with its manager (running: %s)', async (isRunning) => {
+  const { store, clock, join, startDispatcher, reachable, runningHosts } = setUp(onNode1);
+  const [service = expect.unreachable()] = store.list('service');
+  const Labels = { 'ruche.unreachable.action': 'stop' };
+  write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
+  const second = startDispatcher('other');
+  await join('node1', second);
+  write(store, [put('node', { ...node(store), Status: { ...node(store).Status, Addr: '192.0.2.3' } })]);
+  if (isRunning) runningHosts.add('192.0.2.3:2377');
+  reachable.delete(other);
+  second.stop('crashed');
+  for (const stepMs of [1_000, 15_000, 50]) {
+    clock.advance(stepMs);
+    await settle();
+  }
+  expect(node(store).Status.State).toBe('down');
+  expect(node(store).Internal.MarkedDown?.HasLostDaemon).toBe(isRunning);
+});
+
 test('gives a node whose host closed the connection a grace period, but not at its next failure', async () => {
   const { store, clock, join } = setUp();
   const stateAfter = async (delayMs: number) => {

@@ -1,5 +1,5 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import { heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
+import { heartbeatPeriodMs, isExclusive, isTerminal, type Node, type NodeId } from '../../../model/index.ts';
 import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
@@ -36,6 +36,9 @@ const POLL_INTERVAL_MS = 1_000;
 /** An expired deadline is postponed in steps of this length while the probe of the manager's host is pending. */
 const PROBE_WAIT_MS = 50;
 
+/** A running host refuses a connection to any closed port. Firewalls are most likely to admit this one from a manager. */
+const PROBE_PORT = 2377;
+
 const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currently trying to find new manager";
 
 export interface UnownedNodesOptions
@@ -44,7 +47,7 @@ export interface UnownedNodesOptions
   readonly managers: () => ReadonlySet<string>;
   /** Returns the milliseconds since this leader, or the previous leader's followers, last heard from a manager. */
   readonly silentMs: (manager: NodeId) => number;
-  /** Reports within a second whether the host at a manager's address responds. Without it, every host counts as dead. */
+  /** Reports within a second whether the host at an address with a port responds. Without it, every host counts as dead. */
   readonly isHostRunning?: (address: string) => Promise<boolean>;
 }
 
@@ -65,7 +68,9 @@ export class UnownedNodes {
   readonly #managerNodeDeadlines: HeartbeatDeadlines;
   /** The unreachable managers whose hosts are being probed. */
   readonly #probing = new Set<NodeId>();
-  /** The unreachable managers whose hosts have answered that probe. */
+  /** The nodes with exclusive tasks whose grace period has ended, and the state of the probe of their hosts. */
+  readonly #writerProbes = new Map<NodeId, { isPending: boolean }>();
+  /** The nodes whose hosts have answered either kind of probe. */
   readonly #runningHosts = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
@@ -106,6 +111,7 @@ export class UnownedNodes {
     this.#managerNodeDeadlines.clear();
     this.#nodesByOwner.clear();
     this.#expired.clear();
+    this.#writerProbes.clear();
   }
 
   /** Must be called for every commit, in the event loop turn that applied it. */
@@ -187,13 +193,38 @@ export class UnownedNodes {
     this.#managerNodeDeadlines.delete(nodeId);
     this.#expired.delete(nodeId);
     this.#runningHosts.delete(nodeId);
+    this.#writerProbes.delete(nodeId);
   }
 
   #onGraceExpired(nodeId: NodeId, missingNodes: number): void {
     const until = Math.min(this.#massReconnectUntil, this.#lastReconnectAt + MIN_GRACE_MS);
     const remainingMs = until - this.#options.uptimeNow();
     if (remainingMs > 0) this.#reconnectDeadlines.set(nodeId, remainingMs);
+    else if (this.#awaitsWriterProbe(nodeId)) this.#reconnectDeadlines.set(nodeId, PROBE_WAIT_MS);
     else this.#onExpired(nodeId, missingNodes);
+  }
+
+  /**
+   * Probes the host of a node with exclusive tasks once, and reports whether the result is pending. If the node's daemon has died while
+   * its manager was away, nobody saw its connection close. Its containers then still run, and nothing enforces their leases.
+   */
+  #awaitsWriterProbe(nodeId: NodeId): boolean {
+    const known = this.#writerProbes.get(nodeId);
+    if (known !== undefined) return known.isPending;
+    const { view, isHostRunning } = this.#options;
+    const host = view.get('node', nodeId)?.Status.Addr;
+    if (isHostRunning === undefined || !host) return false;
+    const hasWriter = [...view.tasksOfNode(nodeId)].some(
+      ({ ServiceID, Status }) => !isTerminal(Status.State) && isExclusive(view.get('service', ServiceID)?.Spec.Labels),
+    );
+    if (!hasWriter) return false;
+    const probe = { isPending: true };
+    this.#writerProbes.set(nodeId, probe);
+    void isHostRunning(host.includes(':') ? `[${host}]:${PROBE_PORT}` : `${host}:${PROBE_PORT}`).then((isRunning) => {
+      probe.isPending = false;
+      if (isRunning && this.#writerProbes.get(nodeId) === probe) this.#runningHosts.add(nodeId);
+    });
+    return true;
   }
 
   #onExpired(nodeId: NodeId, missingNodes: number): void {

@@ -5,7 +5,7 @@ import { parseHostPort } from './network.ts';
 const PROBE_TIMEOUT_MS = 500;
 
 /**
- * Reports whether the host at a manager's address is running, even if its daemon is not. A running host accepts or refuses a TCP
+ * Reports whether the host at an address with a port is running, even if its daemon is not. A running host accepts or refuses a TCP
  * connection, and a dead one does neither. Never rejects.
  */
 export function isHostRunning(address: string): Promise<boolean> {
