@@ -28,7 +28,9 @@ test('"latest" never chooses between a removed service and its successor', () =>
 });
 
 test('"latest" refuses a backup that has saved only some of the volumes', () => {
-  expect(() => selectSnapshots([...series, snapshot('c1', '3', 'data')], 'latest', 'db')).toThrow('lacks volume wal');
+  expect(() => selectSnapshots([...series, snapshot('c1', '3', 'data')], 'latest', 'db')).toThrow(
+    'does not include volume wal',
+  );
 });
 
 test('a prefix must match exactly one snapshot', () => {

@@ -82,7 +82,7 @@ export function selectSnapshots(
   );
   if (missing?.Volume !== undefined)
     throw usageError(
-      `the newest backup${scope} lacks volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume restore ${name}`,
+      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume restore ${name}`,
     );
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }
