@@ -12,7 +12,7 @@ export function withServiceNames<Level extends string>(
 ): Logger<Level> {
   const writerOf = (level: Level) => (fields: Fields, event: string) => {
     const service = serviceOf(fields);
-    log[level](service === undefined ? fields : { ...fields, service }, event);
+    log[level](service === undefined ? fields : { service, ...fields }, event);
   };
   return Object.fromEntries(levels.map((level) => [level, writerOf(level)])) as Logger<Level>; // It has each level.
 }
