@@ -41,6 +41,7 @@ export type {
   SandboxRequest,
 } from './interface/networking.ts';
 export {
+  type LogLoss,
   type LogScan,
   MAX_TAIL_CHARACTERS,
   type ScanMessage,

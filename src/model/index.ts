@@ -300,6 +300,7 @@ export {
   MAX_UNREACHABLE_PEERS,
   type NodeCondition,
   type OwnHealth,
+  recordingErrorOf,
   unreachablePeersOf,
   withOwnHealth,
 } from './node/conditions.ts';
@@ -320,7 +321,7 @@ export {
   genericResourceEnv,
   parseGenericResources,
 } from './node/generic-resources.ts';
-export type { CdiAlias, DiskPressure, ManagerProbe, UnreachablePeers } from './node/node.ts';
+export type { CdiAlias, DiskPressure, ManagerProbe, RecordingErrors, UnreachablePeers } from './node/node.ts';
 export {
   type DataPath,
   type Node,

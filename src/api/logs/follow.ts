@@ -6,12 +6,13 @@ import type { NodeId, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { scanLogs } from './node-client.ts';
 import type { LogMessage } from './schemas.ts';
-import { type LogSearch, ScanTranslator } from './search.ts';
+import { type LogSearch, lossMessage, ScanTranslator } from './search.ts';
 import { type NodeLog, timeRangeFilter } from './select.ts';
 
 /** A node's scan is renewed this long after one of its tasks has changed, so that a burst of changes renews it once. */
 const RENEW_DELAY_MS = 1_000;
 const RETRY_MS = 2_000;
+const EARLIEST_TIME = '1970-01-01T00:00:00.000000000Z';
 
 /**
  * Yields the lines that are written after those of `search.existingLines`, as they arrive, until the request ends. It
@@ -48,7 +49,7 @@ export async function* followLines(search: LogSearch): AsyncGenerator<readonly L
   try {
     const listed = [...search.listings].filter(([, { logs }]) => logs.length > 0).map(([nodeId]) => nodeId);
     const assigned = tasksOf(search).flatMap(({ NodeID }) => NodeID ?? []);
-    for (const nodeId of new Set([...listed, ...assigned])) follow(nodeId);
+    for (const nodeId of new Set([...listed, ...assigned, ...search.missingNodes])) follow(nodeId);
     yield* output;
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -70,6 +71,8 @@ interface Position {
   /** The number of lines with that time that were sent. */
   count: number;
   isComplete: boolean;
+  /** Whether a scan has been reading the log. With a pattern, `time` can then be far behind what was read. */
+  isCaughtUp: boolean;
 }
 
 /** Follows one node with one scan at a time. A scan has a fixed set of logs, so it is renewed when tasks start or end. */
@@ -92,8 +95,10 @@ class NodeFollower {
     this.#send = send;
     this.#isMissing = search.missingNodes.has(nodeId);
     const listing = search.listings.get(nodeId);
-    const [listedAt, { since = '' }] = [listing?.now ?? search.startedAt, search.query];
-    this.#since = since > listedAt ? since : listedAt;
+    const { since = EARLIEST_TIME, tail } = search.query;
+    // A node that did not respond still owes its existing lines, but it is too late for them to be part of a tail.
+    const sentUntil = listing?.now ?? (this.#isMissing && tail === undefined ? since : search.startedAt);
+    this.#since = since > sentUntil ? since : sentUntil;
   }
 
   hasService(serviceId: string): boolean {
@@ -118,6 +123,7 @@ class NodeFollower {
         if (signal.aborted) return;
         if (!this.#isMissing) await this.#send([this.#search.failureMessage(this.#nodeId, error)]);
         this.#isMissing = true;
+        for (const position of this.#positions.values()) position.isCaughtUp = false;
         await sleep(ports.clock, RETRY_MS, signal);
       }
     }
@@ -129,13 +135,20 @@ class NodeFollower {
     const { logs } = await search.list(this.#nodeId, search.signal);
     this.#services = new Set(logs.map(({ serviceId }) => serviceId));
     const current = logs.filter(timeRangeFilter({ since: this.#since, until: undefined }));
-    const initial = (): Position => ({ time: this.#since, count: 0, isComplete: false });
+    const initial = (): Position => ({ time: this.#since, count: 0, isComplete: false, isCaughtUp: false });
     this.#positions = new Map(current.map(({ containerId: id }) => [id, this.#positions.get(id) ?? initial()]));
     // A task stays in the state `starting` until it is healthy, so no change announces the start of its container.
     const isAwaited = ({ ID, NodeID, Status }: Task) =>
       NodeID === this.#nodeId && Status.State === 'starting' && !logs.some(({ taskId }) => taskId === ID);
     if (search.query.task === undefined && tasksOf(search).some(isAwaited)) this.renewSoon();
 
+    for (const log of current) {
+      const position = this.#positions.get(log.containerId) as Position;
+      if (log.loss === undefined || position.isComplete) continue;
+      position.isComplete = true;
+      const message = lossMessage(search.nodeName(this.#nodeId), log, log.loss);
+      if (message.Before > position.time) await this.#send([message]);
+    }
     const open = current.filter(({ containerId }) => !this.#positions.get(containerId)?.isComplete);
     if (open.length > 0) await this.#scan(open, renewed);
     else await this.#markResumed();
@@ -148,10 +161,12 @@ class NodeFollower {
   async #scan(logs: readonly NodeLog[], renewed: AbortSignal): Promise<void> {
     const { ports, query, names, signal } = this.#search;
     const positions = logs.map(({ containerId }) => this.#positions.get(containerId) as Position);
-    const starts = positions.map(({ time, count }) => ({ time, repeatedLines: count }));
+    const starts = positions.map(({ time, count, isCaughtUp }) => ({ time, repeatedLines: count, isCaughtUp }));
+    for (const position of positions) position.isCaughtUp = true;
     const scan: LogScan = {
       ...query.match,
       services: names,
+      userId: this.#search.userId,
       logs: logs.map(({ containerId }, index) => ({ containerId, since: starts[index]?.time ?? this.#since })),
       follow: true,
     };
@@ -162,7 +177,8 @@ class NodeFollower {
       for (const message of messages) {
         if ('kind' in message) {
           if (message.kind === 'problem') output.push(...translator.problem(message));
-          else (positions[message.log] as Position).isComplete = true;
+          else if (message.kind === 'complete') (positions[message.log] as Position).isComplete = true;
+          else if (!starts[message.log]?.isCaughtUp) output.push(translator.cut(message));
           continue;
         }
         const [index, time] = message;

@@ -16,7 +16,7 @@ const LIST_TIMEOUT_MS = 10_000;
 const SILENCE_TIMEOUT_MS = 20_000;
 /** A record has up to 1 MiB, and JSON needs up to six characters for a byte. */
 const MAX_MESSAGE_CHARACTERS = 7 * 1024 ** 2;
-/** A full archive and the containers of a busy node. */
+/** A full archive, its lost logs and the containers of a busy node. */
 const MAX_LISTED_LOGS = 10_000;
 const MAX_REASON_CHARACTERS = 500;
 const OLDER_VERSION = 'it or its manager runs an older version of Ruche; use docker service logs';
@@ -37,6 +37,7 @@ const listSchema = Type.Object({
       signature: Type.Optional(Type.String()),
       createdAt: time,
       endedAt: Type.Optional(time),
+      loss: Type.Optional(Type.Enum(['size-limit', 'disk-pressure', 'failure'])),
     }),
     { maxItems: MAX_LISTED_LOGS },
   ),
@@ -191,8 +192,9 @@ function toMessage(value: unknown, logCount: number): ScanMessage {
     if (isLog(log) && hasTime && (stream === 'stdout' || stream === 'stderr') && hasText)
       return [log, at, stream, text];
   } else if (typeof value === 'object' && value !== null) {
-    const { kind, log, reason, error } = value as Record<string, unknown>;
+    const { kind, log, reason, error, before } = value as Record<string, unknown>;
     if (kind === 'problem') return { kind, ...(isLog(log) && { log }), reason: reasonOf(reason) };
+    if (kind === 'cut' && isLog(log) && typeof before === 'string' && TIME.test(before)) return { kind, log, before };
     if (kind === 'complete' && isLog(log)) return { kind, log };
     if (kind === 'end') return { kind, ...(error !== undefined && { error: reasonOf(error) }) };
   }

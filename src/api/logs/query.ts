@@ -64,8 +64,10 @@ function checkPattern(pattern: string): void {
     throw invalid(`the pattern has more than ${MAX_PATTERN_CHARACTERS} characters`);
   // JavaScript would read these as ordinary characters, and the search would silently find nothing.
   const withoutBackslashPairs = pattern.replaceAll('\\\\', '');
-  if (/\[:[a-z]+:\]|\\[pP]\{|\\[AzZQ]/.test(withoutBackslashPairs))
-    throw invalid('the pattern cannot use [:name:], \\p{name}, \\A, \\z or \\Q; use ranges such as [0-9], and ^ or $');
+  if (/\[:[a-z]+:\]|\\[pP]\{|\\[AzZQ<>]/.test(withoutBackslashPairs))
+    throw invalid(
+      'the pattern cannot use [:name:], \\p{name}, \\A, \\z, \\Q, \\< or \\>; use ranges such as [0-9], and ^, $ or \\b',
+    );
   try {
     new RegExp(pattern);
   } catch (error) {

@@ -55,7 +55,9 @@ export function logSearchOperation(ports: ApiPorts): Operation {
       countSearch(exchange);
       // A search also works without a leader, because logs matter most during an incident.
       await tryCatchUp(ports.swarm, exchange.signal);
-      const search = new LogSearch(ports, query, exchange.identity?.permissions, exchange.signal);
+      const { identity } = exchange;
+      const searcher = identity && { userId: identity.user.ID, permissions: identity.permissions };
+      const search = new LogSearch(ports, query, searcher, exchange.signal);
       await search.listAll();
       return { kind: 'stream', status: 200, contentType: CONTENT_TYPE, chunks: respond(search) };
     }),

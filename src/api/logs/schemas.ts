@@ -21,7 +21,12 @@ export const logMessageSchema = Type.Union(
   [
     lineSchema,
     Type.Object(
-      { Type: Type.Literal('missing'), Node: Type.Optional(Type.String()), Error: Type.String() },
+      {
+        Type: Type.Literal('missing'),
+        Node: Type.Optional(Type.String()),
+        Error: Type.String(),
+        Before: Type.Optional(text('Set if the lines are permanently lost. Only lines before this time are affected.')),
+      },
       { title: 'LogsMissing', description: 'Some lines may be missing. The response continues.' },
     ),
     Type.Object(
@@ -29,7 +34,7 @@ export const logMessageSchema = Type.Union(
       { title: 'LogsResumed', description: 'A node that was missing is followed again.' },
     ),
     Type.Object(
-      { Type: Type.Literal('end') },
+      { Type: Type.Literal('end'), Time: text('The lines before this time count as existing.') },
       {
         title: 'LogsEnd',
         description:

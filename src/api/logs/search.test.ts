@@ -65,7 +65,12 @@ function setUp(nodes: Readonly<Record<string, FakeNode>>) {
   const swarm = { manager: () => ({ view: () => store }), membership: () => ({ kind: 'inactive' }) };
   const ports = { clock, swarm, tunnels: { openTunnel } } as unknown as NodePorts; // Stubs only what a search uses.
   const start = (query: string, permissions?: Permissions) =>
-    new LogSearch(ports, parseLogQuery(new URLSearchParams(query)), permissions, new AbortController().signal);
+    new LogSearch(
+      ports,
+      parseLogQuery(new URLSearchParams(query)),
+      permissions && { userId: 'user', permissions },
+      new AbortController().signal,
+    );
   const search = async (query = 'service=web', permissions?: Permissions) => {
     const started = start(query, permissions);
     await started.listAll();
@@ -95,6 +100,32 @@ test('merges the current and past tasks of all nodes, and selects by time, task,
   expect(await search('service=web&previous=1')).toEqual(['other', 'second']);
   expect(await search('service=web&task=fir')).toEqual(['first']);
   expect(await search(`service=web&since=${timeOf(19)}&until=${timeOf(35)}`)).toEqual(['other', 'second']);
+});
+
+test('reports lost logs and cut logs, but only if their lines could be in the result', async () => {
+  const lost = signed('node2', 'shop', logOf(20, 'lost', { loss: 'disk-pressure' }));
+  const { search } = setUp({
+    node1: { logs: [logOf(30, 'task1', { endedAt: timeOf(31) })] },
+    node2: { logs: [signed('node2', 'shop', logOf(10, 'older')), lost] },
+  });
+  const loss = `node2: logs of web from before ${timeOf(20)} were deleted because of disk pressure`;
+  expect(await search()).toEqual(['older', 'task1', loss]);
+  expect(await search('service=web&tail=2')).toEqual(['older', 'task1', loss]);
+  expect(await search(`service=web&until=${timeOf(15)}`)).toEqual(['older', loss]);
+  for (const query of ['tail=1', `since=${timeOf(21)}`, 'previous=1'])
+    expect(await search(`service=web&${query}`)).toEqual(['task1']);
+  await expect(search('service=web', viewerOf('blog'))).rejects.toThrow('service web not found');
+
+  const previous = setUp({ node2: { logs: [signed('node2', 'shop', logOf(10, 'older')), lost] } });
+  expect(await previous.search('service=web&previous=1')).toEqual([loss]);
+
+  const output = `{"kind":"cut","log":0,"before":"${timeOf(5)}"}\n[0,"${timeOf(5)}","stdout","line"]\n${END}`;
+  const rotated = setUp({ node1: { logs: [logOf(1, 'task1')], output } });
+  expect(await rotated.search()).toEqual([
+    'line',
+    expect.stringContaining(`its lines before ${timeOf(5)} were deleted`),
+  ]);
+  expect(await rotated.search('service=web&tail=1')).toEqual(['line']);
 });
 
 describe('a user of one stack', () => {
@@ -144,6 +175,7 @@ describe('a hostile worker', () => {
     [`${'['.repeat(200_000)}\n`, 'its response is invalid'],
     ['x'.repeat(8 * 1024 ** 2), 'its response is too large'],
     ['{"kind":"end","error":"\\u001b[2J"}\n', ' [2J'],
+    [`{"kind":"cut","log":0,"before":"\\u001b[2J"}\n${END}`, 'its response is invalid'],
     ['\n', 'its response has ended early'],
   ])('is reported for invalid output %#, and hides no other lines', async (output, reason) => {
     const { search } = setUp({
@@ -174,6 +206,7 @@ test('names a node that is down, old or silent', async () => {
 test.each([
   ['grep=(', 'not a regular expression (unterminated group)'],
   ['grep=[[:digit:]]', 'cannot use [:name:]'],
+  ['grep=\\<word\\>', 'cannot use [:name:]'],
   [`grep=${'a'.repeat(1_001)}`, 'more than 1000 characters'],
   ['since=2030-02-30T00:00:00Z', 'expected an RFC 3339 time'],
   ['since=2030-01-02T00:00:00Z&until=2030-01-01T00:00:00Z', 'since must be earlier'],

@@ -1,5 +1,11 @@
 import { lastItems, mergeSorted, messageOf, RucheError, Semaphore, sanitizeLine, wallTime } from '../../base/index.ts';
-import { type LogScan, MAX_TAIL_CHARACTERS, type ScanMessage, type ScannedLine } from '../../engine/index.ts';
+import {
+  type LogLoss,
+  type LogScan,
+  MAX_TAIL_CHARACTERS,
+  type ScanMessage,
+  type ScannedLine,
+} from '../../engine/index.ts';
 import { fixedTimestampOf, type NodeId, nameOf, type Permissions } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { visibleView } from '../access/visibility.ts';
@@ -21,10 +27,29 @@ const MIN_ID_PREFIX_CHARACTERS = 8;
 /** Further problems of a scan are not reported. */
 const MAX_PROBLEMS = 20;
 
+/** Reports that the lines of a service up to some time are gone. */
+export interface Deletion {
+  readonly Type: 'missing';
+  readonly Node: string;
+  readonly Error: string;
+  readonly Before: string;
+}
+
+const lossReasons: Readonly<Record<LogLoss, string>> = {
+  'size-limit': 'were deleted to stay within logRetentionBytes',
+  'disk-pressure': 'were deleted because of disk pressure',
+  failure: 'could not be kept',
+};
+
 /** The logs of a node that the caller may see, and the time on that node when it listed them. */
 export interface Listing {
   readonly now: string;
   readonly logs: readonly NodeLog[];
+}
+
+interface Searcher {
+  readonly userId: string;
+  readonly permissions: Permissions;
 }
 
 /** One request's search of the existing lines. `follow.ts` continues it. */
@@ -40,16 +65,20 @@ export class LogSearch {
   readonly listings = new Map<NodeId, Listing>();
   /** The nodes that have failed, whose lines are missing. */
   readonly missingNodes = new Set<NodeId>();
+  readonly userId: string | undefined;
   readonly #permissions: Permissions | undefined;
   /** The `missing` messages that have not been sent yet. */
   readonly #problems: LogMessage[] = [];
+  /** The newest deletion for each node, service and cause. */
+  readonly #deletions = new Map<string, Deletion>();
 
-  /** @param permissions Undefined for a caller with full access. */
-  constructor(ports: NodePorts, query: LogQuery, permissions: Permissions | undefined, signal: AbortSignal) {
+  /** @param searcher Undefined for a caller with full access. */
+  constructor(ports: NodePorts, query: LogQuery, searcher: Searcher | undefined, signal: AbortSignal) {
     this.ports = ports;
     this.query = query;
     this.signal = signal;
-    this.#permissions = permissions;
+    this.userId = searcher?.userId;
+    this.#permissions = searcher?.permissions;
     this.startedAt = fixedTimestampOf(wallTime(ports.clock));
     this.names = [...new Set(query.services.map((reference) => serviceName(this.visibleView(), reference)))];
   }
@@ -116,7 +145,12 @@ export class LogSearch {
     yield this.#problems.splice(0);
     const listed = [...this.listings.values()].flatMap(({ logs }) => logs);
     const selected = (this.query.previous ? previousLogs(listed) : listed).filter(timeRangeFilter(this.query));
-    const byNode = Map.groupBy(tail === 0 ? [] : selected, ({ nodeId }) => nodeId);
+    const needed = tail === 0 ? [] : selected;
+    for (const log of needed)
+      if (log.loss !== undefined) this.#addDeletion(log, lossMessage(this.nodeName(log.nodeId), log, log.loss));
+    const readable = needed.filter(({ loss }) => loss === undefined);
+    const byNode = Map.groupBy(readable, ({ nodeId }) => nodeId);
+    let firstNeeded = this.query.since ?? '';
     // Reading the first batch starts a node's scan, so all nodes work at the same time.
     const scans = await Promise.all(Array.from(byNode, ([nodeId, logs]) => prefetchFirst(this.#scan(nodeId, logs))));
     const merged = mergeSorted(
@@ -129,8 +163,17 @@ export class LogSearch {
       const { items, isCut } = await lastItems(merged, limits);
       if (isCut) yield [{ Type: 'missing', Error: `only the last ${items.length} lines fit in the limit for a tail` }];
       yield items;
+      // A full tail needs nothing older than its first line.
+      if (items.length === tail) firstNeeded = items[0]?.Time ?? firstNeeded;
     }
-    yield [...this.#problems.splice(0), { Type: 'end' }];
+    const deletions = [...this.#deletions.values()].filter(({ Before }) => Before > firstNeeded);
+    const [Time = this.startedAt] = [this.startedAt, ...Array.from(this.listings.values(), ({ now }) => now)].sort();
+    yield [...this.#problems.splice(0), ...deletions, { Type: 'end', Time }];
+  }
+
+  #addDeletion({ nodeId, serviceName, loss }: NodeLog, deletion: Deletion): void {
+    const key = `${nodeId} ${serviceName} ${loss ?? 'cut'}`;
+    if (deletion.Before > (this.#deletions.get(key)?.Before ?? '')) this.#deletions.set(key, deletion);
   }
 
   /** Yields the matching lines of a node. A failure is recorded, and it ends them. */
@@ -142,6 +185,7 @@ export class LogSearch {
     const scan: LogScan = {
       ...query.match,
       services: this.names,
+      userId: this.userId,
       logs: logs.map(({ containerId }) => ({ containerId, ...(since !== undefined && { since }) })),
       ...(until !== undefined && { until }),
       ...(tail !== undefined && { tail }),
@@ -154,6 +198,7 @@ export class LogSearch {
         for (const message of messages) {
           if (!('kind' in message)) lines.push(translator.line(message));
           else if (message.kind === 'problem') this.#problems.push(...translator.problem(message));
+          else if (message.kind === 'cut') this.#addDeletion(logs[message.log] as NodeLog, translator.cut(message));
         }
         if (lines.length > 0) {
           yield lines;
@@ -199,12 +244,23 @@ export class ScanTranslator {
     return { Type: 'line', Time, ServiceID, TaskID, Task: replicaName(log), Node: this.#node, Stream, Text };
   }
 
+  cut({ log: index, before }: Extract<ScanMessage, { kind: 'cut' }>): Deletion {
+    const log = this.#logs[index] as NodeLog; // `scanLogs` has checked the index.
+    const reason = `task ${replicaName(log)}.${log.taskId}: its lines before ${before} were deleted to limit the size of its log`;
+    return { Type: 'missing', Node: this.#node, Error: reason, Before: before };
+  }
+
   problem({ log: index, reason }: Extract<ScanMessage, { kind: 'problem' }>): LogMessage[] {
     if (++this.#problems > MAX_PROBLEMS) return [];
     const log = index === undefined ? undefined : this.#logs[index];
     const subject = log === undefined ? '' : `task ${replicaName(log)}.${log.taskId}: `;
     return [{ Type: 'missing', Node: this.#node, Error: subject + reason }];
   }
+}
+
+export function lossMessage(Node: string, { serviceName, createdAt, endedAt }: NodeLog, loss: LogLoss): Deletion {
+  const Before = endedAt ?? createdAt;
+  return { Type: 'missing', Node, Error: `logs of ${serviceName} from before ${Before} ${lossReasons[loss]}`, Before };
 }
 
 const replicaName = ({ serviceName, slot }: NodeLog) => (slot === 0 ? serviceName : `${serviceName}.${slot}`);

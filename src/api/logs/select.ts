@@ -50,9 +50,10 @@ export function previousLogs(logs: readonly NodeLog[]): NodeLog[] {
 /** Returns a function that reports whether a log can have lines in the time range of a search. */
 export function timeRangeFilter({ since, until }: Pick<LogQuery, 'since' | 'until'>): (log: TaskLog) => boolean {
   const earliestEnd = since === undefined ? '' : fixedTimestampOf((parseInstant(since) ?? 0) - END_MARGIN_MS);
-  return ({ createdAt, endedAt }) => {
+  return ({ createdAt, endedAt, loss }) => {
     // An engine reports the zero time if it does not know the end.
     const hasEndedBefore = endedAt !== undefined && endedAt >= createdAt && endedAt < earliestEnd;
-    return !hasEndedBefore && (until === undefined || createdAt < until);
+    // A lost log also stands for earlier ones.
+    return !hasEndedBefore && (until === undefined || createdAt < until || loss !== undefined);
   };
 }

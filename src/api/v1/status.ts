@@ -37,6 +37,7 @@ import { ingressProblems } from './ingress.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './problems.ts';
 import { rebalanceWarnings } from './rebalance.ts';
+import { recordingWarnings } from './recording-warnings.ts';
 import { registryProblems } from './registries.ts';
 import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
 import { statusProblems } from './status-problems.ts';
@@ -228,7 +229,7 @@ function warnings(view: View, managers: number, now: Instant): ClusterStatus['Wa
     for (const port of ConflictingPorts) conflicts.push(`${port} on ${Description?.Hostname}`);
   }
   if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
-  messages.push(...dataPathWarnings(view));
+  messages.push(...dataPathWarnings(view), ...recordingWarnings(view));
   const networks = [...view.list('network')].flatMap((network) => {
     const [Message, Stack] = [addressWarning(view, network), stackOf(network)];
     return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };

@@ -8,6 +8,9 @@
 /** The size limit for the lines that a search with `tail` holds in memory, in characters. */
 export const MAX_TAIL_CHARACTERS = 16 * 1024 ** 2;
 
+/** Why a node has not kept a log until its age limit. */
+export type LogLoss = 'size-limit' | 'disk-pressure' | 'failure';
+
 /** The log of a task's container. The container may have been removed. */
 export interface TaskLog {
   readonly containerId: string;
@@ -20,6 +23,8 @@ export interface TaskLog {
   readonly createdAt: string;
   /** Absent while the container runs. */
   readonly endedAt?: string;
+  /** Set if the log is gone, so it cannot be scanned. It also stands for the earlier lost logs of the same replica. */
+  readonly loss?: LogLoss;
 }
 
 export interface TaskLogList {
@@ -31,6 +36,8 @@ export interface TaskLogList {
 export interface LogScan {
   /** The names with which the logs were listed. */
   readonly services: readonly string[];
+  /** The user who searches, unless the caller has full access. A node limits the scans of each user. */
+  readonly userId?: string | undefined;
   /** `since` selects the lines from that time on. */
   readonly logs: ReadonlyArray<{ readonly containerId: string; readonly since?: string }>;
   /** Selects the lines before this time. */
@@ -52,6 +59,8 @@ export type ScanMessage =
   | ScannedLine
   /** Lines are missing, but the scan continues. */
   | { readonly kind: 'problem'; readonly log?: number; readonly reason: string }
+  /** The start of a log has been deleted. `before` is the time of its oldest remaining line. */
+  | { readonly kind: 'cut'; readonly log: number; readonly before: string }
   /** With `follow`, the log of a container that had ended before the scan is complete. */
   | { readonly kind: 'complete'; readonly log: number }
   /** The last message. Output without one is incomplete. */

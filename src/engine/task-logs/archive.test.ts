@@ -8,10 +8,11 @@ import { LogArchive } from './archive.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** The container IDs of these tests have the form `SERVICE-NUMBER`. */
+/** The container IDs of these tests have the form `SERVICE-NUMBER` or `STACK_SERVICE-NUMBER`. */
 function logOf(containerId: string): TaskLog {
   const [serviceName = ''] = containerId.split('-');
-  return { containerId, taskId: 'task', slot: 1, serviceId: 'id', serviceName, createdAt: '', signature: 'signed' };
+  const signature = `signed:${/^(\w+)_/.exec(serviceName)?.[1] ?? ''}`;
+  return { containerId, taskId: 'task', slot: 1, serviceId: serviceName, serviceName, createdAt: '', signature };
 }
 
 async function setUp(maxBytes = 1_000) {
@@ -48,7 +49,49 @@ test('deletes the oldest logs of the largest service when it is full', async () 
   await add('db-1', 200);
   for (const number of [1, 2, 3, 4]) await add(`web-${number}`, 300);
   expect(await ids()).toEqual(['db-1', 'web-3', 'web-4']);
-  expect(await readdir(directory)).toEqual(['db-1', 'web-3', 'web-4']);
+  expect(await readdir(directory)).toEqual(['db-1', 'lost.json', 'web-3', 'web-4']);
+});
+
+test("does not let a stack with many small services displace another stack's log", async () => {
+  const { add, ids } = await setUp();
+  await add('blog_db-1', 300);
+  for (let number = 1; number <= 12; number++) await add(`shop_s${number}-1`, 100);
+  expect(await ids()).toContain('blog_db-1');
+  expect(await ids()).toHaveLength(8);
+});
+
+test('remembers the newest lost log of each replica, across a restart and until the age limit', async () => {
+  const { archive, directory, clock, open, add } = await setUp();
+  const losses = async (from: LogArchive) => {
+    await from.list();
+    return from.listLost().map(({ containerId, loss }) => `${containerId} ${loss}`);
+  };
+  for (const number of [1, 2, 3]) await add(`web-${number}`, 600);
+  await add('db-1', 10);
+  expect(await losses(archive)).toEqual(['web-2 size-limit']);
+  await archive.reclaim(async () => archive.usage.logs > 1);
+  await archive.close();
+  const restarted = open();
+  expect(await losses(restarted)).toEqual(['web-3 disk-pressure']);
+  await clock.advance(2 * HOUR_MS);
+  expect(await losses(restarted)).toEqual([]);
+  await restarted.clear();
+  await restarted.close();
+  expect(await readdir(directory)).toEqual([]);
+});
+
+test('reports a directory that it cannot read, and recovers without a restart', async () => {
+  const { archive, directory, open, ids } = await setUp();
+  await archive.close();
+  await writeFile(directory, '');
+  const broken = open();
+  await expect(broken.list()).rejects.toThrow('ENOTDIR');
+  expect(broken.error).toBe('ENOTDIR: not a directory');
+  await rm(directory);
+  await mkdir(directory);
+  await writeFile(join(directory, 'stray file'), '');
+  expect(await ids(broken)).toEqual([]);
+  expect(broken.error).toBeUndefined();
 });
 
 test('deletes a log when it reaches the age limit', async () => {
@@ -84,9 +127,13 @@ test('keeps nothing without a signature, or with a limit of zero', async () => {
   expect([await normal.ids(), await disabled.ids()]).toEqual([[], []]);
 });
 
-test('logs a failure instead of failing the removal, and leaves nothing behind', async () => {
-  const { archive, directory, log } = await setUp();
+test('reports a failure instead of failing the removal, until a log is kept again', async () => {
+  const { archive, directory, log, add } = await setUp();
   await archive.create(logOf('web-1'), () => Promise.reject(new Error('no space left')));
   expect(log.warn).toHaveBeenCalledWith(expect.objectContaining({ reason: 'no space left' }), expect.any(String));
-  expect(await readdir(directory)).toEqual([]);
+  expect(await readdir(directory)).toEqual(['lost.json']);
+  expect(archive.error).toBe('no space left');
+  await add('web-2', 1);
+  expect(archive.error).toBeUndefined();
+  expect(archive.listLost()).toMatchObject([{ containerId: 'web-1', loss: 'failure' }]);
 });

@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, withTimeout, withTimeoutSignal } from '../../base/index.ts';
 import { type ContainerId, fixedTimestamp } from '../../model/index.ts';
@@ -24,22 +24,30 @@ export async function copyLogBeforeRemoval(
   if (log === undefined || container?.HostConfig?.LogConfig?.Type === 'none') return;
   await archive.create(log, (directory) =>
     withTimeoutSignal(clock, limit, async (inner) => {
-      const batches = engine.logs(id, { stdout: true, stderr: true, follow: false, tail: COPIED_LINES }, inner);
-      await writeFile(join(directory, 'log'), encodeLines(batches), { mode: 0o600 });
+      // The extra line shows whether the log is longer.
+      const batches = engine.logs(id, { stdout: true, stderr: true, follow: false, tail: COPIED_LINES + 1 }, inner);
+      let copiedLines = 0;
+      const chunks = async function* () {
+        for await (const batch of batches) {
+          copiedLines += batch.length;
+          yield encodeLines(batch);
+        }
+      };
+      await writeFile(join(directory, 'log'), chunks(), { mode: 0o600 });
       // After an abort, the stream ends without an error.
       inner.throwIfAborted();
+      // A reader knows that a log has lost its start if its first file has a number above 1, as after a rotation.
+      if (copiedLines > COPIED_LINES) await rename(join(directory, 'log'), join(directory, 'log.2'));
     }),
   );
 }
 
 /** Encodes records in the format that `parseLogLine` reads. */
-async function* encodeLines(batches: AsyncIterable<ContainerLogBatch>): AsyncGenerator<Buffer> {
-  for await (const batch of batches) {
-    const parts = batch.flatMap(({ at, stream, bytes }) => {
-      const isPartial = bytes.at(-1) !== NEWLINE;
-      const prefix = Buffer.from(`${fixedTimestamp(at)?.slice(0, -1)}+00:00 ${stream} ${isPartial ? 'P' : 'F'} `);
-      return isPartial ? [prefix, bytes, Uint8Array.of(NEWLINE)] : [prefix, bytes];
-    });
-    yield Buffer.concat(parts);
-  }
+function encodeLines(batch: ContainerLogBatch): Buffer {
+  const parts = batch.flatMap(({ at, stream, bytes }) => {
+    const isPartial = bytes.at(-1) !== NEWLINE;
+    const prefix = Buffer.from(`${fixedTimestamp(at)?.slice(0, -1)}+00:00 ${stream} ${isPartial ? 'P' : 'F'} `);
+    return isPartial ? [prefix, bytes, Uint8Array.of(NEWLINE)] : [prefix, bytes];
+  });
+  return Buffer.concat(parts);
 }

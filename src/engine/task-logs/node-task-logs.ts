@@ -11,6 +11,8 @@ import type { LogLocation, ScanJob } from './scan.ts';
 
 /** Each scan is a process of about 50 MB. */
 const MAX_SCANS = 24;
+/** Each manager allows a user six searches. A few more are needed here, because a follower's scans can overlap. */
+const MAX_SCANS_PER_USER = 8;
 const MAX_HEAP_MIB = 256;
 /** A helper shows a sign of life every second, unless one match keeps it busy. */
 const STALL_TIMEOUT_MS = 10_000;
@@ -32,7 +34,7 @@ interface FoundLog {
 export class NodeTaskLogs implements TaskLogs {
   readonly archive: LogArchive;
   readonly #options: NodeTaskLogsOptions;
-  #scans = 0;
+  readonly #scans = new Set<{ readonly userId: string | undefined }>();
 
   constructor(options: NodeTaskLogsOptions) {
     this.#options = options;
@@ -42,12 +44,21 @@ export class NodeTaskLogs implements TaskLogs {
   async list(serviceNames: readonly string[], signal: AbortSignal): Promise<TaskLogList> {
     const now = fixedTimestampOf(wallTime(this.#options.clock));
     const found = await this.#find(serviceNames, signal);
-    return { now, logs: Array.from(found.values(), ({ log }) => log) };
+    const lost = this.archive
+      .listLost()
+      .filter(({ serviceName, containerId }) => serviceNames.includes(serviceName) && !found.has(containerId));
+    return { now, logs: [...Array.from(found.values(), ({ log }) => log), ...lost] };
   }
 
   async *scan(request: LogScan, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    if (this.#scans >= MAX_SCANS) return yield endMessage(`it already runs ${MAX_SCANS} searches; try again later`);
-    this.#scans++;
+    const { userId } = request;
+    if (this.#scans.size >= MAX_SCANS)
+      return yield endMessage(`it already runs ${MAX_SCANS} searches; try again later`);
+    const ownScans = userId === undefined ? [] : [...this.#scans].filter((scan) => scan.userId === userId);
+    if (ownScans.length >= MAX_SCANS_PER_USER)
+      return yield endMessage(`it already runs ${MAX_SCANS_PER_USER} of your searches; end one`);
+    const scan = { userId };
+    this.#scans.add(scan);
     try {
       const found = await this.#find(request.services, signal);
       const logs = request.logs.map(({ containerId, since }) => {
@@ -65,7 +76,7 @@ export class NodeTaskLogs implements TaskLogs {
       const isSlowPattern = isStalled && request.pattern !== undefined;
       yield endMessage(isSlowPattern ? 'the pattern takes too long to match; use a simpler one' : messageOf(error));
     } finally {
-      this.#scans--;
+      this.#scans.delete(scan);
     }
   }
 

@@ -96,3 +96,24 @@ test('reports the logs that it cannot read, and continues with the others', asyn
   expect(found).toContainEqual({ kind: 'problem', log: 0, reason: 'it was deleted during the search' });
   expect(found).toContainEqual({ kind: 'problem', log: 1, reason: 'its log driver is none' });
 });
+
+test('says where a rotated log starts, if the search needs earlier lines', async () => {
+  const log = await writeLog({ 'log.2': [record(5, 'oldest'), record(6, 'error')], log: [record(7, 'newest')] });
+  const cut = { kind: 'cut', log: 0, before: timeOf(5) };
+  expect(await scan({ logs: [log], pattern: 'error' })).toEqual([cut, 'error']);
+  expect(await scan({ logs: [log], until: timeOf(3) })).toEqual([cut]);
+  expect(await scan({ logs: [log], tail: 4 })).toEqual([cut, 'oldest', 'error', 'newest']);
+  expect(await scan({ logs: [log], tail: 1 })).toEqual(['newest']);
+  expect(await scan({ logs: [{ ...log, since: timeOf(5) }] })).toEqual(['oldest', 'error', 'newest']);
+});
+
+test('holds fewer lines of each log if it merges many', async () => {
+  const records = Array.from({ length: 1_000 }, () => record(1, 'x'.repeat(150)));
+  const [log, empty] = [await writeLog({ log: records }), await writeLog({})];
+  let largestBatch = 0;
+  await runScan({ logs: [log, ...Array.from({ length: 127 }, () => empty)] }, (messages) => {
+    largestBatch = Math.max(largestBatch, messages.length);
+  });
+  expect(largestBatch).toBeGreaterThan(0);
+  expect(largestBatch).toBeLessThan(records.length / 2);
+});

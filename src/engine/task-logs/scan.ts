@@ -14,7 +14,10 @@ import { type LogScan, MAX_TAIL_CHARACTERS, type ScanMessage, type ScannedLine }
 import { FilteringSplitter, isInRange, type LineCriteria } from './line-filter.ts';
 
 /** A search reads more at a time than `docker logs`, because it discards most of it. */
-const CHUNK_BYTES = 512 * 1024;
+const MAX_CHUNK_BYTES = 512 * 1024;
+/** The merge holds the parsed lines of one chunk for each log, so many logs share this size to fit in the helper's heap. */
+const TOTAL_CHUNK_BYTES = 8 * 1024 ** 2;
+const MIN_CHUNK_BYTES = 16 * 1024;
 const NEWLINE = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
@@ -75,8 +78,17 @@ async function* matchingLines(job: ScanJob, log: ScannedLog, index: number, send
   // Without a filter, only the end of each log can be among the last lines.
   const tail = pattern === undefined && job.until === undefined ? job.tail : undefined;
   const report = (reason: string) => send([{ kind: 'problem', log: index, reason }]);
+  const reading: Reading = {
+    options: { ...options, ...(tail && { tail }) },
+    criteria,
+    chunkBytes: chunkBytesFor(job.logs.length),
+    onCut: (oldestAt) => {
+      const before = fixedTimestamp(oldestAt) ?? log.createdAt;
+      if (before > (log.since ?? '')) send([{ kind: 'cut', log: index, before }]);
+    },
+  };
   try {
-    for await (const records of readRecords(log.location, { ...options, ...(tail && { tail }) }, criteria)) {
+    for await (const records of readRecords(log.location, reading)) {
       const lines: ScannedLine[] = [];
       for (const { at, stream, bytes } of records) {
         if (bytes === GAP_NOTICE) {
@@ -94,6 +106,10 @@ async function* matchingLines(job: ScanJob, log: ScannedLog, index: number, send
   if (job.follow && !log.isRunning) send([{ kind: 'complete', log: index }]);
 }
 
+function chunkBytesFor(logCount: number): number {
+  return Math.max(MIN_CHUNK_BYTES, Math.min(MAX_CHUNK_BYTES, Math.floor(TOTAL_CHUNK_BYTES / logCount)));
+}
+
 /** Decodes a record without its line ending, which is CRLF for a container with a terminal. */
 function textOf(bytes: Uint8Array): string {
   let { length } = bytes;
@@ -102,19 +118,19 @@ function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString();
 }
 
-function readRecords(
-  location: LogLocation,
-  options: ContainerLogOptions,
-  criteria: LineCriteria,
-): AsyncIterable<ContainerLogBatch> {
+interface Reading extends Required<Pick<LogSource, 'chunkBytes' | 'onCut'>> {
+  readonly options: ContainerLogOptions;
+  readonly criteria: LineCriteria;
+}
+
+function readRecords(location: LogLocation, reading: Reading): AsyncIterable<ContainerLogBatch> {
   if (location.kind === 'none') throw new Error('its log driver is none');
-  return location.kind === 'files' ? readFiles(location.directories, options, criteria) : readDocker(location, options);
+  return location.kind === 'files' ? readFiles(location.directories, reading) : readDocker(location, reading.options);
 }
 
 async function* readFiles(
   directories: readonly string[],
-  options: ContainerLogOptions,
-  criteria: LineCriteria,
+  { options, criteria, chunkBytes, onCut }: Reading,
 ): AsyncGenerator<ContainerLogBatch> {
   const hasFilter = (criteria.pattern ?? criteria.since ?? criteria.until) !== undefined;
   for (const path of directories) {
@@ -126,8 +142,9 @@ async function* readFiles(
       // The manager starts a new scan when a task ends.
       hasEnded: () => !options.follow,
       onEnd: () => () => undefined,
+      onCut,
       // A follower would allocate a large buffer for every few lines.
-      ...(!options.follow && { chunkBytes: CHUNK_BYTES }),
+      ...(!options.follow && { chunkBytes }),
       ...(hasFilter && { createSplitter: () => new FilteringSplitter(criteria) }),
     };
     try {

@@ -1,5 +1,5 @@
 import type { NodeId } from '../ids.ts';
-import type { DiskPressure, Node, UnreachablePeers } from './node.ts';
+import type { DiskPressure, Node, RecordingErrors, UnreachablePeers } from './node.ts';
 
 /** How the cluster treats one type of node condition. See docs/checklists/new-node-condition.md. */
 interface ConditionTraits {
@@ -110,6 +110,12 @@ export function unreachablePeersOf({ Description, Status }: Node): UnreachablePe
   if (Status.State !== 'ready' || !Array.isArray(report?.Nodes)) return undefined;
   const isValid = report.Nodes.length <= MAX_UNREACHABLE_PEERS && report.Nodes.every((id) => typeof id === 'string');
   return isValid ? report : undefined;
+}
+
+/** Returns why a ready node fails to record its logs or its usage, if it does. */
+export function recordingErrorOf({ Description, Status }: Node, subject: keyof RecordingErrors): string | undefined {
+  const error: unknown = Description?.Internal?.RecordingErrors?.[subject];
+  return Status.State === 'ready' && typeof error === 'string' && isConditionMessage(error) ? error : undefined;
 }
 
 /** Reports whether a text is short and has no control characters or line breaks. */

@@ -66,11 +66,19 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly UnreachablePeers?: UnreachablePeers;
     /** Set on an ingress node. A broken proxy is not a condition, because it does not affect the node's tasks. */
     readonly Proxy?: ProxyReport;
+    /** Read it with `recordingErrorOf`. It is not a condition either. */
+    readonly RecordingErrors?: RecordingErrors;
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];
   };
 };
+
+/** Why a node fails to keep the logs of removed tasks, or to store its resource usage. Each value is one line. */
+export interface RecordingErrors {
+  readonly Logs?: string;
+  readonly Usage?: string;
+}
 
 /** A second name of a CDI device, such as the UUID of a GPU. `Kind` and `Value` identify its generic resource. */
 export interface CdiAlias {

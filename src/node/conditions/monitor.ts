@@ -127,7 +127,7 @@ export class ConditionMonitor {
 }
 
 /** Makes a program's output acceptable to the managers, which close the session if it is not. */
-function toOneLine(text: string): string {
+export function toOneLine(text: string): string {
   return text
     .slice(0, MAX_CONDITION_MESSAGE)
     .replaceAll(/[\p{C}\s]+/gu, ' ')

@@ -227,6 +227,7 @@ export class ActiveMember {
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
+            recordingErrors: active.#monitors.recordingErrors,
             devices: active.#monitors.devices.report,
           });
         },

@@ -1,8 +1,8 @@
 import type { Agent } from '../../agent/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import type { NodeId, RecordingErrors } from '../../model/index.ts';
 import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
 import { diskCheck } from '../conditions/disk-check.ts';
-import { ConditionMonitor } from '../conditions/monitor.ts';
+import { ConditionMonitor, toOneLine } from '../conditions/monitor.ts';
 import { PeerReport } from '../conditions/peer-report.ts';
 import type { MemberContext } from '../context.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
@@ -67,6 +67,15 @@ export class MemberMonitors {
 
   get unreachablePeers(): PeerReport['current'] {
     return this.#peerReport.current;
+  }
+
+  get recordingErrors(): RecordingErrors | undefined {
+    const [logs, usage] = [this.#options.context.node.taskLogs?.archive.error, this.#archive.writeError];
+    if (logs === undefined && usage === undefined) return undefined;
+    return {
+      ...(logs !== undefined && { Logs: toOneLine(logs) }),
+      ...(usage !== undefined && { Usage: toOneLine(usage) }),
+    };
   }
 
   readUsage(): Promise<UsageReading> {

@@ -8,6 +8,7 @@ import {
   type NodeRange,
   type ProxyReport,
   parseGenericResources,
+  type RecordingErrors,
   type RucheVersion,
   type UnreachablePeers,
 } from '../../model/index.ts';
@@ -30,6 +31,7 @@ export interface InternalDetails {
   readonly conditions?: readonly NodeCondition[];
   readonly unreachablePeers?: UnreachablePeers | undefined;
   readonly proxy?: ProxyReport | undefined;
+  readonly recordingErrors?: RecordingErrors | undefined;
   readonly devices?: DeviceReport;
 }
 
@@ -62,6 +64,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(Conditions.length > 0 && { Conditions }),
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),
       ...(details.proxy !== undefined && { Proxy: details.proxy }),
+      ...(details.recordingErrors !== undefined && { RecordingErrors: details.recordingErrors }),
       ...(Devices.length > 0 && { Devices }),
       ...(CdiAliases.length > 0 && { CdiAliases }),
     },

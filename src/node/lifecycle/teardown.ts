@@ -44,7 +44,7 @@ export async function stopAllTasks(agent: Agent, context: Pick<MemberContext, 'l
   }
   // The logs are signed for this node's ID, so no manager would accept them again.
   await context.node.taskLogs?.archive
-    .reclaim(async () => true)
+    .clear()
     .catch((error: unknown) =>
       context.log.warn({ reason: messageOf(error) }, 'failed to delete the logs of past tasks'),
     );

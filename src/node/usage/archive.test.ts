@@ -107,5 +107,6 @@ test('logs a failure to write, and does not create the state directory again', a
   sample(archive, START, 20, 1);
   await archive.close();
   expect(log.warn).toHaveBeenCalledOnce();
+  expect(archive.writeError).toContain('ENOENT');
   await expect(stat(parent)).rejects.toThrow('ENOENT');
 });

@@ -66,6 +66,11 @@ export class UsageArchive {
     this.#log = log;
   }
 
+  /** Why the latest samples could not be stored, if so. */
+  get writeError(): string | undefined {
+    return this.#lastError;
+  }
+
   /** Adds one sample of each series, taken at the time of day `at`. The files are written in the background. */
   add(at: Instant, samples: ReadonlyMap<string, readonly number[]>): void {
     if (this.#isClosed) return;

@@ -158,6 +158,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
       Proxy: proxyReport,
+      RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
     },

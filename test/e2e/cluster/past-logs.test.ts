@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { FoundLine } from '../../../src/api/index.ts';
@@ -10,6 +10,7 @@ import { apiCallOk } from '../../support/api-call.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { readIfExists } from '../../support/leftovers.ts';
 
 const WAIT_MS = 90_000;
 
@@ -124,9 +125,46 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     await swarm.start('node2');
     await waitFor('the node is back', async () => output.stderr.includes('node2 is responding again'), WAIT_MS);
 
+    // The command continues by itself when its manager is back.
+    await swarm.kill('node1');
+    await waitFor('the command waits', async () => output.stderr.includes('Waiting for the manager'), WAIT_MS);
+    await swarm.start('node1');
+    await waitFor('all nodes answer', async () => (await logs('counter', '-n', '1')).status === 0, WAIT_MS);
+
     await remove('counter');
     const complete = byTask((await logs('counter', '--json', '--grep', '^n \\d')).stdout);
     await expect.poll(() => byTask(output.stdout), { timeout: 30_000 }).toEqual(complete);
+  });
+
+  test('says when the start of a log is gone', { timeout: 180_000 }, async () => {
+    const script = 'for i in $(seq 0 11); do seq $((i * 1000 + 1)) $((i * 1000 + 1000)); sleep 0.1; done; sleep 999';
+    const rotation = ['--log-driver', 'json-file', '--log-opt', 'max-size=100k', '--log-opt', 'max-file=2'];
+    await create('rotated', script, '--constraint', 'node.hostname==node2', ...rotation);
+    await create('copied', script, '--constraint', 'node.hostname==node3');
+    for (const name of ['rotated', 'copied']) {
+      await waitForLines(1, name, '--grep', '^12000$');
+      await remove(name);
+      const { status, stdout, stderr } = await logs(name, '--grep', '^1$');
+      expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
+      const [, before = ''] = /its lines before (\S+) were deleted/.exec(stderr) ?? [];
+      expect((await found(name, '--since', before)).at(-1)).toMatch(/ 12000$/);
+      expect(await found(name, '--tail', '2')).toHaveLength(2);
+    }
+  });
+
+  test('reports a log that a node fails to keep, in the search and in the status', { timeout: 180_000 }, async () => {
+    const directory = join(hostPaths(swarm.lab, { name: 'node2' }).state, 'task-logs');
+    await create('unlucky', 'echo line; sleep 999', '--constraint', 'node.hostname==node2');
+    await waitForLines(1, 'unlucky');
+    mkdirSync(directory, { recursive: true });
+    renameSync(directory, `${directory}.away`);
+    writeFileSync(directory, '');
+    await remove('unlucky');
+    rmSync(directory);
+    renameSync(`${directory}.away`, directory);
+    expect(await logs('unlucky')).toMatchObject({ status: 2, stderr: expect.stringContaining('could not be kept') });
+    const status = async () => (await run(process.execPath, ['dist/ruche.mjs', 'status', ...connection()])).stdout;
+    await expect.poll(status, { timeout: WAIT_MS, interval: 2_000 }).toContain('were not kept on node2 (EEXIST');
   });
 
   test('ends a search whose pattern never finishes, and serves other requests meanwhile', {
@@ -137,7 +175,10 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     let hasEnded = false;
     const search = logs('slow', '--grep', '^(a+)+$').finally(() => (hasEnded = true));
     const hasHelper = async () => (await findByArgument('ruche-log-search')).length > 0;
-    await waitFor('the helper runs', hasHelper);
+    await waitFor('the OOM killer would pick the helper first', async () => {
+      const scoreOf = (pid: number) => readIfExists(() => readFileSync(`/proc/${pid}/oom_score_adj`, 'utf8'));
+      return (await findByArgument('ruche-log-search')).some((pid) => scoreOf(pid) === '1000\n');
+    });
     expect(await docker('service', 'ls', '--format', '{{.Name}}')).toContain('slow');
     expect(hasEnded).toBe(false);
     expect(await search).toMatchObject({ status: 2, stderr: expect.stringContaining('the pattern takes too long') });

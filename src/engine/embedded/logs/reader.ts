@@ -34,6 +34,8 @@ const TAIL_WINDOW_BYTES = 262_144;
 
 /** Stands for lines that were deleted before the reader got to them. */
 const GAP = Symbol('gap');
+/** Precedes the lines of a log whose oldest files have been deleted. */
+const CUT = Symbol('cut');
 /** The content of the record that takes the place of such lines. Its identity distinguishes it from a container's output. */
 export const GAP_NOTICE: Uint8Array = Buffer.from(
   'ruche: log lines were skipped here, because their file was deleted before it could be read\n',
@@ -51,6 +53,8 @@ export interface LogSource {
   readonly chunkBytes?: number;
   /** Creates the parser of each file. A search uses one that skips lines. */
   readonly createSplitter?: () => Pick<LineSplitter, 'push'>;
+  /** Called with the time of the oldest line, if a read starts there and rotation has deleted earlier lines. */
+  readonly onCut?: (oldestAt: Timestamp) => void;
 }
 
 function parseTimeOption(name: string, text: string | undefined): Timestamp | undefined {
@@ -87,7 +91,7 @@ async function* readLines(
   start: LogPosition | undefined,
   end: LogPosition | undefined,
   signal: AbortSignal,
-): AsyncGenerator<readonly LogLine[] | typeof GAP> {
+): AsyncGenerator<readonly LogLine[] | typeof GAP | typeof CUT> {
   const notifier = end === undefined ? new ChangeNotifier(source, signal) : undefined;
   let cursor: FileCursor | undefined;
   try {
@@ -126,6 +130,7 @@ async function* readLines(
       const isAfterGap =
         previous === undefined ? start !== undefined && !isSameFile(next, start) : !isSuccessor(previous, next);
       if (isAfterGap) yield GAP;
+      else if (previous === undefined && start === undefined && next.sequence > 1) yield CUT;
     }
   } finally {
     notifier?.close();
@@ -320,8 +325,13 @@ export async function* readLog(
     bytes: GAP_NOTICE,
   });
   let isAfterGap = false;
+  let isAfterCut = false;
   let lastAt = timestampFromNanos(0n);
   for await (const lines of readLines(source, start, end, signal)) {
+    if (lines === CUT) {
+      isAfterCut = true;
+      continue;
+    }
     if (lines === GAP) {
       // A gap after `until` hides nothing that was requested.
       isAfterGap = !isAfterUntil(lastAt);
@@ -330,6 +340,10 @@ export async function* readLog(
       continue;
     }
     const [first] = lines;
+    if (isAfterCut && first !== undefined) {
+      isAfterCut = false;
+      source.onCut?.(first.at);
+    }
     if (isAfterGap && first !== undefined) {
       isAfterGap = false;
       if (since === undefined || compareTimestamps(first.at, since) >= 0) yield [notice(first.at)];
@@ -368,7 +382,7 @@ export async function* readOutput(
   for await (const lines of readLines(source, undefined, end, signal)) {
     if (lines === GAP)
       throw embeddedError('container-output-incomplete', { reason: 'a log file was deleted before it could be read' });
-    yield* toOutputFrames(lines);
+    if (lines !== CUT) yield* toOutputFrames(lines);
   }
 }
 

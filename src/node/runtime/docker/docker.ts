@@ -1,6 +1,6 @@
 import type { ApiEvent, EngineInfo } from '../../../api/index.ts';
 import { createDockerProxy } from '../../../api/proxy/index.ts';
-import { type Clock, messageOf, sleep } from '../../../base/index.ts';
+import { type Clock, sleep } from '../../../base/index.ts';
 import {
   DockerEngine,
   DriverPlugin,
@@ -83,9 +83,10 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
   const archive = openLogArchive(context);
   if (configuration.logRetentionBytes > 0)
     engine.beforeRemoval((id, signal) =>
-      copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) =>
-        log.warn({ container: id, reason: messageOf(error) }, 'failed to keep the log of a removed task'),
-      ),
+      copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) => {
+        // The removal is aborted too, so it is repeated later.
+        if (!signal.aborted) archive.reportFailure(error);
+      }),
     );
   return {
     engine,
