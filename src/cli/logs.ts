@@ -1,20 +1,26 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import type { Command } from 'commander';
 import type { FoundLine, LogMessage } from '../api/index.ts';
 import { RucheError, sanitizeText } from '../base/index.ts';
-import { clientError, formatAddress, linesOf, streamTransport } from '../client/index.ts';
+import { clientError, type DaemonAddress, formatAddress, linesOf, streamTransport } from '../client/index.ts';
+import { fixedTimestamp, parseTimestamp } from '../model/index.ts';
 import { errorCode } from '../os/index.ts';
 import { parseTime } from './audit.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { LogCursor } from './log-cursor.ts';
 import { paint, printable } from './output.ts';
+import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 const queryOptions = ['since', 'until', 'grep', 'ignoreCase', 'previous', 'task', 'tail', 'follow'] as const;
 type LogsFlags = ConnectionOptions &
   Partial<Record<(typeof queryOptions)[number], string | true>> & { readonly json?: true; readonly raw?: true };
 
 const EXIT_INCOMPLETE = 2;
+/** The command gives up after this many responses in a row that break before they deliver anything new. */
+const MAX_FRUITLESS_RESPONSES = 5;
 const SHORT_ID_CHARACTERS = 8;
 /** The length of a time up to its milliseconds. */
 const MILLISECONDS_END = 23;
@@ -25,11 +31,11 @@ export function registerLogs(program: Command): void {
     .summary('Search the logs of current and past tasks')
     .description(
       'Show the logs of services in order of time, including those of tasks and services that have been removed. ' +
-        'Exits with 2 if a node does not respond',
+        'Exits with 2 if lines may be missing',
     )
     .argument('<services...>', 'Names or IDs of services')
-    .option('--since <time>', 'Show lines from this time on, such as 2h, 7d or 2030-01-31T08:00Z', parseTime)
-    .option('--until <time>', 'Show lines before this time', parseTime)
+    .option('--since <time>', 'Show lines from this time on, such as 2h, 7d or 2030-01-31T08:00Z', parseExactTime)
+    .option('--until <time>', 'Show lines before this time', parseExactTime)
     .option('-g, --grep <pattern>', 'Show only lines that match this regular expression')
     .option('-i, --ignore-case', 'Ignore the case of letters in --grep')
     .option('-p, --previous', "Show only each replica's most recent task that has ended")
@@ -41,61 +47,98 @@ export function registerLogs(program: Command): void {
     .action(showLogs);
 }
 
+/** Like `parseTime`, but keeps nanoseconds, so that a time that the command has printed selects exactly that line. */
+function parseExactTime(text: string): string {
+  const exact = parseTimestamp(text) === undefined ? undefined : fixedTimestamp(text);
+  return exact ?? parseTime(text);
+}
+
 async function showLogs(services: readonly string[], flags: LogsFlags): Promise<void> {
   if (flags.raw && flags.json) throw cliError('logs-options-invalid', { reason: 'use either --raw or --json' });
   if (flags.ignoreCase && !flags.grep) throw cliError('logs-options-invalid', { reason: '--ignore-case needs --grep' });
   const query = new URLSearchParams(services.map((service): [string, string] => ['service', service]));
   for (const name of queryOptions) if (flags[name] !== undefined) query.set(name, String(flags[name]));
-  const chunks = await openSearch(flags, query);
+  const daemon = await resolveDaemon(flags);
+  let chunks = await openSearch(daemon, query);
   // A reader such as `head` can close the pipe early.
   process.stdout.on('error', (error) => {
     if (errorCode(error) !== 'EPIPE') throw error;
     process.exit();
   });
-  const format = lineFormatter(flags);
-  const missing: string[] = [];
-  let lastTime: string | undefined;
-  let hasEnded = false;
-  const onNotice = (message: Exclude<LogMessage, FoundLine>) => {
-    if (message.Type === 'resumed') note(`node ${message.Node} is responding again`);
-    else if (message.Type === 'missing') {
-      const origin = message.Node === undefined ? '' : ` from node ${message.Node}`;
-      missing.push(`lines${origin} may be missing (${message.Error})`);
-      process.exitCode = EXIT_INCOMPLETE;
-    } else {
-      hasEnded = true;
-      if (lastTime === undefined && !flags.follow) note(flags.previous ? NO_PREVIOUS_LINES : 'no lines were found');
-    }
-    // Warnings come after the existing lines, which would scroll them out of sight.
-    if (hasEnded) for (const text of missing.splice(0)) note(text);
-  };
-  let failure: unknown;
-  try {
-    for await (const records of linesOf(chunks)) {
-      let output = '';
-      for (const message of records.map((record) => JSON.parse(record) as LogMessage)) {
-        if (message.Type === 'line') {
-          output += `${format(message)}\n`;
-          lastTime = message.Time;
-        } else {
-          await print(output);
-          output = '';
-          onNotice(message);
-        }
-      }
-      await print(output);
-    }
-  } catch (error) {
-    failure = error;
+  const cursor = new LogCursor(query);
+  const printer = new LogPrinter(flags, cursor);
+  for (let fruitlessResponses = 0; ; ) {
+    const { hasEnded, hasNewLines, failure } = await printer.printResponse(chunks);
+    if (hasEnded && !flags.follow) return;
+    const interrupted = (cause: unknown) => cliError('logs-interrupted', { lastTime: printer.lastTime, cause });
+    fruitlessResponses = hasEnded || hasNewLines ? 0 : fruitlessResponses + 1;
+    if (fruitlessResponses >= MAX_FRUITLESS_RESPONSES) throw interrupted(failure);
+    await sleep(POLL_MS);
+    const remaining = cursor.resume();
+    chunks = await retryDuringOutage('search', () => openSearch(daemon, remaining)).catch((error: unknown) => {
+      throw error instanceof RucheError && error.code === 'watch-failed' ? interrupted(error.cause) : error;
+    });
   }
-  for (const text of missing) note(text);
-  if (!hasEnded || flags.follow) throw cliError('logs-interrupted', { lastTime, cause: failure });
 }
 
-const NO_PREVIOUS_LINES = 'no lines were found in tasks that have ended';
+/** Prints the responses of one search. */
+class LogPrinter {
+  /** The time of the last printed line. */
+  lastTime: string | undefined;
+  readonly #flags: LogsFlags;
+  readonly #cursor: LogCursor;
+  readonly #format: (line: FoundLine) => string;
 
-async function openSearch(flags: ConnectionOptions, query: URLSearchParams): Promise<AsyncIterable<Uint8Array>> {
-  const daemon = await resolveDaemon(flags);
+  constructor(flags: LogsFlags, cursor: LogCursor) {
+    this.#flags = flags;
+    this.#cursor = cursor;
+    this.#format = lineFormatter(flags);
+  }
+
+  /** Resolves when the response ends or breaks. `hasEnded` means that it had all existing lines. */
+  async printResponse(chunks: AsyncIterable<Uint8Array>) {
+    const result = { hasEnded: false, hasNewLines: false, failure: undefined as unknown };
+    const warnings: string[] = [];
+    try {
+      for await (const records of linesOf(chunks)) {
+        let output = '';
+        for (const message of records.map((record) => JSON.parse(record) as LogMessage)) {
+          if (!this.#cursor.accept(message)) continue;
+          if (message.Type === 'line') {
+            output += `${this.#format(message)}\n`;
+            this.lastTime = message.Time;
+            result.hasNewLines = true;
+            continue;
+          }
+          await print(output);
+          output = '';
+          warnings.push(...this.#describe(message));
+          if (message.Type === 'missing') process.exitCode = EXIT_INCOMPLETE;
+          if (message.Type === 'end') result.hasEnded = true;
+          // Warnings come after the existing lines, which would scroll them out of sight.
+          if (result.hasEnded) for (const text of warnings.splice(0)) note(text);
+        }
+        await print(output);
+      }
+    } catch (error) {
+      result.failure = error;
+    }
+    for (const text of warnings) note(text);
+    return result;
+  }
+
+  #describe(message: Exclude<LogMessage, FoundLine>): string[] {
+    if (message.Type === 'resumed') return [`node ${message.Node} is responding again`];
+    if (message.Type === 'missing') {
+      const origin = message.Node === undefined ? '' : ` from node ${message.Node}`;
+      return [`lines${origin} may be missing (${message.Error})`];
+    }
+    if (this.lastTime !== undefined || this.#flags.follow) return [];
+    return [this.#flags.previous ? 'no lines were found in tasks that have ended' : 'no lines were found'];
+  }
+}
+
+async function openSearch(daemon: DaemonAddress, query: URLSearchParams): Promise<AsyncIterable<Uint8Array>> {
   try {
     return (await streamTransport(daemon).open(`/ruche/v1/logs?${query}`, new AbortController().signal)).chunks;
   } catch (error) {
