@@ -121,6 +121,11 @@ export const classes: readonly DifferenceClass[] = [
     matches: field(/\.Mounts$/, EMPTY, /^\[\{"Type":"bind","Source":"[^"]*-secrets\/[^{]*\}\]$/),
   },
   {
+    name: 'log-signature',
+    request: CONTAINER_READ,
+    matches: field(/\.Labels\.ruche\.log-signature$/, /^absent$/, /^"[^"]+:[^"]*"$/),
+  },
+  {
     name: 'dns-settings',
     request: CONTAINER_READ,
     matches: anyOf(
