@@ -38,7 +38,7 @@ import { StatusOutbox } from './session/status-outbox.ts';
 import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
 import type { StartProgress } from './task/start-progress.ts';
-import { StepRunner } from './task/step-runner.ts';
+import { StepRunner, type TaskImage } from './task/step-runner.ts';
 import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
@@ -100,6 +100,8 @@ export interface Agent {
   leave(): Promise<void>;
   /** Returns the longest stop grace period of the node's tasks in milliseconds, or 0 if it has none. */
   longestStopGraceMs(): number;
+  /** Gets the image of a task that the node will be assigned. */
+  pullAhead(image: TaskImage, signal: AbortSignal): Promise<void>;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
@@ -295,6 +297,10 @@ class NodeAgent implements Agent {
       return state !== undefined && !isTerminal(state);
     };
     return taskLogs({ clock, engine, containerOf, mayStart }, options, signal);
+  }
+
+  pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {
+    return this.#runner.pullAhead(image, signal);
   }
 
   longestStopGraceMs(): number {

@@ -13,6 +13,7 @@
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
+export { bindSources } from './container/host-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
 export { checkStackVolume } from './container/volume-config.ts';
 export type { ContainerWithDevices } from './dependencies.ts';
@@ -38,3 +39,4 @@ export { SessionLoop } from './session/session-loop.ts';
 export { StatusOutbox } from './session/status-outbox.ts';
 export { fileStateStorage } from './state/storage.ts';
 export { DRAIN_TIMEOUT_MS } from './task/state-machine.ts';
+export type { TaskImage } from './task/step-runner.ts';

@@ -120,6 +120,7 @@ export {
   moveProgress,
   planMove,
   replicasWithDataOn,
+  templatesOfMove,
 } from './moves/index.ts';
 export {
   type Delivery,

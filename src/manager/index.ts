@@ -47,6 +47,7 @@ export {
   restoreProgress,
   type SendDelivery,
   type TaskUsage,
+  templatesOfMove,
   type UsageReader,
   uploadExpiry,
 } from '../control/index.ts';

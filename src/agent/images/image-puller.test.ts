@@ -250,6 +250,14 @@ describe("the cluster's registry credentials", () => {
     expect(lookups).toBe(1);
   });
 
+  test('are given by the caller if there is no task', async () => {
+    const { images, pulls } = createPuller(undefined, { findCredentials: () => expect.unreachable() });
+    const pull = images.ensure('app:1', undefined, signal, { login: stored });
+    await expect.poll(() => pulls.map(({ credentials }) => credentials)).toEqual([stored]);
+    pulls[0]?.resolve(builtLocally);
+    await pull;
+  });
+
   test("are tried after a service's own credentials have failed", async () => {
     const { images, pulls } = createPuller(undefined, { findCredentials: async () => stored });
     const task = images.ensure('app:1', own, signal, context);

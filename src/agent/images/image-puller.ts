@@ -60,6 +60,8 @@ interface PullContext extends Partial<PullObserver> {
   /** Identifies the task's service version. A new version always tries the registry, even if a pull has just failed. */
   readonly version?: string;
   readonly taskId?: TaskId;
+  /** The cluster's login, for a pull that has no task for which the node could request it. */
+  readonly login?: PullCredentials | undefined;
 }
 
 interface FetchOutcome {
@@ -107,7 +109,7 @@ export class ImagePuller {
     reference: string,
     credentials: PullCredentials | undefined,
     signal: AbortSignal,
-    { version = '', taskId, onWaiting, onFallback }: PullContext = {},
+    { version = '', taskId, login, onWaiting, onFallback }: PullContext = {},
   ): Promise<void> {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#canSkipPull(reference, local)) return;
@@ -123,7 +125,7 @@ export class ImagePuller {
     if (local !== undefined && recentFailure !== undefined) return reportFallback(recentFailure);
     try {
       const pullWith = (auth: PullCredentials | undefined) => this.#pull(reference, auth, local, signal, onWaiting);
-      const lookUp = () => this.#clusterCredentials(taskId, version);
+      const lookUp = async () => login ?? (await this.#clusterCredentials(taskId, version));
       if (this.#options.findCredentials === undefined) await pullWith(credentials);
       else await pullWithEither(credentials, lookUp, pullWith, signal);
       this.#failures.delete(failureKey);

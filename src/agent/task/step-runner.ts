@@ -3,9 +3,11 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   type ContainerId,
   cdiDeviceNames,
+  type ImagePin,
   type Mount,
   type NetworkId,
   type NodeDescription,
+  type PullCredentials,
   payloadFiles,
   pinnedReference,
   pinOf,
@@ -33,6 +35,15 @@ import type { ImagePuller, PullObserver } from '../images/image-puller.ts';
 import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
 import type { StepKind } from './events.ts';
 import type { WorkQueue } from './work-queue.ts';
+
+/** What a node needs to get the image of a task that it will be assigned. */
+export interface TaskImage {
+  readonly reference: string;
+  readonly pin: ImagePin | undefined;
+  /** The registry credentials of the service, and those of the cluster. */
+  readonly credentials: PullCredentials | undefined;
+  readonly login: PullCredentials | undefined;
+}
 
 /** Timeouts for individual engine calls, in milliseconds. They are far longer than the calls take on a loaded host. */
 const CREATE_TIMEOUT_MS = 120_000;
@@ -174,6 +185,11 @@ export class StepRunner {
     );
   }
 
+  /** Gets the image of a task that is not assigned yet. */
+  async pullAhead({ reference, pin, credentials, login }: TaskImage, signal: AbortSignal): Promise<void> {
+    await this.#options.images.ensure(await this.#pinned(reference, pin, signal), credentials, signal, { login });
+  }
+
   async #pull({ task, template, observer }: StepTarget, signal: AbortSignal): Promise<void> {
     const image = await this.#exactImage(requireTemplate(task, template), signal);
     const version = `${task.ServiceID}/${task.SpecVersion}`;
@@ -181,9 +197,11 @@ export class StepRunner {
   }
 
   /** Returns the digest or ID that the template's tag is pinned to, or its reference if there is no pin. */
-  async #exactImage({ Spec, Image }: TaskTemplate, signal: AbortSignal): Promise<string> {
-    const reference = Spec.ContainerSpec?.Image ?? '';
-    const pin = pinOf(Image);
+  #exactImage({ Spec, Image }: TaskTemplate, signal: AbortSignal): Promise<string> {
+    return this.#pinned(Spec.ContainerSpec?.Image ?? '', pinOf(Image), signal);
+  }
+
+  async #pinned(reference: string, pin: ImagePin | undefined, signal: AbortSignal): Promise<string> {
     // Without a tag, an engine would match a name such as `db` against the start of the IDs of unrelated images.
     if (pin === undefined) return /^[0-9a-f]{1,11}$/.test(reference) ? `${reference}:latest` : reference;
     return pinnedReference(reference, pin, (await this.#options.describe(signal)).Platform?.Architecture);

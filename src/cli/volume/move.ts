@@ -58,7 +58,13 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
   print(`Moved ${formatList(plan.Replicas)} to ${result.Target}. The stop lasted ${seconds} seconds.`);
   if (result.KeptVolumes.length > 0)
     print(`The data that ${result.Target} had before is now in ${describeVolumes(result.KeptVolumes)}.`);
-  print(`${result.Source} keeps the old copy until you run there: docker volume rm ${result.Volumes.join(' ')}`);
+  // The stopped containers of earlier tasks keep a volume from being removed.
+  const filters = result.Volumes.map((volume) => `--filter volume=${volume}`).join(' ');
+  print(
+    `${result.Source} keeps the old copy. To remove it, run there:`,
+    `  docker ps --all --quiet ${filters} | xargs --no-run-if-empty docker rm`,
+    `  docker volume rm ${result.Volumes.join(' ')}`,
+  );
 }
 
 function describePlan({ Source, Target, Volumes, Replicas, Warnings }: MovePlanInfo): string[] {
@@ -79,7 +85,10 @@ async function follow(daemon: DaemonAddress, id: string): Promise<MoveInfo> {
     const { Phase, SentBytes, TotalBytes, Target, Error: problem } = status;
     if (Phase === 'complete' || Phase === 'failed') return status;
     const steps = {
-      copying: SentBytes === 0 ? 'Copying' : `Copying ${formatBytes(TotalBytes)}: sent ${formatBytes(SentBytes)}`,
+      copying:
+        SentBytes === 0
+          ? `Getting the images on ${Target}, and starting to copy`
+          : `Copying ${formatBytes(TotalBytes)}: sent ${formatBytes(SentBytes)}`,
       stopping: 'Stopping the tasks',
       finishing: 'Copying the last changes and verifying',
       swapping: 'Putting the volumes in place',

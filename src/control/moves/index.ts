@@ -3,5 +3,5 @@
  * docs/decisions/71-volume-moves.md.
  */
 export { type MoveIo, moveJob } from './job.ts';
-export { type MovePlan, planMove, replicasWithDataOn } from './plan.ts';
+export { type MovePlan, planMove, replicasWithDataOn, templatesOfMove } from './plan.ts';
 export { moveCancellation, moveCreation, moveProgress } from './writes.ts';

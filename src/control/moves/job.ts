@@ -30,7 +30,7 @@ type Move = Pick<VolumeMove, 'ID' | 'Spec'>;
 
 /** The I/O of moves. Each method is safe to repeat, and none changes anything on the source. */
 export interface MoveIo {
-  /** Brings the staged volumes close to the ones in use. Returns their total size in bytes. */
+  /** Has the target get the images, and brings the staged volumes close to the ones in use. Returns their total size in bytes. */
   copy(move: Move, signal: AbortSignal): Promise<number>;
   /** Makes the staged volumes equal to the unused source, verifies that, and syncs them. Returns a receipt for each. */
   finish(move: Move, totalBytes: number, signal: AbortSignal): Promise<readonly string[]>;

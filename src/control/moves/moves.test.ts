@@ -9,10 +9,19 @@ import {
   type Node,
   nameOf,
   type ServiceSpec,
+  STACK_LABEL,
 } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { planRestore, repositoryUpdate, restoreCreation } from '../backups/index.ts';
-import { type MoveIo, moveCancellation, moveCreation, moveJob, planMove, replicasWithDataOn } from './index.ts';
+import {
+  type MoveIo,
+  moveCancellation,
+  moveCreation,
+  moveJob,
+  planMove,
+  replicasWithDataOn,
+  templatesOfMove,
+} from './index.ts';
 
 const volume = (Source: string, ReadOnly = false): Mount => ({
   Type: 'volume',
@@ -371,6 +380,24 @@ describe('the plan of a move', () => {
     world.updateService(db, () => stateful('db', undefined, {}, 2));
     world.run(10);
     expect(plan(1).refusal).toContain('db.2 has its own data in volume data on host2');
+  });
+
+  test.each([
+    ['first', (owner: ServiceSpec, guest: ServiceSpec) => [owner, guest]],
+    ['last', (owner: ServiceSpec, guest: ServiceSpec) => [guest, owner]],
+  ])('keeps the label of the stack that owns a volume, if its service comes %s', (_order, arrange) => {
+    const Labels = { [STACK_LABEL]: 'shop' };
+    const owner = stateful('shop_db', [{ ...volume('shop_data'), VolumeOptions: { Labels } }]);
+    const { plan } = start(...arrange(owner, stateful('guest', [volume('shop_data')])));
+    expect(plan().spec.Volumes).toEqual([{ Name: 'shop_data', Labels }]);
+  });
+
+  test('needs the images of the services that have tasks', () => {
+    const { world, plan, others } = start(stateful('db'), stateful('idle'), stateful('worker'));
+    world.updateService(others[0] ?? expect.unreachable(), () => stateful('idle', undefined, {}, 0));
+    world.run(60);
+    const names = templatesOfMove(world.view, { Spec: plan().spec }).map(({ ServiceName }) => ServiceName);
+    expect(names.sort()).toEqual(['db', 'worker']);
   });
 
   test('warns about a bind mount', () => {

@@ -7,13 +7,15 @@ import {
   nameOf,
   type Service,
   STACK_LABEL,
+  specVersionOfSlot,
+  type TaskTemplate,
   VOLUME_NAME,
   type VolumeMove,
   volumeAffinityOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { findRejection } from '../scheduler/index.ts';
-import { isFinished } from '../tasks/index.ts';
+import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../tasks/index.ts';
 import { dataMountsOn, nameOfReplica, type Replica, replicasOf, replicasWithVolumes } from '../volumes/index.ts';
 import { impossible } from './errors.ts';
 
@@ -69,6 +71,19 @@ export function replicasWithDataOn(view: View, node: Node): Array<Replica & { re
     .filter(({ volumes }) => volumes.length > 0);
 }
 
+/** Returns the templates of the tasks that a move would start on its target now. A service that is scaled to zero has none. */
+export function templatesOfMove(view: View, { Spec }: Pick<VolumeMove, 'Spec'>): TaskTemplate[] {
+  const templates = new Set<TaskTemplate>();
+  for (const key of Spec.HeldSlots) {
+    const { serviceId, slotRef } = parseSlotKey(key as SlotKey); // `planMove` has made the keys.
+    const service = view.get('service', serviceId);
+    const task = tasksInSlot(view, serviceId, slotRef).find(isLive);
+    const template = service && task && view.template(serviceId, specVersionOfSlot(service, task.Slot ?? 0));
+    if (template !== undefined) templates.add(template);
+  }
+  return [...templates];
+}
+
 /**
  * Decides which volumes and replicas move with a service. It does not authorize.
  *
@@ -100,7 +115,8 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   // A volume that the group only reads goes along, unless the target has its own copy in use.
   const mounts = new Map(group.written);
   const warnings: string[] = [];
-  for (const mount of group.replicas.flatMap((replica) => localMountsOn(replica, source))) {
+  const allMounts = group.replicas.flatMap((replica) => localMountsOn(replica, source));
+  for (const mount of allMounts) {
     const name = sourceOf(mount);
     if (mounts.has(name) || hasOptions(mount)) continue;
     if (usersOf(onTarget, target, (other) => other === name).length === 0) mounts.set(name, mount);
@@ -126,7 +142,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     ...(Stack !== undefined && { Stack }),
     Source: { NodeID: source.ID, Hostname: nameOf('node', source) },
     Target: { NodeID: target.ID, Hostname: nameOf('node', target) },
-    Volumes: [...mounts.keys()].sort().map((Name) => ({ Name, Labels: mounts.get(Name)?.VolumeOptions?.Labels ?? {} })),
+    Volumes: [...mounts.keys()].sort().map((Name) => ({ Name, Labels: labelsOf(Name, allMounts) })),
     ServiceIDs: services.map(({ ID }) => ID).sort(),
     HeldSlots: held.map(({ key }) => key).sort(),
   };
@@ -136,6 +152,17 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     group.replicas.map((replica) => replicaRefusal(view, replica, source, target)).find(Boolean) ??
     placementRefusal(view, group, target);
   return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], refusal };
+}
+
+/**
+ * Returns the labels for the copy of a volume. The mount of the stack that owns it has precedence, because the target would reject that
+ * stack's tasks if the copy belonged to another stack or to none.
+ */
+function labelsOf(name: string, mounts: readonly Mount[]): Readonly<Record<string, string>> {
+  const declared = mounts.filter((mount) => sourceOf(mount) === name).map((mount) => mount.VolumeOptions?.Labels ?? {});
+  const ofStacks = declared.filter((labels) => labels[STACK_LABEL] !== undefined);
+  const ofOwner = ofStacks.find((labels) => name.startsWith(`${labels[STACK_LABEL]}_`));
+  return ofOwner ?? ofStacks[0] ?? Object.assign({}, ...declared);
 }
 
 /** Returns the replicas that a request may refer to, in the order of their slots. */

@@ -1,12 +1,12 @@
-import type { Manager } from '../../manager/index.ts';
+import { type Manager, templatesOfMove } from '../../manager/index.ts';
 import type { NodeId, TaskTemplate } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-type TaskView = Pick<View, 'tasksOfNode' | 'template'>;
-export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): TaskView };
+export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): View };
 
 /**
- * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need.
+ * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need. They include
+ * the tasks that are about to move there with their volumes.
  *
  * It checks again after a read barrier, because a manager that is ahead of this one may have assigned the task.
  */
@@ -22,7 +22,9 @@ export async function hasTaskWith(
       const template = view.template(ServiceID, Internal.SpecVersion);
       if (template !== undefined && matches(template)) return true;
     }
-    return false;
+    return [...view.list('volumeMove')]
+      .filter(({ Spec, Status }) => Spec.Target.NodeID === nodeId && Status.Phase === 'copying')
+      .some((move) => templatesOfMove(view, move).some(matches));
   };
   if (check()) return true;
   await manager.readBarrier();

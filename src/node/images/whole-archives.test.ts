@@ -6,6 +6,7 @@ import { createLog } from '../../daemon/log.ts';
 import { systemClock } from '../../daemon/system.ts';
 import type { PeerFetchResult } from '../../engine/index.ts';
 import type { Task, TaskTemplate } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { transferFailure } from './image-search.ts';
 import type { TaskSource } from './task-access.ts';
 import { fetchWholeArchive, serveWholeArchives } from './whole-archives.ts';
@@ -39,10 +40,12 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
   source.addImage('made-here:1');
   const manager: TaskSource = {
     // The code under test reads only these fields.
-    view: () => ({
-      tasksOfNode: () => (hasTask ? [{ ServiceID: 's', Internal: { SpecVersion: 1 } } as Task] : []),
-      template: () => ({ Spec: { ContainerSpec: { Image: image } } }) as TaskTemplate,
-    }),
+    view: () =>
+      ({
+        list: () => [],
+        tasksOfNode: () => (hasTask ? [{ ServiceID: 's', Internal: { SpecVersion: 1 } } as Task] : []),
+        template: () => ({ Spec: { ContainerSpec: { Image: image } } }) as TaskTemplate,
+      }) as unknown as View,
     readBarrier: async () => {
       hasTask ||= isBehind;
     },

@@ -1,5 +1,12 @@
 import type { Duplex } from 'node:stream';
-import { type Agent, agentError, createAgent, type ProbeCounts, type SessionClusterInfo } from '../../agent/index.ts';
+import {
+  type Agent,
+  agentError,
+  createAgent,
+  type ProbeCounts,
+  type SessionClusterInfo,
+  type TaskImage,
+} from '../../agent/index.ts';
 import type { History, HistoryHealth, ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
@@ -351,6 +358,11 @@ export class ActiveMember {
       readUsage: () => this.#monitors.readUsage(),
       readTraffic: async () => (await this.#proxy?.readTraffic()) ?? [],
     };
+  }
+
+  async pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {
+    if (this.#agent === undefined) throw agentError('agent-stopped');
+    await this.#agent.pullAhead(image, signal);
   }
 
   /** Streams the logs of a task on any node. Rejects with a user-facing message if that node is unreachable. */

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { agentError } from '../../agent/index.ts';
+import { agentError, type TaskImage } from '../../agent/index.ts';
 import type { History, ImagesPort } from '../../api/index.ts';
 import {
   apiError,
@@ -320,6 +320,13 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
 
   acceptTunnels(accept: AcceptTunnel): void {
     this.#acceptTunnel = accept;
+  }
+
+  /** Has the agent get the image of a task that is about to move here. */
+  async pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    await member.pullAhead(image, signal);
   }
 
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogBatch> {

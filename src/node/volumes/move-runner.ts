@@ -1,11 +1,12 @@
 import type { ManagerPort } from '../../api/index.ts';
 import { type Clock, withTimeout } from '../../base/index.ts';
-import { type MoveIo, moveProgress } from '../../manager/index.ts';
+import { type MoveIo, moveProgress, templatesOfMove } from '../../manager/index.ts';
 import type { VolumeMove, VolumeReference } from '../../model/index.ts';
 import { withProgress } from './backups/progress.ts';
 import { failed } from './errors.ts';
 import { withStallTimeout } from './streams.ts';
-import type { SyncPass } from './transport/operations.ts';
+import { previewOf } from './task-preview.ts';
+import type { SyncPass, SyncResponse } from './transport/operations.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
 /** Live passes are repeated while they get shorter, because the last one predicts how much remains for the stop. */
@@ -16,6 +17,8 @@ const MIN_SHRINKAGE = 0.75;
 /** Nothing is sent while a node computes checksums or syncs, so a pass may be silent for as long as a slow disk needs for the data. */
 const MIN_STALL_MS = 2 * 60_000;
 const SLOW_DISK_BYTES_PER_MS = 20_000;
+/** This is longer than the node's own limit for a pull, which has the better error. */
+const PREPARE_TIMEOUT_MS = 70 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
 const DISCARD_TIMEOUT_MS = 30 * 60_000;
 /** A swap only renames directories. */
@@ -29,11 +32,13 @@ export interface MoveRunnerOptions {
   readonly transport: VolumeTransport;
 }
 
+const silenceLimitMs = (totalBytes: number) => MIN_STALL_MS + Math.ceil(totalBytes / SLOW_DISK_BYTES_PER_MS);
+
 /** Returns the I/O of moves on the leader. */
 export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): MoveIo {
   /** Returns a function that runs one pass over a volume of a move. */
   function passesOf({ ID, Spec }: Move, totalBytes: number, signal: AbortSignal, onBytes?: (bytes: number) => void) {
-    const timeoutMs = MIN_STALL_MS + Math.ceil(totalBytes / SLOW_DISK_BYTES_PER_MS);
+    const timeoutMs = silenceLimitMs(totalBytes);
     const nodes = { from: Spec.Source.NodeID, to: Spec.Target.NodeID };
     return (volume: VolumeReference, pass: SyncPass, sizeBytes?: number) =>
       withStallTimeout(clock, { timeoutMs, signal }, (inner, onProgress) => {
@@ -46,8 +51,37 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
       });
   }
 
+  /** A task that cannot start is best noticed while it still runs on the source, and a pull must not lengthen the stop. */
+  async function prepareTarget(move: Move, signal: AbortSignal): Promise<void> {
+    const { NodeID, Hostname } = move.Spec.Target;
+    const view = manager().view();
+    const tasks = templatesOfMove(view, move).map((template) => previewOf(view, template));
+    const deadline = { timeoutMs: PREPARE_TIMEOUT_MS, what: `pulling the images on ${Hostname}`, signal };
+    for (const task of tasks) await withTimeout(clock, deadline, (inner) => transport.prepare(NodeID, task, inner));
+  }
+
+  /** Compares a volume with its copy. Both nodes read their files at the same time. */
+  function compare(
+    move: Move,
+    volume: VolumeReference,
+    totalBytes: number,
+    signal: AbortSignal,
+  ): Promise<SyncResponse> {
+    const { Source, Target } = move.Spec;
+    // If one part fails, this ends the others.
+    return withStallTimeout(clock, { timeoutMs: silenceLimitMs(totalBytes), signal }, async (inner, onProgress) => {
+      const [result, original, copy] = await Promise.all([
+        passesOf(move, totalBytes, inner, onProgress)(volume, 'compare'),
+        transport.digest(Source.NodeID, volume, inner),
+        transport.digestStaged(Target.NodeID, { operationId: move.ID, volume }, inner),
+      ]);
+      return original === copy ? result : { difference: 'the checksums of the files' };
+    });
+  }
+
   return {
     async copy(move, signal) {
+      await prepareTarget(move, signal);
       const { Source, Volumes } = move.Spec;
       const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${Source.Hostname}`, signal };
       const sizes: number[] = [];
@@ -67,6 +101,8 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
           previousMs = durationMs;
         }
       });
+      // A service may have been updated during the copy.
+      await prepareTarget(move, signal);
       return totalBytes;
     },
     async finish(move, totalBytes, signal) {
@@ -74,7 +110,7 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
       const receipts: string[] = [];
       for (const volume of move.Spec.Volumes) {
         await run(volume, 'final');
-        let result = await run(volume, 'verify');
+        let result = await compare(move, volume, totalBytes, signal);
         // A file can change and keep its size and time, for example through a memory mapping.
         if ('difference' in result) {
           await run(volume, 'repair');

@@ -12,6 +12,8 @@ import { Restic } from './backups/restic.ts';
 import { restoreRunner } from './backups/restore-runner.ts';
 import { VolumeHost } from './host/volume-host.ts';
 import { moveRunner } from './move-runner.ts';
+import { prepareTask } from './task-preview.ts';
+import type { RunOperation } from './transport/operations.ts';
 import { VolumeTransport } from './transport/transport.ts';
 import { serveOperation } from './transport/wire.ts';
 
@@ -34,7 +36,6 @@ export async function openNodeVolumes(
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
   const host = await VolumeHost.open(node, stateDirectory, clock, log);
-  const runLocally = host.run.bind(host);
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
   const requireSwarm = () => {
@@ -45,6 +46,10 @@ export async function openNodeVolumes(
     const found = swarm?.manager();
     if (found === undefined) throw apiError('manager-not-ready');
     return found;
+  };
+  const runLocally: RunOperation = async function* (request, input, signal) {
+    if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
+    return await prepareTask(request.task, (image) => requireSwarm().pullAhead(image, signal));
   };
   const selfId = () => swarm?.report()?.nodeId;
   const findNode = (id: string) => swarm?.manager()?.view().get('node', id);

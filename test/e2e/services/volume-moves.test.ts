@@ -1,5 +1,5 @@
 // This test follows docs/guides/volume-moves.md.
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -8,7 +8,7 @@ import { hostPaths } from '../../../src/lab/index.ts';
 import { apiCall } from '../../support/api-call.ts';
 import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME } from '../../support/backups.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
-import { importBusybox } from '../../support/busybox.ts';
+import { importBusybox, importImages } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
@@ -40,7 +40,7 @@ describe('volume moves', { timeout: 400_000 }, () => {
     );
 
   beforeAll(async () => {
-    swarm = await LabSwarm.up('moves', { managers: 3, workers: 2 });
+    swarm = await LabSwarm.up('moves', { managers: 3, workers: 2 }, '--separate-images');
     await docker('swarm update --dispatcher-heartbeat 2s');
   }, 400_000);
   afterAll(() => swarm?.down(), 120_000);
@@ -156,6 +156,7 @@ describe('volume moves', { timeout: 400_000 }, () => {
 
   test('return to the source if a standalone container uses the volume', async () => {
     await createService('busy', '--mount src=busy,dst=/data --label ruche.volume.nodes=node4');
+    await importBusybox({ socket: swarm.socketOf('node4') });
     await dockerOn('node4')('run -d --name intruder --network none -v busy:/data busybox sleep 86400');
     const { status, stderr } = await tryRuche('volume move busy node2');
     expect([status, stderr]).toEqual([
@@ -166,6 +167,62 @@ describe('volume moves', { timeout: 400_000 }, () => {
     await waitForCleanup('node2');
     await dockerOn('node4')('rm -f intruder');
     await docker('service rm busy');
+  });
+
+  test('leave the task running if it could not start on the target', async () => {
+    const expectRefusal = async (service: string, reason: string) => {
+      const before = await runningTask(service);
+      const { status, stderr } = await tryRuche(`volume move ${service} node2`);
+      expect([status, stderr]).toEqual([1, expect.stringContaining(`on node2, ${service} would not start: ${reason}`)]);
+      expect(await runningTask(service)).toEqual(before);
+      await docker(`service rm ${service}`);
+    };
+    const onNode4 = '--mount src=stuck,dst=/data --label ruche.volume.nodes=node4';
+    // Managers never fetch an image from a worker by its name.
+    await importImages({ socket: swarm.socketOf('node4') }, { 'registry.invalid/private:1': [] });
+    await docker(
+      'service create --no-resolve-image --name private --stop-grace-period 0s',
+      onNode4,
+      'registry.invalid/private:1 sleep 86400',
+    );
+    await expectRefusal('private', 'No such image');
+
+    // The hosts of a lab share their files, so the directory is removed once the task has it.
+    const directory = join(hostPaths(swarm.lab, { name: 'node4' }).directory, 'settings');
+    mkdirSync(directory);
+    await createService('bound', onNode4, `--mount type=bind,ro,src=${directory},dst=/settings`);
+    rmdirSync(directory);
+    await expectRefusal('bound', `the source ${directory} of its bind mount does not exist`);
+  });
+
+  test.each([
+    ['space', 'size=1m', 'the data needs'],
+    ['inodes', 'nr_inodes=50', 'No space left on device'],
+  ])('leave the task running if the target runs out of %s', async (name, limit, reason) => {
+    await createService(name, `--mount src=${name},dst=/data --label ruche.volume.nodes=node4`);
+    await ruche(`exec -n ${name} sh -c`, ['cd /data; touch $(seq 100); head -c 2000000 /dev/urandom > 1']);
+    const before = await runningTask(name);
+    const volumes = join(hostPaths(swarm.lab, { name: 'node3' }).directory, 'state/engine/volumes');
+    const onTarget = ['--mount', `--target=${await swarm.daemonPid('node3')}`];
+    await succeed('nsenter', [...onTarget, 'mount', '-t', 'tmpfs', '-o', limit, 'small', volumes]);
+    onTestFinished(async () => void (await succeed('nsenter', [...onTarget, 'umount', volumes])));
+    const { status, stderr } = await tryRuche(`volume move ${name} node3`);
+    expect([status, stderr]).toEqual([1, expect.stringContaining(reason)]);
+    expect(await runningTask(name)).toEqual(before);
+    await waitForCleanup('node3');
+    await docker(`service rm ${name}`);
+  });
+
+  test('fetch an image from the managers, and print commands that remove the old copy', async () => {
+    await importImages({ socket: swarm.socketOf('node1') }, { 'fresh:1': ['ENV FRESH=1'] });
+    await docker(
+      'service create --no-resolve-image --name fresh --stop-grace-period 0s --mount src=fresh,dst=/data',
+      '--label ruche.volume.nodes=node1 fresh:1 sleep 86400',
+    );
+    const commands = (await ruche('volume move fresh node4')).split('\n').slice(-2).join('\n');
+    await succeed('sh', ['-ec', commands], { env: { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` } });
+    expect(await dockerOn('node1')('volume ls')).not.toContain('fresh');
+    await docker('service rm fresh');
   });
 
   test("are offered by the dashboard's drain", async () => {

@@ -4,24 +4,27 @@
  *
  * A copy keeps what an archive keeps (see `archive.ts`), and also sockets.
  */
+import { createHash } from 'node:crypto';
 import { describeExit, exec, jailCommand, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import { streamProgram } from '../streams.ts';
-import type { SyncPass } from '../transport/operations.ts';
+import { isReadOnlyPass, type SyncPass } from '../transport/operations.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
 /**
  * The options that both ends need. Writing in place makes the cost of a changed file proportional to the change. Times are compared in
- * nanoseconds.
+ * nanoseconds. Without the second `--xattrs`, rsync would drop the attributes in which its own option `--fake-super` keeps owners and
+ * modes. Compression keeps the holes of sparse files off the leader's link.
  */
 const COMMON = [
-  ...['--archive', '--hard-links', '--acls', '--xattrs', '--sparse', '--numeric-ids'],
-  ...['--inplace', '--modify-window=-1'],
+  ...['--archive', '--hard-links', '--acls', '--xattrs', '--xattrs', '--sparse', '--numeric-ids'],
+  ...['--inplace', '--modify-window=-1', '--compress', '--compress-level=1'],
 ];
 const PASS_OPTIONS: Readonly<Record<SyncPass, readonly string[]>> = {
   live: [],
   final: [],
+  compare: ['--dry-run'],
   repair: ['--checksum'],
   verify: ['--checksum', '--dry-run'],
 };
@@ -35,6 +38,8 @@ const REMOTE_SHELL = `sh -c 'setsid --fork cat >&4; exec cat <&3' sh`;
 /** With these codes, rsync reports files that it could not copy, or that have vanished. */
 const PARTIAL_TRANSFER_CODES = [23, 24];
 const NOT_FOUND_CODE = 127;
+/** These errors of the receiver would occur again, so a live pass reports them before the tasks are stopped. */
+const LASTING_ERROR = /: (No space left on device|Disk quota exceeded|Operation not supported) \(\d+\)$/m;
 
 function inJail(directory: string, readOnly: boolean, command: readonly string[]) {
   return jailCommand({ mounts: [{ kind: 'bind', source: directory, target: '/volume', readOnly }] }, command);
@@ -61,14 +66,14 @@ export async function* send(
   throw failed(`reading the volume failed: ${describeExit(status)}`);
 }
 
-/** Makes a directory equal to that of the sender. The pass `verify` changes nothing, and returns the first difference instead. */
+/** Makes a directory equal to that of the sender. A verification changes nothing, and returns the first difference instead. */
 export async function* receive(
   directory: string,
   pass: SyncPass,
   input: Input,
   signal: AbortSignal,
 ): AsyncGenerator<Buffer, string | undefined> {
-  const isVerification = pass === 'verify';
+  const isVerification = isReadOnlyPass(pass);
   if (!isVerification) await separateHardLinks(directory, signal);
   const args = [
     ...[...COMMON, ...PASS_OPTIONS[pass], '--delete', '--force'],
@@ -78,7 +83,8 @@ export async function* receive(
   ];
   const command = inJail(directory, isVerification, ['/bin/sh', '-c', CLIENT_SCRIPT, 'sh', ...args]);
   const status = yield* streamProgram(command, { env: TOOL_ENVIRONMENT, input, isInteractive: true, signal });
-  if (!hasSucceeded(status.code, pass))
+  const hasLastingError = status.code !== 0 && LASTING_ERROR.test(status.stderr);
+  if (!hasSucceeded(status.code, pass) || hasLastingError)
     throw failed(`${isVerification ? 'verifying' : 'writing'} the copy failed: ${describeExit(status)}`);
   return isVerification && status.stderr !== '' ? status.stderr.split('\n')[0] : undefined;
 }
@@ -91,6 +97,43 @@ async function separateHardLinks(directory: string, signal: AbortSignal): Promis
   const command = inJail(directory, false, ['find', '/volume', '!', '-type', 'd', '-links', '+1', '-delete']);
   const status = await exec(...command, { env: TOOL_ENVIRONMENT, signal });
   if (status.code !== 0) throw failed(`preparing the copy failed: ${describeExit(status)}`);
+}
+
+/** A line of the listing that describes a regular file, and one that also has its checksum. */
+const FILE_LINE = /^.f/;
+const CHECKSUM_LINE = /^\S+ [0-9a-f]{32,} /;
+
+/**
+ * Returns a SHA-256 digest, in hexadecimal, of the names and the contents of all regular files in a directory. Unlike the pass `verify`, in
+ * which one end waits for the checksums of the other, this can run on both nodes at once.
+ *
+ * It uses rsync's sorted listing of a copy that is not made, because rsync's checksum is several times as fast as those of coreutils.
+ * Builds of rsync can prefer different checksums, so only equal digests are conclusive.
+ */
+export async function digest(directory: string, signal: AbortSignal): Promise<string> {
+  const options = ['--archive', '--dry-run', '--checksum', '--no-inc-recursive', '--out-format=%i %C %n'];
+  const command = inJail(directory, true, ['rsync', ...options, '/volume/', '/nowhere/']);
+  const listing = streamProgram(command, { env: TOOL_ENVIRONMENT, signal });
+  const hash = createHash('sha256');
+  let unfinished = '';
+  try {
+    for (let next = await listing.next(); ; next = await listing.next()) {
+      if (next.done) {
+        if (!hasSucceeded(next.value.code, 'verify'))
+          throw failed(`computing the checksums failed: ${describeExit(next.value)}`);
+        return hash.digest('hex');
+      }
+      // rsync escapes line breaks in names.
+      const lines = (unfinished + next.value.toString('latin1')).split('\n');
+      unfinished = lines.pop() ?? '';
+      for (const line of lines.filter((one) => FILE_LINE.test(one))) {
+        if (!CHECKSUM_LINE.test(line)) throw failed('rsync has listed a file without its checksum');
+        hash.update(`${line}\n`, 'latin1');
+      }
+    }
+  } finally {
+    await listing.return({ code: 0, stderr: '' });
+  }
 }
 
 /** Returns the disk usage of a directory in bytes. Files that vanish in the meantime are not an error. */

@@ -17,10 +17,17 @@ import {
   undefinedIfNotFound,
 } from '../../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import type { Staging, SwapRequest, SwapResponse, SyncRequest, SyncResponse } from '../transport/operations.ts';
+import {
+  isReadOnlyPass,
+  type Staging,
+  type SwapRequest,
+  type SwapResponse,
+  type SyncRequest,
+  type SyncResponse,
+} from '../transport/operations.ts';
 import { compare, unpack } from './archive.ts';
 import { findDirectory, type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
-import { measure, receive } from './rsync.ts';
+import { digest, measure, receive } from './rsync.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
@@ -72,7 +79,7 @@ export async function* receiveStaged(
   const directory = await (pass === 'live' ? create : requireDirectory)(engines, staged, signal);
   if (sizeBytes !== undefined) await requireSpace(directory, sizeBytes - (await measure(directory, signal)));
   // A verification writes nothing, so the sync of the previous pass can overlap with it.
-  const earlySync = pass === 'verify' ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
+  const earlySync = isReadOnlyPass(pass) ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
   const difference = yield* receive(directory, pass, input, signal);
   if (difference !== undefined) return { difference };
   const [synced] = (await earlySync) ?? [];
@@ -80,6 +87,10 @@ export async function* receiveStaged(
   // This keeps the bulk of the writes out of the time in which the tasks are stopped.
   if (pass === 'live') await syncFileSystem(directory, signal);
   return { receipt: await receiptOf(directory) };
+}
+
+export async function digestStaged(engines: HostEngines, staging: Staging, signal: AbortSignal): Promise<string> {
+  return await digest(await requireDirectory(engines, stagedVolume(staging), signal), signal);
 }
 
 /** Compares the staged files with an archive. Returns the receipt that `swap` needs. */

@@ -19,7 +19,7 @@ import {
 } from '../../../model/index.ts';
 import { moveRunner } from '../move-runner.ts';
 import { resultOf } from '../streams.ts';
-import { PAUSE_LEASE_MS, type VolumeRequest } from '../transport/operations.ts';
+import { PAUSE_LEASE_MS, type SyncPass, type VolumeRequest } from '../transport/operations.ts';
 import { VolumeTransport } from '../transport/transport.ts';
 import type { HostEngines } from './directories.ts';
 import { VolumeHost } from './volume-host.ts';
@@ -217,20 +217,32 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
   async function connect() {
     const [source, target] = [await open(), await open()];
     const end = { NodeID: 'node' as NodeId, Hostname: 'node' };
+    const passes: SyncPass[] = [];
     const transport = new VolumeTransport({
       clock: source.clock,
       selfId: () => end.NodeID,
-      runLocally: (request, input, signal) =>
-        (['measure', 'send'].includes(request.operation) ? source : target).host.run(request, input, signal),
+      runLocally(request, input, signal) {
+        if (request.operation === 'prepare') return expect.unreachable();
+        if (request.operation === 'send') passes.push(request.pass);
+        const { host } = ['measure', 'send', 'digest'].includes(request.operation) ? source : target;
+        return host.run(request, input, signal);
+      },
       findNode: () => undefined,
       openTunnel: () => expect.unreachable(),
     });
     // The clock stands still, so no progress is stored.
-    const io = moveRunner({ clock: source.clock, manager: () => ({}) as ManagerPort, transport });
-    const move = { ID: 'op', Spec: { Source: end, Target: end, Volumes: [volume] } } as unknown as VolumeMove;
+    const io = moveRunner({
+      clock: source.clock,
+      manager: () => ({ view: () => undefined }) as unknown as ManagerPort,
+      transport,
+    });
+    const move = {
+      ID: 'op',
+      Spec: { Source: end, Target: end, Volumes: [volume], HeldSlots: [] },
+    } as unknown as VolumeMove;
     const inVolume = (host: typeof source, script: string) =>
       succeed('sh', ['-ec', `cd "$1"; ${script}`, 'sh', host.pathOf(volume.Name)]);
-    return { source, target, io, move, inVolume };
+    return { source, target, transport, passes, io, move, inVolume };
   }
 
   test('copies the changes that a comparison of sizes and times would miss', async () => {
@@ -253,6 +265,45 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     });
     const describeFiles = "find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum";
     expect(await inVolume(target, describeFiles)).toBe(await inVolume(source, describeFiles));
+  });
+
+  test.each([
+    ['nothing', 'true', ['final', 'compare']],
+    [
+      'only the content of a file',
+      'echo two > "$name"; touch -d 2001-02-03 "$name"',
+      ['final', 'compare', 'repair', 'verify'],
+    ],
+  ])('compares the contents if %s has changed', async (_what, change, expected) => {
+    const { source, target, passes, io, move, inVolume } = await connect();
+    const name = `name=$(printf 'a\\n>f\\377')`;
+    await inVolume(source, `${name}; echo one > "$name"; touch -d 2001-02-03 "$name"; ln old hard; ln -s / link`);
+    await io.copy(move, never);
+    await inVolume(source, `${name}; ${change}`);
+    await io.swap(move, await io.finish(move, 0, never), never);
+    expect(passes.filter((pass) => pass !== 'live')).toEqual(expected);
+    expect(await inVolume(target, 'cat a*')).toBe(await inVolume(source, 'cat a*'));
+  });
+
+  test('does not send the holes of a sparse file', async () => {
+    const { source, transport, move, inVolume } = await connect();
+    await inVolume(source, 'truncate -s 32M sparse');
+    const { NodeID } = move.Spec.Source;
+    let sentBytes = 0;
+    const count = (bytes: number) => {
+      sentBytes += bytes;
+    };
+    await transport.sync({ from: NodeID, to: NodeID }, { ...staging, pass: 'live' }, count, never);
+    expect(sentBytes).toBeLessThan(2 ** 20);
+  });
+
+  const requiresAttr = skipUnless(existsSync('/usr/bin/setfattr'), "requires Debian's attr package");
+  test("keeps the attributes of rsync's own option --fake-super", requiresAttr, async () => {
+    const { source, target, io, move, inVolume } = await connect();
+    await inVolume(source, "setfattr -n user.rsync.%stat -v '100600 0,0 7:8' old");
+    await io.copy(move, never);
+    await io.swap(move, await io.finish(move, 0, never), never);
+    expect(await inVolume(target, 'getfattr --only-values -n user.rsync.%stat old')).toBe('100600 0,0 7:8');
   });
 
   test('fails if the staged volume was removed, or if the source does not exist', async () => {

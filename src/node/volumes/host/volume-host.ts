@@ -16,14 +16,15 @@ import { pack } from './archive.ts';
 import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
 import { dump } from './dump.ts';
 import { Pauses } from './pauses.ts';
-import { measure, send } from './rsync.ts';
-import { discard, receiveStaged, stage, swap, verify } from './staging.ts';
+import { digest, measure, send } from './rsync.ts';
+import { digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
 const SIZE_TIMEOUT_MS = 10 * 60_000;
 
 type Input = AsyncIterable<Uint8Array>;
+type Reader<T> = (directory: string) => AsyncGenerator<Uint8Array, T> | Promise<T>;
 
 /** Runs the operations that managers request on this node's volumes. They are documented in `transport/transport.ts`. */
 export class VolumeHost {
@@ -63,6 +64,11 @@ export class VolumeHost {
         return yield* this.#readUnused(request.volume, signal, (directory) => pack(directory, signal));
       case 'measure':
         return await measure(await requireDirectory(engines, request.volume, signal), signal);
+      case 'digest':
+        return yield* this.#readStopped(request.volume, signal, (directory) => digest(directory, signal));
+      case 'digest-staged':
+        // It is not a step, because it only reads, and it runs beside the pass `compare`.
+        return await digestStaged(engines, request, signal);
       case 'send':
         return yield* this.#send(request.volume, request.pass, input, signal);
       case 'receive':
@@ -154,16 +160,13 @@ export class VolumeHost {
   }
 
   /** Runs a reader of a volume's directory, and fails unless every container that can write to it is paused or stopped throughout. */
-  async *#readUnused<T>(
-    volume: VolumeReference,
-    signal: AbortSignal,
-    read: (directory: string) => AsyncGenerator<Uint8Array, T>,
-  ): AsyncGenerator<Uint8Array, T> {
+  async *#readUnused<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
     const directory = await requireDirectory(this.#engines, volume, signal);
     const before = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
     const running = before.find(({ State }) => State.Running && !State.Paused);
     if (running !== undefined) throw refused(`container ${running.Name.slice(1)} is writing to volume ${volume.Name}`);
-    const result = yield* read(directory);
+    const reading = read(directory);
+    const result = reading instanceof Promise ? await reading : yield* reading;
     // A reader may notice a file that changes while it reads that file, but not one that changes before or afterward.
     const writer = findWriter(before, await inspectUsers(this.#engines, volume.Name, 'writers', signal));
     if (writer !== undefined)
@@ -173,11 +176,15 @@ export class VolumeHost {
 
   async *#send(volume: VolumeReference, pass: SyncPass, input: Input, signal: AbortSignal): OperationStream {
     if (pass === 'live') return yield* send(await requireDirectory(this.#engines, volume, signal), pass, input, signal);
-    // Unlike a backup, a move cannot accept a paused writer, which would continue on the old copy.
+    return yield* this.#readStopped(volume, signal, (directory) => send(directory, pass, input, signal));
+  }
+
+  /** Like `#readUnused`, for a move. That cannot accept a paused writer, which would continue on the old copy. */
+  async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
     const writers = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
     const running = writers.find(({ State }) => State.Running);
     if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${volume.Name}`);
-    return yield* this.#readUnused(volume, signal, (directory) => send(directory, pass, input, signal));
+    return yield* this.#readUnused(volume, signal, read);
   }
 }
 

@@ -1,5 +1,6 @@
 /** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
 import * as Type from 'typebox';
+import type { TaskImage } from '../../../agent/index.ts';
 import { VOLUME_NAME, type VolumeReference } from '../../../model/index.ts';
 
 /** A node resumes paused containers if it receives no heartbeat for this long. */
@@ -19,9 +20,12 @@ export interface SwapRequest {
 
 /**
  * One run of rsync. `live` copies a volume that may be in use, and skips the files whose size and time are equal. The others require
- * that no container writes to the source: `final` copies in the same way, `repair` copies by checksum, and `verify` only compares.
+ * that no container writes to the source: `final` copies in the same way, and `repair` copies by checksum. `compare` checks
+ * everything but the contents of files, and `verify` checks those too.
  */
-export type SyncPass = 'live' | 'final' | 'repair' | 'verify';
+export type SyncPass = 'live' | 'final' | 'compare' | 'repair' | 'verify';
+
+export const isReadOnlyPass = (pass: SyncPass): boolean => pass === 'compare' || pass === 'verify';
 
 export interface SyncRequest extends Staging {
   readonly pass: SyncPass;
@@ -30,7 +34,7 @@ export interface SyncRequest extends Staging {
 }
 
 export type VolumeRequest =
-  | { readonly operation: 'measure'; readonly volume: VolumeReference }
+  | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }
   | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
   | ({ readonly operation: 'receive' } & SyncRequest)
   | { readonly operation: 'list'; readonly withSizes: boolean }
@@ -38,14 +42,25 @@ export type VolumeRequest =
   | { readonly operation: 'read'; readonly volume: VolumeReference }
   | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
   | ({ readonly operation: 'stage'; readonly sizeBytes: number } & Staging)
-  | ({ readonly operation: 'verify' | 'discard' } & Staging)
+  | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)
   | ({ readonly operation: 'swap' } & SwapRequest);
+
+/** What a node checks before a task moves there. */
+export interface TaskPreview {
+  readonly serviceName: string;
+  readonly image: TaskImage;
+  /** The paths that must exist on the node. */
+  readonly bindSources: readonly string[];
+}
+
+/** `prepareTask` serves the last request, and the `VolumeHost` all others. */
+export type NodeRequest = VolumeRequest | { readonly operation: 'prepare'; readonly task: TaskPreview };
 
 /** An operation yields bytes, and then returns a JSON value. The bytes are complete only if it returns. */
 export type OperationStream = AsyncGenerator<Uint8Array, unknown>;
 
 export type RunOperation = (
-  request: VolumeRequest,
+  request: NodeRequest,
   input: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ) => OperationStream;
@@ -69,7 +84,9 @@ export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' 
 
 export const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
 
-/** Only the pass `verify` can have a difference, and only its receipt is meant for a swap. */
+export const digestSchema = Type.String({ pattern: '^[0-9a-f]{64}$' });
+
+/** Only a read-only pass can have a difference, and only its receipt is meant for a swap. */
 export const syncResponseSchema = Type.Union([
   Type.Object({ receipt: receiptSchema }, { additionalProperties: false }),
   Type.Object({ difference: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),

@@ -21,7 +21,9 @@ import { findViolation, type Node, type NodeId, nameOf, type VolumeReference } f
 import { failed, volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
+  digestSchema,
   listResponseSchema,
+  type NodeRequest,
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
@@ -35,7 +37,7 @@ import {
   sizeSchema,
   swapResponseSchema,
   syncResponseSchema,
-  type VolumeRequest,
+  type TaskPreview,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
 
@@ -125,6 +127,21 @@ export class VolumeTransport {
     return this.#result(sizeSchema, nodeId, { operation: 'measure', volume }, signal);
   }
 
+  /** Returns a digest of the contents of a volume's files. It throws unless every container that can write to it is stopped throughout. */
+  digest(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<string> {
+    return this.#result(digestSchema, nodeId, { operation: 'digest', volume }, signal);
+  }
+
+  /** Like `digest`, for a staged volume. */
+  digestStaged(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<string> {
+    return this.#result(digestSchema, nodeId, { operation: 'digest-staged', ...staging }, signal);
+  }
+
+  /** Has a node get the image of a future task. It throws if the node could not start that task. */
+  async prepare(nodeId: NodeId, task: TaskPreview, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'prepare', task }, signal));
+  }
+
   /**
    * Runs one pass of rsync from a volume on one node to its staged volume on another, and relays the bytes between them.
    *
@@ -188,7 +205,7 @@ export class VolumeTransport {
   async #result<Schema extends TSchema>(
     schema: Schema,
     nodeId: NodeId,
-    request: VolumeRequest,
+    request: NodeRequest,
     signal: AbortSignal,
     input?: Bytes,
   ): Promise<Static<Schema>> {
@@ -200,7 +217,7 @@ export class VolumeTransport {
     throw volumeDataError('volume-node-failed', { node: this.#nameOf(nodeId), reason: 'the result is invalid' });
   }
 
-  async *#call(nodeId: NodeId, request: VolumeRequest, signal: AbortSignal, input: Bytes = noInput()): OperationStream {
+  async *#call(nodeId: NodeId, request: NodeRequest, signal: AbortSignal, input: Bytes = noInput()): OperationStream {
     const { selfId, runLocally } = this.#options;
     const node = this.#nameOf(nodeId);
     const lost = (cause: unknown) =>

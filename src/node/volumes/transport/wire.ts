@@ -8,7 +8,7 @@
 import type { Duplex } from 'node:stream';
 import { FRAME_HEADER_BYTES, FrameParser, messageOf, sanitizeLine } from '../../../base/index.ts';
 import { failed } from '../errors.ts';
-import type { OperationStream, RunOperation, VolumeRequest } from './operations.ts';
+import type { NodeRequest, OperationStream, RunOperation } from './operations.ts';
 
 const FRAME = { data: 1, message: 2 } as const;
 const MAX_FRAME_BYTES = 4 * 1024 * 1024;
@@ -30,7 +30,7 @@ export async function serveOperation(connection: Duplex, run: RunOperation): Pro
   const respond = async () => {
     const first = await frames.next();
     if (first.done) throw failed('the request is missing');
-    const output = run(decode(first.value.payload) as VolumeRequest, input(), canceled.signal); // Only managers can connect.
+    const output = run(decode(first.value.payload) as NodeRequest, input(), canceled.signal); // Only managers can connect.
     try {
       for (let next = await output.next(); ; next = await output.next()) {
         if (next.done) return { result: next.value ?? null };
