@@ -105,7 +105,7 @@ const CHECKSUM_LINE = /^\S+ [0-9a-f]{32,} /;
 
 /**
  * Returns a SHA-256 digest, in hexadecimal, of the names and the contents of all regular files in a directory. Unlike the pass `verify`, in
- * which one end waits for the checksums of the other, this can run on both nodes at once.
+ * which one end waits for the checksums of the other, this can run on both nodes in parallel.
  *
  * It uses rsync's sorted listing of a copy that is not made, because rsync's checksum is several times as fast as those of coreutils.
  * Builds of rsync can prefer different checksums, so only equal digests are conclusive.
