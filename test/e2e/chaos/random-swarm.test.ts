@@ -94,15 +94,25 @@ const isHandle = (line: string) => / handle \w+ ruche_networks \d+$/.test(line);
 
 const withoutHandles = (lines: readonly string[]) => lines.filter((line) => !isHandle(line));
 
+const isFirewallLine = (line: string) => /^host (table|chain|rule|element) /.test(line);
+const isIsolatedLink = (line: string) => /^host element inet (isolated_links6?|same_link) /.test(line);
+const isIsolationRule = (line: string) =>
+  /^host (table inet ruche_networks$|(chain|rule) inet (by_ruche|drop_routed|forward_filter)\b)/.test(line);
+
 /**
- * Returns the state expected after a daemon restart. An idle host has rules only in preparation for its next task, and
- * a new daemon does not recreate them.
+ * Asserts that a daemon restart has kept a host's kernel state. An idle host has most of its rules only in preparation
+ * for its next task, and a new daemon recreates just those that prevent routing between the host's own links.
  */
-function expectedAfterRestart(lines: readonly string[]): readonly string[] {
-  const isIdle = lines.every((line) => line.startsWith('host '));
-  return isIdle
-    ? lines.filter((line) => !/^host (table|handle|chain|rule|element) /.test(line))
-    : withoutHandles(lines);
+function expectKeptByRestart(host: string, before: readonly string[], after: readonly string[]): void {
+  const isIdle = before.every((line) => line.startsWith('host '));
+  if (!isIdle) {
+    expect(after, host).toEqual(before);
+    return;
+  }
+  const kept = before.filter((line) => !isFirewallLine(line) || isIsolatedLink(line));
+  const withoutIsolationRules = after.filter((line) => !isIsolationRule(line));
+  expect(withoutIsolationRules, host).toEqual(kept);
+  expect(after.some(isIsolationRule), `${host} has isolation rules`).toBe(kept.some(isIsolatedLink));
 }
 
 const eventually = <T>(check: () => Promise<T>) =>
@@ -148,7 +158,7 @@ test(
       );
       // Until the daemon has probed for a host firewall, it installs the rules for a host that has one.
       await eventually(async () =>
-        expect(withoutHandles(await readKernelState(host)), host).toEqual(expectedAfterRestart(old)),
+        expectKeptByRestart(host, withoutHandles(old), withoutHandles(await readKernelState(host))),
       );
     }
 
