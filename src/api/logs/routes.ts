@@ -17,8 +17,8 @@ const CONTENT_TYPE = 'application/x-ndjson';
 const MAX_SEARCHES_PER_USER = 6;
 /** Enough for the largest list of logs. */
 const MAX_NODE_REQUEST_BYTES = 2 * 1024 ** 2;
-/** Messages are written in pieces of about this many characters. */
-const PIECE_CHARACTERS = 64 * 1024;
+/** Messages are written in chunks of about this many characters. */
+const CHUNK_CHARACTERS = 64 * 1024;
 
 export function logSearchOperation(ports: ApiPorts): Operation {
   const searchesByUser = new Map<string, number>();
@@ -71,14 +71,14 @@ async function* respond(search: LogSearch): AsyncGenerator<string> {
 
 async function* encode(batches: AsyncIterable<readonly LogMessage[]>): AsyncGenerator<string> {
   for await (const messages of batches) {
-    let piece = '';
+    let chunk = '';
     for (const message of messages) {
-      piece += `${JSON.stringify(message)}\n`;
-      if (piece.length < PIECE_CHARACTERS) continue;
-      yield piece;
-      piece = '';
+      chunk += `${JSON.stringify(message)}\n`;
+      if (chunk.length < CHUNK_CHARACTERS) continue;
+      yield chunk;
+      chunk = '';
     }
-    if (piece !== '') yield piece;
+    if (chunk !== '') yield chunk;
   }
 }
 

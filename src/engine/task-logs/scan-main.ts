@@ -6,8 +6,8 @@ import { runScan, type ScanJob } from './scan.ts';
 
 const KEEPALIVE_MS = 1_000;
 const OOM_KILL_FIRST = '1000';
-/** Output is sent in pieces of about this many characters. Each piece consists of whole lines. */
-const PIECE_CHARACTERS = 64 * 1024;
+/** Output is sent in chunks of about this many characters. Each chunk consists of whole lines. */
+const CHUNK_CHARACTERS = 64 * 1024;
 
 serveTask<ScanJob, never>(async (job, channel) => {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
@@ -16,13 +16,13 @@ serveTask<ScanJob, never>(async (job, channel) => {
   const send = (text: string) => channel.sendData(Buffer.from(text));
   setInterval(() => send('\n'), KEEPALIVE_MS);
   await runScan(job, (messages) => {
-    let piece = '';
+    let chunk = '';
     for (const message of messages) {
-      piece += `${JSON.stringify(message)}\n`;
-      if (piece.length < PIECE_CHARACTERS) continue;
-      send(piece);
-      piece = '';
+      chunk += `${JSON.stringify(message)}\n`;
+      if (chunk.length < CHUNK_CHARACTERS) continue;
+      send(chunk);
+      chunk = '';
     }
-    if (piece !== '') send(piece);
+    if (chunk !== '') send(chunk);
   });
 });

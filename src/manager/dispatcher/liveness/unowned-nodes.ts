@@ -206,7 +206,7 @@ export class UnownedNodes {
 
   /**
    * Probes the host of a node with exclusive tasks once, and reports whether the result is pending. If the node's daemon has died while
-   * its manager was away, nobody saw its connection close. Its containers then still run, and nothing enforces their leases.
+   * its manager was away, no manager saw its connection close. Its containers then still run, and nothing enforces their leases.
    */
   #awaitsWriterProbe(nodeId: NodeId): boolean {
     const known = this.#writerProbes.get(nodeId);
