@@ -1,15 +1,6 @@
 import { baseError } from '../base/index.ts';
-import {
-  type Endpoint,
-  failWith,
-  type Handler,
-  type Resource,
-  type Route,
-  type RouteInfo,
-  unboundedRoute,
-  type Verb,
-} from './http/route.ts';
-import type { EngineBackend } from './ports.ts';
+import { type Endpoint, failWith, type Handler, type Route, type RouteHandlers, unboundedRoute } from './http/route.ts';
+import type { Resource, RouteInfo, Verb } from './http/route-info.ts';
 
 export interface EngineEndpointInfo {
   readonly resource: Resource;
@@ -90,6 +81,29 @@ const endpoints = {
 } as const satisfies Readonly<Record<Endpoint, EngineEndpointInfo>>;
 
 export type EngineEndpoint = keyof typeof endpoints;
+
+/** Implements the container, image and volume endpoints: either the embedded engine or a proxy to a Docker Engine. */
+export interface EngineBackend {
+  /** The `Builder-Version` of the ping: 1 for the classic build API, or 2 for BuildKit. The default is 2. */
+  readonly builderVersion?: '1' | '2';
+  /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
+  handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
+  /** Serves the engine's local networks. Resolves with the response body, or rejects with the engine's error. */
+  requestNetworks?(request: LocalNetworkRequest): Promise<unknown>;
+}
+
+/** A request for networks with local scope. */
+export interface LocalNetworkRequest {
+  readonly method: 'GET' | 'POST' | 'DELETE';
+  /** The URL-encoded path below `/networks`. */
+  readonly path: string;
+  /** The query string including its `?`, or an empty string. */
+  readonly query: string;
+  /** The JSON request body. */
+  readonly body: string | undefined;
+  readonly apiMinor: number;
+  readonly signal: AbortSignal;
+}
 
 export type EngineHandlers = Readonly<Partial<Record<EngineEndpoint, Handler>>>;
 

@@ -26,6 +26,7 @@ export { createApi } from './api.ts';
 export { AuditLog } from './audit/log.ts';
 export type { AuditRecord, AuditReport } from './audit/schemas.ts';
 export { type DashboardBuild, dashboardFile } from './dashboard/files.ts';
+export type { EngineBackend } from './engine-routes.ts';
 export { apiError } from './errors.ts';
 export { History, type HistoryHealth } from './history/history.ts';
 export { fetchExcerpt } from './history/peers.ts';
@@ -43,7 +44,6 @@ export type {
   ApiPorts,
   BackupPort,
   ContainersPort,
-  EngineBackend,
   EngineInfo,
   EngineInfoPort,
   HostPort,

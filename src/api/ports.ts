@@ -21,10 +21,10 @@ import type {
 } from '../model/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
 import type { AuditLog } from './audit/log.ts';
-import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
+import type { EngineBackend } from './engine-routes.ts';
 import type { History } from './history/history.ts';
-import type { Middleware } from './http/pipeline.ts';
-import type { RouteHandlers } from './http/route.ts';
+import type { Middleware, TimeRequest } from './http/pipeline.ts';
+import type { ApiLog } from './log.ts';
 import type { VolumesPort } from './volumes/port.ts';
 
 /** Read and write access to the cluster state. It is available only while this node is a running manager. */
@@ -273,34 +273,6 @@ export interface ContainersPort {
   connect(container: ContainerInspect, port: number): Promise<Duplex>;
 }
 
-/** Implements the container, image and volume endpoints: either the embedded engine or a proxy to a Docker Engine. */
-export interface EngineBackend {
-  /** The `Builder-Version` of the ping: 1 for the classic build API, or 2 for BuildKit. The default is 2. */
-  readonly builderVersion?: '1' | '2';
-  /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
-  handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
-  /** Serves the engine's local networks. Resolves with the response body, or rejects with the engine's error. */
-  requestNetworks?(request: LocalNetworkRequest): Promise<unknown>;
-}
-
-/** A request for networks with local scope. */
-export interface LocalNetworkRequest {
-  readonly method: 'GET' | 'POST' | 'DELETE';
-  /** The URL-encoded path below `/networks`. */
-  readonly path: string;
-  /** The query string including its `?`, or an empty string. */
-  readonly query: string;
-  /** The JSON request body. */
-  readonly body: string | undefined;
-  readonly apiMinor: number;
-  readonly signal: AbortSignal;
-}
-
-export interface ApiLog {
-  warn(fields: Readonly<Record<string, unknown>>, event: string): void;
-  error(fields: Readonly<Record<string, unknown>>, event: string): void;
-}
-
 /**
  * Streams a backup of all cluster state committed before the call. The backup is encrypted with the passphrase, or with
  * the unlock key if no passphrase is provided.
@@ -340,9 +312,3 @@ export interface ApiPorts {
   readonly nodeAttachments?: (() => readonly NodeNetworkAttachment[]) | undefined;
   readonly timeRequest?: TimeRequest;
 }
-
-/**
- * Starts timing a request, identified by its method and route path. Call the returned function with the status once the
- * response is sent. Long-running streams and engine endpoints are not timed.
- */
-export type TimeRequest = (method: string, path: string) => ((status: number) => void) | undefined;

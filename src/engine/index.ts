@@ -20,12 +20,10 @@ export type {
   HostConfig,
 } from './interface/container.ts';
 export type {
-  ContainerEndpoint,
   CreateOptions,
   Engine,
   EngineImage,
   EngineVolume,
-  JoinedNetwork,
   OciHooks,
   PullOptions,
   ResolveBindSource,
@@ -34,8 +32,10 @@ export type { ExecCreate, ExecId, ExecStream, OutputFrame, ProcessStream } from 
 export { type ImageLookup, type TaggedImage, toTaggedImage } from './interface/image-lookup.ts';
 export type { CommitRequest, ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
 export type {
+  ContainerEndpoint,
   ContainerNetworking,
   EndpointRequest,
+  JoinedNetwork,
   Sandbox,
   SandboxEndpoint,
   SandboxRequest,

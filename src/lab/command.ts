@@ -1,6 +1,6 @@
 import { ExecError, execOutput } from '../os/index.ts';
 import { labError } from './errors.ts';
-import type { Batch } from './plan/network.ts';
+import type { Batch } from './plan/batch.ts';
 
 /** The limit is high because a host's firewall listing can be large. */
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;

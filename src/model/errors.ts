@@ -1,5 +1,5 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
-import type { LabelScope } from './labels/registry.ts';
+import type { LabelScope } from './labels/rule.ts';
 
 const whereToSetLabels: Readonly<Record<LabelScope, string>> = {
   service: 'on the service with --label, or under deploy.labels in a stack file',

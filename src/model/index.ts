@@ -64,10 +64,10 @@ export {
   swarmUnlockRequestSchema,
   type VxlanIdCooldown,
 } from './cluster/cluster.ts';
+export type { RucheVersion } from './cluster/feature-level.ts';
 export {
   type Feature,
   type FeatureLevel,
-  featureLevelError,
   featureLevels,
   HOLD_LABEL,
   hasFeatureLevel,
@@ -75,7 +75,6 @@ export {
   LEVEL_0_2,
   LEVEL_0_3,
   releaseOfLevel,
-  rucheVersionOf,
 } from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';
 export {
@@ -155,6 +154,7 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
+export { MAX_PROXY_MESSAGE, MAX_REJECTED_CERTIFICATES, type ProxyReport } from './ingress/proxy-report.ts';
 export {
   claimsConflict,
   type HostClaim,
@@ -169,9 +169,6 @@ export {
   ACME_CHALLENGE_PATH,
   HEALTH_PATH,
   isIngressNode,
-  MAX_PROXY_MESSAGE,
-  MAX_REJECTED_CERTIFICATES,
-  type ProxyReport,
   type ProxySettings,
   proxySettings,
   proxySettingsKey,
@@ -205,7 +202,8 @@ export {
   parseSize,
 } from './labels/option-types.ts';
 export type { ProbeTarget } from './labels/probe-labels.ts';
-export { type LabelRule, type LabelScope, labelRegistry } from './labels/registry.ts';
+export { labelRegistry } from './labels/registry.ts';
+export type { LabelRule, LabelScope } from './labels/rule.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
 export {
@@ -290,15 +288,17 @@ export {
 } from './network/validate.ts';
 export {
   type ConditionType,
-  conditionsOf,
   conditionTraits,
   conditionTypes,
   describeConditions,
   fixConditions,
   labelConditions,
   MAX_CONDITION_MESSAGE,
-  MAX_UNREACHABLE_PEERS,
   type NodeCondition,
+} from './node/condition-types.ts';
+export {
+  conditionsOf,
+  MAX_UNREACHABLE_PEERS,
   type OwnHealth,
   recordingErrorOf,
   unreachablePeersOf,
@@ -334,9 +334,9 @@ export {
   type NodeState,
   nodeDescriptionSchema,
   nodeSpecSchema,
-  type RucheVersion,
 } from './node/node.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
+export { featureLevelError, rucheVersionOf } from './node/version.ts';
 export {
   type ClusterProblem,
   coversStack,
@@ -395,7 +395,6 @@ export {
   AUTOSCALE_TOLERANCE,
   type AutoscaleMetric,
   type AutoscalePolicy,
-  type AutoscaleState,
   autoscalePolicy,
   isAutoscaled,
   withAutoscaledReplicas,
@@ -416,9 +415,9 @@ export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDiff
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
+export type { PullCredentials } from './service/image.ts';
 export {
   type ClusterImage,
-  currentPinOf,
   type ImageOrigin,
   type ImagePin,
   imageReferenceOf,
@@ -491,8 +490,8 @@ export {
   secretReferences,
 } from './service/references.ts';
 export { RUN_LEASE_MS, type Run } from './service/run.ts';
-export type { Canary, PullCredentials, Service, UpdateState, UpdateStatus } from './service/service.ts';
-export { isJob, withNextJobIteration } from './service/service.ts';
+export type { AutoscaleState, Canary, Service, UpdateState, UpdateStatus } from './service/service.ts';
+export { currentPinOf, isJob, withNextJobIteration } from './service/service.ts';
 export {
   type EndpointSpec,
   type Placement,
@@ -555,6 +554,7 @@ export {
   type ContainerStatus,
   creationTime,
   endedOnItsOwn,
+  exitCodeOf,
   interruptionMessages,
   LOG_SIGNATURE_LABEL,
   MOVED_MESSAGE,
@@ -576,8 +576,8 @@ export {
   type VolumeNotice,
 } from './task/task.ts';
 export { taskTemplateContext } from './task/template-context.ts';
+export { INGRESS } from './task-template/kind.ts';
 export type { TaskTemplate } from './task-template/task-template.ts';
-export { INGRESS } from './task-template/task-template.ts';
 export {
   compareTimestamps,
   fixedTimestamp,

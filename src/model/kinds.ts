@@ -15,7 +15,7 @@ import { serviceKind } from './service/kind.ts';
 import { stackRevisionKind } from './stack/revision.ts';
 import { stackKind } from './stack/stack.ts';
 import { taskKind } from './task/kind.ts';
-import { taskTemplateKind } from './task-template/task-template.ts';
+import { taskTemplateKind } from './task-template/kind.ts';
 import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
 import { volumeLocationKind } from './volume/volume-location.ts';

@@ -1,5 +1,5 @@
-import { encodeConfiguration } from './configuration.ts';
-import type { Entry, HardState, MemberId, Persisted } from './entry.ts';
+import { encodeConfiguration, type MemberId } from './configuration.ts';
+import type { Entry, HardState, Persisted } from './entry.ts';
 
 /**
  * Returns the entry and hard state that make `id` the only member of a cluster. The caller must persist them before

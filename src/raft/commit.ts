@@ -1,6 +1,6 @@
 import { assert } from '../base/index.ts';
-import { isJoint, isVoter } from './configuration.ts';
-import type { Entry, MemberId } from './entry.ts';
+import { isJoint, isVoter, type MemberId } from './configuration.ts';
+import type { Entry } from './entry.ts';
 import { appendEntry } from './leader.ts';
 import { chooseSuccessor } from './leadership-transfer.ts';
 import { becomeFollower, type LeaderState, type Member, send } from './member.ts';

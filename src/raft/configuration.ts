@@ -1,5 +1,10 @@
 import { assert } from '../base/index.ts';
-import type { MemberId } from './entry.ts';
+
+/**
+ * Identifies a member of the cluster. The identity is tied to the member's log: a host that lost its log has forgotten
+ * its votes and acknowledgments, and must be removed before it can join again.
+ */
+export type MemberId = string;
 
 /**
  * The membership of the cluster. A configuration takes effect as soon as its entry is in a member's log, committed or

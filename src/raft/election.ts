@@ -1,5 +1,4 @@
-import { isMember, isVoter, membersOf } from './configuration.ts';
-import type { MemberId } from './entry.ts';
+import { isMember, isVoter, type MemberId, membersOf } from './configuration.ts';
 import { becomeLeader } from './leader.ts';
 import {
   becomeFollower,

@@ -1,10 +1,4 @@
-import type { Configuration } from './configuration.ts';
-
-/**
- * Identifies a member of the cluster. The identity is tied to the member's log: a host that lost its log has forgotten
- * its votes and acknowledgments, and must be removed before it can join again.
- */
-export type MemberId = string;
+import type { Configuration, MemberId } from './configuration.ts';
 
 /**
  * The kinds of log entries. The state machine applies commands and skips the others.

@@ -1,5 +1,5 @@
 import { assert } from '../base/index.ts';
-import type { MemberId } from './entry.ts';
+import type { MemberId } from './configuration.ts';
 import { becomeFollower, type Member, send } from './member.ts';
 import type { AppendRequest, Heartbeat } from './messages.ts';
 

@@ -16,9 +16,10 @@
  */
 
 export { singleMemberBootstrap } from './bootstrap.ts';
+export type { MemberId } from './configuration.ts';
 export { isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';
-export type { Entry, EntryKind, MemberId, Persisted, Position, Snapshot } from './entry.ts';
+export type { Entry, EntryKind, Persisted, Position, Snapshot } from './entry.ts';
 export { raftError } from './errors.ts';
 export type { MemberChange } from './membership.ts';
 export type { ChunkMessage, Message } from './messages.ts';

@@ -1,5 +1,5 @@
-import { isMember, membersOf } from './configuration.ts';
-import type { Entry, EntryKind, MemberId } from './entry.ts';
+import { isMember, type MemberId, membersOf } from './configuration.ts';
+import type { Entry, EntryKind } from './entry.ts';
 import { type LeaderState, type Member, send } from './member.ts';
 import { Progress } from './progress.ts';
 import { ReadRounds } from './reads.ts';

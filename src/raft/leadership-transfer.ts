@@ -1,4 +1,4 @@
-import type { MemberId } from './entry.ts';
+import type { MemberId } from './configuration.ts';
 import { raftError } from './errors.ts';
 import { isActive } from './leader.ts';
 import { type LeaderState, type Member, send } from './member.ts';

@@ -1,6 +1,12 @@
 import { assert } from '../base/index.ts';
-import { type Configuration, decodeConfiguration, EMPTY_CONFIGURATION, isMember } from './configuration.ts';
-import type { Entry, MemberId, Persisted, Position, Snapshot } from './entry.ts';
+import {
+  type Configuration,
+  decodeConfiguration,
+  EMPTY_CONFIGURATION,
+  isMember,
+  type MemberId,
+} from './configuration.ts';
+import type { Entry, Persisted, Position, Snapshot } from './entry.ts';
 
 interface ConfigurationAt {
   readonly index: number;

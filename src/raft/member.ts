@@ -1,6 +1,6 @@
 import type { Random } from '../base/index.ts';
-import { isVoter } from './configuration.ts';
-import type { MemberId, Snapshot } from './entry.ts';
+import { isVoter, type MemberId } from './configuration.ts';
+import type { Snapshot } from './entry.ts';
 import type { RaftLog } from './log.ts';
 import type { ChunkMessage, Message } from './messages.ts';
 import type { Persistence } from './persistence.ts';
@@ -8,7 +8,18 @@ import type { Progress } from './progress.ts';
 import { hasQuorum } from './quorum.ts';
 import type { LocalReads, ReadRounds } from './reads.ts';
 import type { Settings } from './settings.ts';
-import type { Installation } from './snapshot-install.ts';
+
+/** A snapshot that is being received. The transfer restarts in each term, because leaders may chunk it differently. */
+export interface Installation {
+  readonly snapshot: Snapshot;
+  readonly term: number;
+  /** The number of the next expected chunk. */
+  next: number;
+  /** All chunks below this number are durable. */
+  stored: number;
+  /** True once the last chunk has arrived. No entries are applied until the state machine has been restored. */
+  isRestoring: boolean;
+}
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 

@@ -1,5 +1,4 @@
-import { type Configuration, encodeConfiguration, isJoint, isMember, isVoter } from './configuration.ts';
-import type { MemberId } from './entry.ts';
+import { type Configuration, encodeConfiguration, isJoint, isMember, isVoter, type MemberId } from './configuration.ts';
 import { raftError } from './errors.ts';
 import { appendEntry, isActive } from './leader.ts';
 import type { LeaderState, Member } from './member.ts';

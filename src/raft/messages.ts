@@ -1,4 +1,5 @@
-import type { Entry, MemberId, Snapshot } from './entry.ts';
+import type { MemberId } from './configuration.ts';
+import type { Entry, Snapshot } from './entry.ts';
 
 /** The driver authenticates `from`. Messages may be lost, duplicated, delayed or reordered. */
 interface Envelope {

@@ -1,5 +1,6 @@
 import { assert } from '../base/index.ts';
-import type { Entry, HardState, MemberId } from './entry.ts';
+import type { MemberId } from './configuration.ts';
+import type { Entry, HardState } from './entry.ts';
 import type { RaftLog } from './log.ts';
 import type { Message } from './messages.ts';
 

@@ -1,5 +1,4 @@
-import type { Configuration } from './configuration.ts';
-import type { MemberId } from './entry.ts';
+import type { Configuration, MemberId } from './configuration.ts';
 
 /** Returns the highest index that a quorum has. A joint configuration requires a majority of each half. */
 export function quorumIndex(configuration: Configuration, matchOf: (id: MemberId) => number): number {

@@ -1,8 +1,9 @@
 import { assert, type Random } from '../base/index.ts';
 import { advanceCommit, appliedTo, nextCommittedEntries } from './commit.ts';
+import type { MemberId } from './configuration.ts';
 import type { Effects } from './effects.ts';
 import { preCampaign } from './election.ts';
-import type { MemberId, Persisted, Position, Snapshot } from './entry.ts';
+import type { Persisted, Position, Snapshot } from './entry.ts';
 import { raftError } from './errors.ts';
 import { appendEntry, sendHeartbeats } from './leader.ts';
 import { startTransfer } from './leadership-transfer.ts';

@@ -1,6 +1,5 @@
 import type { Random } from '../base/index.ts';
-import type { Configuration } from './configuration.ts';
-import type { MemberId } from './entry.ts';
+import type { Configuration, MemberId } from './configuration.ts';
 import { hasQuorum } from './quorum.ts';
 
 /** A read that can proceed once all entries up to `index` are applied locally. */

@@ -1,4 +1,5 @@
-import type { Entry, MemberId } from './entry.ts';
+import type { MemberId } from './configuration.ts';
+import type { Entry } from './entry.ts';
 import { isActive } from './leader.ts';
 import { type LeaderState, type Member, send } from './member.ts';
 import type { AppendRejection } from './messages.ts';

@@ -1,18 +1,5 @@
-import type { Snapshot } from './entry.ts';
 import { type Member, send } from './member.ts';
 import type { ChunkMessage } from './messages.ts';
-
-/** A snapshot that is being received. The transfer restarts in each term, because leaders may chunk it differently. */
-export interface Installation {
-  readonly snapshot: Snapshot;
-  readonly term: number;
-  /** The number of the next expected chunk. */
-  next: number;
-  /** All chunks below this number are durable. */
-  stored: number;
-  /** True once the last chunk has arrived. No entries are applied until the state machine has been restored. */
-  isRestoring: boolean;
-}
 
 /** Queues a chunk for the driver to store if it is the next expected one. */
 export function handleChunk(member: Member, chunk: ChunkMessage): void {

@@ -1,5 +1,6 @@
 import { assert } from '../base/index.ts';
-import type { MemberId, Snapshot } from './entry.ts';
+import type { MemberId } from './configuration.ts';
+import type { Snapshot } from './entry.ts';
 import { isActive } from './leader.ts';
 import type { LeaderState, Member } from './member.ts';
 import type { ChunkResponse } from './messages.ts';

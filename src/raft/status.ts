@@ -1,5 +1,4 @@
-import { type Configuration, isMember, membersOf } from './configuration.ts';
-import type { MemberId } from './entry.ts';
+import { type Configuration, isMember, type MemberId, membersOf } from './configuration.ts';
 import { isActive } from './leader.ts';
 import type { Member, Role } from './member.ts';
 

@@ -7,6 +7,7 @@
  */
 
 export { rpcError } from './errors.ts';
+export type { CallerInfo } from './protocol/caller.ts';
 export {
   type AttachableNetwork,
   type AttachedContainer,
@@ -59,7 +60,7 @@ export type {
   Trust,
 } from './protocol/messages.ts';
 export { isSameAssignment } from './protocol/messages.ts';
-export type { CallerInfo, CallMethod, StreamMethod } from './protocol/method.ts';
+export type { CallMethod, StreamMethod } from './protocol/method.ts';
 export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
 export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';

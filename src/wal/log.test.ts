@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
-import { type OpenOptions, openLog } from './open.ts';
+import type { OpenOptions } from './log.ts';
+import { openLog } from './open.ts';
 import { segmentName } from './segment.ts';
 import { snapshotName } from './snapshot.ts';
 

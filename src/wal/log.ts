@@ -1,3 +1,6 @@
+import type { Stopwatch } from '../base/index.ts';
+import type { Disk } from './disk.ts';
+
 /** A log record. The WAL interprets only the index and the term. */
 export interface LogRecord {
   readonly index: number;
@@ -104,4 +107,20 @@ export interface EncryptedLog extends WriteAheadLog {
    * before the rotation. Once it is false, no crash can restore such a file, so the older keys may be discarded.
    */
   needsOlderKeys(): Promise<boolean>;
+}
+
+export interface OpenOptions {
+  readonly disk: Disk;
+  /** The 32-byte key from which the encryption keys of new files are derived. */
+  readonly dataKey: Uint8Array;
+  /** Previous data keys, needed to read existing files. */
+  readonly olderDataKeys?: readonly Uint8Array[];
+  /** The segment size in bytes. Defaults to `SEGMENT_BYTES`; tests use smaller segments. */
+  readonly segmentBytes?: number;
+  /** Generates file seeds. They must never repeat under one data key, so use system randomness outside simulations. */
+  readonly randomBytes: (length: number) => Uint8Array;
+  /** Times each batch write, including its sync. */
+  readonly timeSync?: Stopwatch;
+  /** Called once when the disk fails. The process must exit, but acknowledged writes are safe. */
+  readonly onFatal: (error: Error) => void;
 }

@@ -1,26 +1,9 @@
-import type { Stopwatch } from '../base/index.ts';
 import type { Disk } from './disk.ts';
-import type { EncryptedLog, RecoveredState } from './log.ts';
+import type { EncryptedLog, OpenOptions, RecoveredState } from './log.ts';
 import { recoverSegments } from './recover.ts';
 import { isSpare, SEGMENT_BYTES } from './segment.ts';
 import { SegmentedLog } from './segmented-log.ts';
 import { newestSnapshot, readSnapshotFile } from './snapshot.ts';
-
-export interface OpenOptions {
-  readonly disk: Disk;
-  /** The 32-byte key from which the encryption keys of new files are derived. */
-  readonly dataKey: Uint8Array;
-  /** Previous data keys, needed to read existing files. */
-  readonly olderDataKeys?: readonly Uint8Array[];
-  /** The segment size in bytes. Defaults to `SEGMENT_BYTES`; tests use smaller segments. */
-  readonly segmentBytes?: number;
-  /** Generates file seeds. They must never repeat under one data key, so use system randomness outside simulations. */
-  readonly randomBytes: (length: number) => Uint8Array;
-  /** Times each batch write, including its sync. */
-  readonly timeSync?: Stopwatch;
-  /** Called once when the disk fails. The process must exit, but acknowledged writes are safe. */
-  readonly onFatal: (error: Error) => void;
-}
 
 /**
  * Opens the log in a directory, or creates an empty one. Truncates a torn final batch.

@@ -4,8 +4,14 @@ import { type Disk, DiskFullError, openIfExists } from './disk.ts';
 import { keyId, SEED_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import { decodeFileHeader, FILE_HEADER_BYTES, MAX_FRAME_BYTES } from './frame.ts';
-import { type EncryptedLog, type HardState, type LogRecord, NO_TERM, type SnapshotMark } from './log.ts';
-import type { OpenOptions } from './open.ts';
+import {
+  type EncryptedLog,
+  type HardState,
+  type LogRecord,
+  NO_TERM,
+  type OpenOptions,
+  type SnapshotMark,
+} from './log.ts';
 import type { RecoveredLog, SegmentInfo } from './recover.ts';
 import { prepareSpare, SEGMENT_BYTES, SegmentWriter, segmentName, segmentSequence } from './segment.ts';
 import {

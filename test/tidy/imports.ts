@@ -19,7 +19,7 @@ const root = resolve(import.meta.dirname, '../..');
 /** Returns all TypeScript files below `folder`. */
 export function sourceFiles(folder: string): SourceFile[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => /\.tsx?$/.test(name))
     .map((name) => read(join(folder, name)))
     .sort((a, b) => a.path.localeCompare(b.path));
 }
@@ -39,4 +39,22 @@ function read(path: string): SourceFile {
     isTest: /\.(test|bench)\.ts$/.test(path) || path.startsWith('test/support/'),
     imports,
   };
+}
+
+/**
+ * Returns import cycles among the files, such as `a.ts → b.ts → a.ts`. Imports of types and dynamic imports count. The
+ * result is empty exactly if there is no cycle, but it need not list every one.
+ */
+export function importCycles(files: readonly Pick<SourceFile, 'path' | 'imports'>[]): string[] {
+  const importsOf = new Map(files.map(({ path, imports }) => [path, new Set(imports)]));
+  const visited = new Set<string>();
+  const cycles: string[] = [];
+  const visit = (path: string, importers: readonly string[]): void => {
+    if (importers.includes(path)) cycles.push([...importers.slice(importers.indexOf(path)), path].join(' → '));
+    if (visited.has(path)) return;
+    visited.add(path);
+    for (const imported of importsOf.get(path) ?? []) visit(imported, [...importers, path]);
+  };
+  for (const { path } of files) visit(path, []);
+  return cycles;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { sourceFiles } from './imports.ts';
+import { importCycles, sourceFiles } from './imports.ts';
 import { allowedImports, pureFolders } from './rules.ts';
 
 // The simulator lives under test/, but the layering rules apply to it as they do to a package.
@@ -106,17 +106,27 @@ describe('packages', () => {
         }
       }
     }
-    const cycles: string[] = [];
-    const visit = (packageName: string, path: readonly string[]): void => {
-      if (path.includes(packageName)) cycles.push([...path.slice(path.indexOf(packageName)), packageName].join(' → '));
-      else for (const next of edges.get(packageName) ?? []) visit(next, [...path, packageName]);
-    };
-    for (const packageName of edges.keys()) visit(packageName, []);
+    const cycles = importCycles([...edges].map(([path, imports]) => ({ path, imports: [...imports] })));
     expect(cycles).toEqual([]);
   });
 });
 
 describe('files', () => {
+  test('have no import cycles, not even of types', () => {
+    const files = [...sourceFiles('src'), ...sourceFiles('web')];
+    expect(importCycles(files)).toEqual([]);
+  });
+
+  test('are reported if they import each other, but not if they only share an import', () => {
+    const files = [
+      { path: 'a', imports: ['b', 'c'] },
+      { path: 'b', imports: ['c', 'd'] },
+      { path: 'c', imports: ['node:fs'] },
+      { path: 'd', imports: ['b'] },
+    ];
+    expect(importCycles(files)).toEqual(['b → d → b']);
+  });
+
   test('have descriptive kebab-case names', () => {
     const name = /^[a-z0-9]+(-[a-z0-9]+)*(\.test|\.bench)?\.ts$/;
     const violations = sources

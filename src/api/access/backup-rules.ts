@@ -15,7 +15,7 @@ import type { View } from '../../store/index.ts';
 import { MAX_SPEC_BYTES } from '../http/body.ts';
 import { stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
-import type { Rule } from './rules.ts';
+import type { Rule } from './rule-context.ts';
 import { visibleView } from './visibility.ts';
 import { check, checkService, operateService, requireOperator } from './write-rules.ts';
 

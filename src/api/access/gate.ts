@@ -18,7 +18,8 @@ import {
   requireIdentity,
   wallTime,
 } from './identity.ts';
-import { adminOnly, type Rule, ruleFor } from './rules.ts';
+import type { Rule } from './rule-context.ts';
+import { adminOnly, ruleFor } from './rules.ts';
 import { ViewerSocket } from './viewer-socket.ts';
 import { visibleView, withoutHiddenNames } from './visibility.ts';
 

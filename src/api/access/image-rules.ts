@@ -17,7 +17,7 @@ import { readUploadRequest, requestedStack } from '../v1/images.ts';
 import { denied, invalid } from './errors.ts';
 import { type Requirement, serviceRequirements } from './privileges.ts';
 import { readRequest } from './requests.ts';
-import type { Rule, RuleContext } from './rules.ts';
+import type { Rule, RuleContext } from './rule-context.ts';
 import { requireOperator } from './write-rules.ts';
 
 function requireStack({ permissions }: RuleContext, stack: string): undefined {

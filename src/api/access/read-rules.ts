@@ -13,7 +13,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { parseFilters } from '../http/filters.ts';
-import type { ContainerLocation } from '../remote/locator.ts';
+import type { ContainerLocation } from '../remote/location.ts';
 import { findObject } from '../swarm/lookup.ts';
 import { findNetwork } from '../swarm/networks/find.ts';
 import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
@@ -21,7 +21,7 @@ import { findNewestTask } from '../v1/find-task.ts';
 import type { ClusterStatus, ClusterUsage, NodeUsage } from '../v1/schemas.ts';
 import { denied } from './errors.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
-import type { Rule, RuleContext } from './rules.ts';
+import type { Rule, RuleContext } from './rule-context.ts';
 import { hasHiddenContainers } from './visibility.ts';
 
 /** A network, a volume, or an entry of the container list. */

@@ -8,7 +8,7 @@ import { stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import { payloadRequirements, serviceRequirements } from './privileges.ts';
 import { pin } from './read-rules.ts';
-import type { Rule } from './rules.ts';
+import type { Rule } from './rule-context.ts';
 import { authorityOf } from './stack-rules.ts';
 import { check, checkAutomaticRollback, checkNew, checkService } from './write-rules.ts';
 

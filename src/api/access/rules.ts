@@ -1,31 +1,14 @@
 /** What viewers and operators may do. Administrators pass every rule. */
-import type { NodeId, Permissions, Privilege } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
-import type { Exchange } from '../http/exchange.ts';
-import type { Resource, RouteInfo, Verb } from '../http/route.ts';
-import type { ContainerLocator } from '../remote/locator.ts';
+import type { Permissions, Privilege } from '../../model/index.ts';
+import type { Resource, RouteInfo, Verb } from '../http/route-info.ts';
 import * as backup from './backup-rules.ts';
 import { denied } from './errors.ts';
-import type { Filter } from './filters.ts';
 import * as image from './image-rules.ts';
 import * as read from './read-rules.ts';
 import { rotatePayload } from './rotation-rules.ts';
+import type { Rule } from './rule-context.ts';
 import * as stack from './stack-rules.ts';
 import * as write from './write-rules.ts';
-
-export interface RuleContext {
-  readonly exchange: Exchange;
-  readonly permissions: Permissions;
-  readonly view: () => View;
-  /** The part of `view` that the user may see. Names and ID prefixes are resolved in it. */
-  readonly visible: () => View;
-  /** The manager that serves the request. */
-  readonly nodeId: NodeId | undefined;
-  readonly locator: ContainerLocator;
-}
-
-/** Throws to deny a request. Otherwise it returns the filter for the response, if there is anything to hide. */
-export type Rule = (context: RuleContext) => Filter | undefined | Promise<Filter | undefined>;
 
 function requiring(what: string, isMet: (permissions: Permissions) => boolean): Rule {
   return ({ permissions, exchange: { route } }) => {

@@ -16,7 +16,7 @@ import { denied } from './errors.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
-import type { Rule } from './rules.ts';
+import type { Rule } from './rule-context.ts';
 import { visibleView } from './visibility.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 

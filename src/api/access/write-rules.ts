@@ -26,7 +26,7 @@ import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
 import { MAX_REQUEST_BYTES } from './requests.ts';
-import type { Rule, RuleContext } from './rules.ts';
+import type { Rule, RuleContext } from './rule-context.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 

@@ -10,7 +10,7 @@ import { readObject } from '../http/body.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
 import { type ApiResponse, empty } from '../http/response.ts';
-import type { RouteInfo } from '../http/route.ts';
+import type { RouteInfo } from '../http/route-info.ts';
 import type { ApiPorts } from '../ports.ts';
 import { detailsOf, MAX_VALUE_LENGTH } from './details.ts';
 import type { AuditLog } from './log.ts';

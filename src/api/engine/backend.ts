@@ -1,8 +1,7 @@
 import type { LocalEngine } from '../../engine/index.ts';
-import type { EngineEndpoint, EngineHandlers } from '../engine-routes.ts';
+import type { EngineBackend, EngineEndpoint, EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { failWith, type RouteHandlers } from '../http/route.ts';
-import type { EngineBackend } from '../ports.ts';
 import { archiveHandlers } from './archive.ts';
 import { attachStreaming, attachUpgraded } from './attach.ts';
 import { refuseBuildKitCalls } from './buildkit.ts';

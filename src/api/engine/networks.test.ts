@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { LocalEngine } from '../../engine/index.ts';
-import type { LocalNetworkRequest } from '../ports.ts';
+import type { LocalNetworkRequest } from '../engine-routes.ts';
 import type { BridgeNetworkStore, ConfigNetwork, ConfigNetworkStore } from './networks.ts';
 import { handleLocalNetworkRequest } from './networks.ts';
 

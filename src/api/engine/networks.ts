@@ -9,9 +9,9 @@ import {
   type NetworkSpec,
   networkConnectSchema,
 } from '../../model/index.ts';
+import type { LocalNetworkRequest } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { anyValue, type Filters, hasAllLabels, matchesNamePattern, parseFilters } from '../http/filters.ts';
-import type { LocalNetworkRequest } from '../ports.ts';
 import { matchesLabelFilters, pruneCutoff } from '../swarm/networks/remove.ts';
 import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-network.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';

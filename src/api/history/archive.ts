@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import type { Static, TSchema } from 'typebox';
 import { findViolation } from '../../model/index.ts';
 import { type Retention, SegmentedFile } from '../audit/segments.ts';
-import { type Coverage, coverageSchema, type HistoryRecord, recordSchema } from './schemas.ts';
+import { type Coverage, coverageSchema, type HistoryRecord, lastTimeOf, recordSchema } from './schemas.ts';
 import { type Group, parseShareKey, protectedShares, shareKeyOf } from './shares.ts';
-import { lastTimeOf } from './timeline.ts';
 
 export const MAX_AGE_MS = 30 * 24 * 3_600_000;
 

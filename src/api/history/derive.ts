@@ -4,6 +4,7 @@ import {
   conditionsOf,
   conditionTraits,
   equalCanonical,
+  exitCodeOf,
   imageReferenceOf,
   interruptionMessages,
   isInProgress,
@@ -23,7 +24,6 @@ import {
   type UpdateState,
 } from '../../model/index.ts';
 import { type Changed, type Commit, templateKey, type View } from '../../store/index.ts';
-import { exitCodeOf } from '../swarm/events/task-events.ts';
 import { stackOf, stackOfTask } from '../swarm/stacks.ts';
 import type { HistoryEntry, HistoryRecord } from './schemas.ts';
 

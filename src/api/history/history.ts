@@ -3,15 +3,14 @@ import { Backoff, type Cancel, messageOf, Semaphore, sleep, type Timers, withTim
 import type { LogTailReader } from '../../control/index.ts';
 import { clockOffsetMs, type Node, type NodeId, type Task } from '../../model/index.ts';
 import type { Commit, View } from '../../store/index.ts';
-import type { ApiLog, ManagerPort } from '../ports.ts';
+import type { ApiLog } from '../log.ts';
 import { type ArchiveOptions, HistoryArchive, MAX_AGE_MS } from './archive.ts';
 import { deriveRecords, timeOf } from './derive.ts';
 import { CrashLoops } from './loops.ts';
 import { type Excerpt, type IndexRange, uncovered } from './peers.ts';
-import type { Coverage, Gap, HistoryRecord } from './schemas.ts';
+import { type Coverage, type Gap, type HistoryRecord, lastTimeOf } from './schemas.ts';
 import { type Group, groupOfKind, groups } from './shares.ts';
-import { readFailureLog } from './task-log.ts';
-import { lastTimeOf } from './timeline.ts';
+import { type ClusterAccess, readFailureLog } from './task-log.ts';
 
 /** Records are written in batches, because their syncs compete with those of the Raft log. */
 export const WRITE_DELAY_MS = 1_000;
@@ -43,8 +42,6 @@ export interface HistoryHealth {
   readonly writeFailures: number;
   readonly gaps: number;
 }
-
-type ClusterAccess = Pick<ManagerPort, 'view' | 'readBarrier'>;
 
 /**
  * Records every commit that this manager applies. Commits that it has not seen, because it received a snapshot instead,

@@ -22,9 +22,10 @@ import {
   type HistoryReport,
   historyKinds,
   historyReportSchema,
+  lastTimeOf,
 } from './schemas.ts';
 import { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';
-import { lastIndexOf, lastTimeOf, mergeRecords, mostRecent } from './timeline.ts';
+import { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
 
 const DEFAULT_LIMIT = 100;
 const MAX_LIMIT = 1_000;

@@ -98,3 +98,5 @@ export const coverageSchema = Type.Object({
   Discarded: Type.Record(Type.String(), Type.String()),
 });
 export type Coverage = Type.Static<typeof coverageSchema>;
+
+export const lastTimeOf = ({ Time, LastTime }: HistoryEntry): string => LastTime ?? Time;

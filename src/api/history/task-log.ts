@@ -1,7 +1,7 @@
 import { backoffDelay, messageOf, type Semaphore, sleep, type Timers, withTimeout } from '../../base/index.ts';
 import { FAILURE_LOG_LINES, type LogTailReader, storedLogLine } from '../../control/index.ts';
 import type { Task } from '../../model/index.ts';
-import type { ManagerPort } from '../ports.ts';
+import type { View } from '../../store/index.ts';
 import { boundedText } from './derive.ts';
 import type { HistoryLog } from './schemas.ts';
 
@@ -10,9 +10,15 @@ const READ_TIMEOUT_MS = 5_000;
 const MAX_ATTEMPTS = 9;
 const RETRY_BACKOFF = { initialMs: 500, maxMs: 30_000 };
 
+/** The part of `ManagerPort` that the history reads. */
+export interface ClusterAccess {
+  view(): View;
+  readBarrier(signal: AbortSignal): Promise<void>;
+}
+
 export interface TaskLogSource {
   readonly clock: Timers;
-  readonly manager: Pick<ManagerPort, 'view' | 'readBarrier'>;
+  readonly manager: ClusterAccess;
   readonly readTail: LogTailReader;
   /** Limits the concurrent attempts of all tasks. */
   readonly attempts: Semaphore;

@@ -1,8 +1,7 @@
 /** Turns stored records into the entries that clients see. */
 import { LOOP_PAUSE_MS } from './loops.ts';
-import type { HistoryEntry, HistoryLog, HistoryRecord } from './schemas.ts';
+import { type HistoryEntry, type HistoryLog, type HistoryRecord, lastTimeOf } from './schemas.ts';
 
-export const lastTimeOf = ({ Time, LastTime }: HistoryEntry): string => LastTime ?? Time;
 export const lastIndexOf = ({ Index, LastIndex }: HistoryRecord): number => LastIndex ?? Index;
 
 /**

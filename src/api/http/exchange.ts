@@ -2,9 +2,9 @@ import type { IncomingMessage } from 'node:http';
 import { Readable, type Writable } from 'node:stream';
 import type { Credential, NodeId, Permissions, ServiceSpec, User } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { readRequestBody } from './body.ts';
 import type { Target } from './path.ts';
-import type { RouteInfo } from './route.ts';
+import { readRequestBody } from './raw-body.ts';
+import type { RouteInfo } from './route-info.ts';
 
 /** The abort reason after a stream has ended. It is shared because capturing a stack trace is slow. */
 const completed = new Error('the request completed');

@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http';
 import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
 import { denialOf } from '../access/errors.ts';
 import { apiError } from '../errors.ts';
-import type { ApiLog, TimeRequest } from '../ports.ts';
+import type { ApiLog } from '../log.ts';
 import type { Exchange, ResolvedRequest } from './exchange.ts';
 import { cleanTarget, MAX_API_MINOR, parseApiMinor, parseTarget, type Target } from './path.ts';
 import { type ApiResponse, empty, json } from './response.ts';
@@ -35,6 +35,12 @@ const MAX_UPGRADE_BODY_BYTES = 64 * 1024;
  * };
  */
 export type Middleware = (exchange: Exchange, next: () => Promise<ApiResponse>) => ApiResponse | Promise<ApiResponse>;
+
+/**
+ * Starts timing a request, identified by its method and route path. Call the returned function with the status once the
+ * response is sent. Long-running streams and engine endpoints are not timed.
+ */
+export type TimeRequest = (method: string, path: string) => ((status: number) => void) | undefined;
 
 export interface Pipeline {
   readonly router: Router;

@@ -10,10 +10,10 @@ import {
   withLivenessCheck,
 } from '../../engine/docker/index.ts';
 import { engineError, type ResolveBindSource } from '../../engine/index.ts';
+import type { EngineBackend } from '../engine-routes.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
-import type { EngineBackend } from '../ports.ts';
 import { hasBodyRules, translateBindSources, translateBody } from './body-rules.ts';
 import { ClusterNetworkIds } from './cluster-network-ids.ts';
 import { adaptContainerRead } from './containers.ts';

@@ -8,8 +8,8 @@ import {
   rejectUnsupportedFields,
 } from '../../engine/docker/index.ts';
 import { encodeJson } from '../../model/index.ts';
+import type { LocalNetworkRequest } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import type { LocalNetworkRequest } from '../ports.ts';
 import { isContainerCreate, parseDocument } from './body-rules.ts';
 import type { ClusterNetworkIds } from './cluster-network-ids.ts';
 import type { Translation } from './translation.ts';

@@ -11,7 +11,7 @@ import { apiError } from '../errors.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, TunnelsPort } from '../ports.ts';
-import type { ContainerLocation } from './locator.ts';
+import type { ContainerLocation } from './location.ts';
 
 /** How many exec instances a manager remembers. It forgets the least recently used one first. */
 const MAX_EXECS = 10_000;

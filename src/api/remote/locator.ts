@@ -1,30 +1,17 @@
-import { type NodeId, type ServiceId, TASK_ID_LABEL, type Task, type TaskId } from '../../model/index.ts';
+import { type NodeId, TASK_ID_LABEL, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { hasHiddenContainers, visibleView } from '../access/visibility.ts';
 import { apiError } from '../errors.ts';
-import type { Exchange, Subject } from '../http/exchange.ts';
-import type { RouteInfo } from '../http/route.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { RouteInfo } from '../http/route-info.ts';
 import type { ApiPorts } from '../ports.ts';
 import { taskName } from '../swarm/lookup.ts';
 import { type ExecPorts, ExecRegistry } from './execs.ts';
+import type { ContainerLocation } from './location.ts';
 import { findTask } from './task-names.ts';
 
 /** An ID prefix that is shorter than those that `docker ps` prints. */
 const SHORT_ID = /^[0-9a-f]{1,11}$/;
-
-/** The container that a request refers to. */
-export interface ContainerLocation {
-  /** The name or ID under which the container's own engine knows it. */
-  readonly container: string;
-  /** The container's name and, if it is known, its ID. */
-  readonly subject: Subject;
-  /** The container's node, unless that is this node. */
-  readonly remoteNode: NodeId | undefined;
-  /** The task according to the store. A standalone container has none. */
-  readonly task: { readonly id: TaskId; readonly serviceId: ServiceId } | undefined;
-  /** For an exec instance, its creator, as `principalOf` identifies it. */
-  readonly principal?: string;
-}
 
 /** Returns what the `id` parameter of a route names, or `undefined` if the route is not about one container. */
 export function subjectOf({ path }: RouteInfo): 'container' | 'exec' | undefined {

@@ -13,7 +13,8 @@ import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
 import type { ExecRegistry } from './execs.ts';
 import { forward } from './forward.ts';
-import { type ContainerLocation, type ContainerLocator, subjectOf } from './locator.ts';
+import type { ContainerLocation } from './location.ts';
+import { type ContainerLocator, subjectOf } from './locator.ts';
 
 /** The routes that start an exec instance: Docker's raw stream, and the WebSocket of the dashboard's terminal. */
 const EXEC_START_PATHS: ReadonlySet<string> = new Set(['/exec/{id}/start', '/exec/{id}/ws']);

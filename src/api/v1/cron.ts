@@ -5,6 +5,7 @@ import {
   type CronRun,
   type CronState,
   clockOffsetMs,
+  exitCodeOf,
   hasTasks,
   labelValue,
   nameOf,
@@ -20,7 +21,6 @@ import type { Exchange } from '../http/exchange.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
-import { exitCodeOf } from '../swarm/events/task-events.ts';
 import { findSubject } from '../swarm/lookup.ts';
 import { commit, consistentView, requireManager } from '../swarm/manager-access.ts';
 import { stackOf } from '../swarm/stacks.ts';

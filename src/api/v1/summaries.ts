@@ -8,6 +8,7 @@ import {
   conditionsOf,
   conditionTraits,
   describeProbes,
+  exitCodeOf,
   failsReadiness,
   hasTasks,
   isAutoscaled,
@@ -23,7 +24,6 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { exitCodeOf } from '../swarm/events/task-events.ts';
 import { serviceStatus } from '../swarm/services/status.ts';
 import { stackOf, stackOfTask } from '../swarm/stacks.ts';
 import type { FeedKind, FeedObject, NodeSummary, RebalanceStatus, ServiceSummary, TaskSummary } from './schemas.ts';

@@ -8,7 +8,8 @@ import type { Chooser } from './chooser.ts';
 import { hasCapacity, isEligible } from './filters.ts';
 import type { NodeSet } from './node-set.ts';
 import { spreadValue } from './partition.ts';
-import { type Request, requestKey, type ServiceStates, withTolerated } from './request.ts';
+import { type Request, requestKey, withTolerated } from './request.ts';
+import type { ServiceStates } from './service-states.ts';
 
 interface Surroundings {
   readonly view: View;

@@ -16,7 +16,8 @@ import { Candidate, type Reservation } from './candidate.ts';
 import { hasCapacity, isEligible } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { spreadValue } from './partition.ts';
-import { type Request, requestKey, ServiceStates } from './request.ts';
+import { type Request, requestKey } from './request.ts';
+import { ServiceStates } from './service-states.ts';
 
 export interface PlannedMove {
   readonly task: Task;

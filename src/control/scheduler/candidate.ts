@@ -1,7 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import { type GenericResource, type Node, selectGpus, type TaskId } from '../../model/index.ts';
 import { GenericPool } from './generic-pool.ts';
-import type { Request } from './request.ts';
 import type { Requirements } from './requirements.ts';
 
 /** How long a task failure counts against a node, in milliseconds. Matches SwarmKit. */
@@ -10,9 +9,15 @@ export const FAILURE_WINDOW_MS = 5 * 60_000;
 /** Number of recent failures of one spec on a node at which other nodes are preferred. Matches SwarmKit. */
 export const FAILURE_THRESHOLD = 5;
 
+/** Counts the tasks of one service by node. A node updates the counts when its reservations change. */
+export interface TaskCounts {
+  count(candidate: Candidate, delta: 1 | -1): void;
+  countReplaced(candidate: Candidate, delta: 1 | -1): void;
+}
+
 /** The resources that a task reserves on its node. */
 export interface Reservation {
-  readonly request: Request;
+  readonly request: { readonly requirements: Requirements; readonly service: TaskCounts };
   /** Whether the task should be running, and so counts toward spreading. A stopping task only reserves resources. */
   readonly active: boolean;
   readonly generic: readonly GenericResource[];

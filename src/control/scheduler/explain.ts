@@ -17,8 +17,9 @@ import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
-import { type Request, requestKey, ServiceStates, withTolerated } from './request.ts';
+import { type Request, requestKey, withTolerated } from './request.ts';
 import { networkRequirements } from './requirements.ts';
+import { ServiceStates } from './service-states.ts';
 
 /** The result of evaluating a node for one more task of a spec. */
 export interface NodeExplanation {

@@ -4,7 +4,7 @@ import { Deadlines } from '../runtime/deadlines.ts';
 import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, QUARANTINE_MS } from '../runtime/worklist.ts';
 import type { Assignments } from './assignments.ts';
-import type { Group } from './group.ts';
+import type { Group } from './request.ts';
 
 /**
  * A deduplicated FIFO queue of the groups to schedule.

@@ -11,13 +11,12 @@ import { isAssigned, isLive, replaceTask, slotKeyOf, toleratedConditions, withOb
 import { findDeclaredSite, findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
-import { Group } from './group.ts';
 import { GroupQueue } from './group-queue.ts';
 import { entryMatches, mayOverlapPredecessor, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
 import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
-import type { Request } from './request.ts';
+import { Group, type Request } from './request.ts';
 import { hostnameOf } from './volume-affinity.ts';
 
 /**

@@ -13,10 +13,12 @@ import { isAssigned, isLive, isNewer, placementChanged } from '../tasks/index.ts
 import { Candidate, FAILURE_WINDOW_MS, type Reservation } from './candidate.ts';
 import { ChangedNodes } from './changed-nodes.ts';
 import { EligibleNodes, type EligibleSet } from './eligible.ts';
-import { type Request, ServiceStates } from './request.ts';
+import type { Request } from './request.ts';
+import { ServiceStates } from './service-states.ts';
 
 /** A task's reservation and its node. There is one per assigned task, about 64 bytes each. */
 export interface TaskEntry extends Reservation {
+  readonly request: Request;
   readonly nodeId: NodeId;
   /** The candidate that the reservation is charged to. Undefined while no node with this ID exists. */
   candidate: Candidate | undefined;

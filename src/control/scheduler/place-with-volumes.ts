@@ -6,7 +6,6 @@ import { type Decision, settled } from '../runtime/worklist.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { put, specUnchanged, taskUnchanged, withDesiredState } from '../tasks/index.ts';
 import type { Candidate } from './candidate.ts';
-import type { Group } from './group.ts';
 import {
   assignIndividually,
   chargedFor,
@@ -17,7 +16,7 @@ import {
   stayPending,
   withChooser,
 } from './place.ts';
-import { withTolerated } from './request.ts';
+import { type Group, withTolerated } from './request.ts';
 import { describeVolumePlan, hostnameOf, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
 /** Schedules a task whose slot may have local volumes on some node, or records what the task waits for. */

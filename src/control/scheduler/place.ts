@@ -10,11 +10,11 @@ import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
 import { type Chooser, type ChooserCache, ServiceChooser } from './chooser.ts';
 import { explain, hasCapacity, isEligible } from './filters.ts';
-import type { Blocked, Group } from './group.ts';
 import { NodeQueue } from './node-queue.ts';
 import type { NodeSet } from './node-set.ts';
 import type { PendingReleases } from './pending-releases.ts';
-import { type Request, requestKey, withTolerated } from './request.ts';
+import type { Blocked } from './pending-tasks.ts';
+import { type Group, type Request, requestKey, withTolerated } from './request.ts';
 import { reservesGeneric } from './requirements.ts';
 
 export const PLACED_MESSAGE = 'scheduler assigned task to node';

@@ -1,9 +1,9 @@
-import { IdMap } from '../../base/index.ts';
-import type { ConditionType, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
+import type { Instant } from '../../base/index.ts';
+import type { ConditionType, ServiceId, TaskId, TaskTemplate } from '../../model/index.ts';
 import type { AffinityCheck } from '../affinity/index.ts';
-import { networkRequirements, type Requirements, RequirementsInterner, tolerating } from './requirements.ts';
-import { ServiceState } from './service-state.ts';
+import type { Candidate, TaskCounts } from './candidate.ts';
+import { PendingTasks } from './pending-tasks.ts';
+import { type Requirements, RequirementsInterner, tolerating } from './requirements.ts';
 
 /** The scheduling request of a task template. Its tasks are scheduled as one group and fail for the same reasons. */
 export interface Request {
@@ -14,61 +14,113 @@ export interface Request {
   readonly affinity?: AffinityCheck | undefined;
 }
 
-/** The scheduler's state for each service, including its cached request. */
-export class ServiceStates {
-  readonly #states = new IdMap<ServiceId, ServiceState>();
-  readonly #requirements = new RequirementsInterner();
+const none: readonly never[] = [];
 
-  clear(): void {
-    this.#states.clear();
+/**
+ * The scheduler's state for one service: its task counts by node, its request and its pending groups.
+ *
+ * The counts are stored here instead of on the nodes, because most services have few tasks and scheduling queries many
+ * nodes. This is a hot path (see the `scheduler` benchmark).
+ */
+export class ServiceState implements TaskCounts {
+  readonly id: ServiceId;
+  /** Number of active tasks across all nodes. */
+  active = 0;
+  /** The two most recently created requests. A rolling update alternates between its old and its new spec. */
+  request: Request | undefined;
+  earlierRequest: Request | undefined;
+  /** The groups of pending tasks that are not preassigned, one per spec. */
+  groups: readonly Group[] = none;
+  /** Fast path for a service whose tasks are all on one node. */
+  #node: Candidate | undefined;
+  #onNode = 0;
+  #byNode: Map<Candidate, number> | undefined;
+  /** The number of active tasks on each node that stop once their replacement runs. */
+  #replaced: Map<Candidate, number> | undefined;
+
+  constructor(id: ServiceId) {
+    this.id = id;
   }
 
-  get(serviceId: ServiceId): ServiceState | undefined {
-    return this.#states.get(serviceId);
+  /** Returns the number of the service's active tasks on a node. */
+  activeOn(candidate: Candidate): number {
+    if (this.#byNode === undefined) return candidate === this.#node ? this.#onNode : 0;
+    return this.#byNode.get(candidate) ?? 0;
   }
 
-  /** Invalidates the cached requests after one of the service's templates was written or removed. */
-  invalidate(serviceId: ServiceId): void {
-    const state = this.#states.get(serviceId);
-    if (state === undefined) return;
-    state.request = undefined;
-    state.earlierRequest = undefined;
-    this.release(state);
+  /** Returns the number of the service's active tasks on each node that has any. */
+  activeByNode(): Iterable<readonly [Candidate, number]> {
+    return this.#byNode ?? (this.#node === undefined || this.#onNode === 0 ? none : [[this.#node, this.#onNode]]);
   }
 
-  /** Drops a service's state if it has no active tasks, cached request or groups. */
-  release(state: ServiceState): void {
-    const isUnused = state.active === 0 && state.request === undefined && state.groups.length === 0;
-    if (isUnused && this.#states.get(state.id) === state) this.#states.delete(state.id);
-  }
-
-  requestForTask(view: View, { ServiceID, Internal }: Task): Request | undefined {
-    const existing = this.#states.get(ServiceID);
-    if (existing?.request?.specVersion === Internal.SpecVersion) return existing.request;
-    if (existing?.earlierRequest?.specVersion === Internal.SpecVersion) return existing.earlierRequest;
-    const template = view.template(ServiceID, Internal.SpecVersion);
-    return template === undefined ? undefined : this.#create(view, template, existing);
-  }
-
-  /** Creates the request for a template and caches it in the service's state. */
-  requestForTemplate(view: View, template: TaskTemplate): Request {
-    return this.#create(view, template, this.#states.get(template.ServiceID));
-  }
-
-  #create(view: View, template: TaskTemplate, existing: ServiceState | undefined): Request {
-    let state = existing;
-    if (state === undefined) {
-      state = new ServiceState(template.ServiceID);
-      this.#states.set(template.ServiceID, state);
+  count(candidate: Candidate, delta: 1 | -1): void {
+    this.active += delta;
+    if (this.#byNode === undefined && (this.#onNode === 0 || this.#node === candidate)) {
+      this.#node = candidate;
+      this.#onNode += delta;
+      return;
     }
-    const request = createRequest(
-      template,
-      state,
-      this.#requirements.get(template, networkRequirements(view, template)),
-    );
-    state.earlierRequest = state.request;
-    state.request = request;
-    return request;
+    if (this.#byNode === undefined) {
+      this.#byNode = new Map();
+      if (this.#node !== undefined) this.#byNode.set(this.#node, this.#onNode);
+    }
+    const count = (this.#byNode.get(candidate) ?? 0) + delta;
+    if (count === 0) this.#byNode.delete(candidate);
+    else this.#byNode.set(candidate, count);
+  }
+
+  /** Like `activeOn`, but without the tasks that are being replaced. Spreading uses this count. */
+  stayingOn(candidate: Candidate): number {
+    return this.activeOn(candidate) - (this.#replaced?.get(candidate) ?? 0);
+  }
+
+  countReplaced(candidate: Candidate, delta: 1 | -1): void {
+    this.#replaced ??= new Map();
+    const count = (this.#replaced.get(candidate) ?? 0) + delta;
+    if (count === 0) this.#replaced.delete(candidate);
+    else this.#replaced.set(candidate, count);
+  }
+
+  groupOf(specVersion: number): Group | undefined {
+    for (const group of this.groups) if (group.request.specVersion === specVersion) return group;
+    return undefined;
+  }
+
+  add(group: Group): void {
+    this.groups = this.groups.length === 0 ? [group] : [...this.groups, group];
+  }
+
+  drop(group: Group): void {
+    this.groups =
+      this.groups.length === 1 && this.groups[0] === group ? none : this.groups.filter((other) => other !== group);
+  }
+}
+
+/** The pending tasks that are scheduled together, because they have the same request. */
+export class Group extends PendingTasks {
+  /** The scheduling request that all its tasks share. */
+  request: Request;
+  /** Set if the group stands for a single task, which is preassigned or follows its local volumes. */
+  readonly onlyTask: TaskId | undefined;
+  /** Whether `onlyTask` follows its local volumes. */
+  followsVolumes = false;
+  /** Priority among blocked groups. The lowest value is retried first. */
+  order: number;
+  /** Whether the group is in the `GroupQueue`. */
+  isMarked = false;
+  /** Store time until which the group is skipped after scheduling it threw. */
+  quarantinedUntil: Instant = 0;
+
+  constructor(request: Request, order = 0, onlyTask?: TaskId) {
+    super();
+    this.request = request;
+    this.order = order;
+    this.onlyTask = onlyTask;
+  }
+
+  /** Identifies the group in quarantine reports. */
+  get key(): string {
+    return this.onlyTask ?? requestKey(this.request);
   }
 }
 

@@ -22,7 +22,8 @@ import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
 import { createEntry } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
-import { type Request, ServiceStates } from './request.ts';
+import type { Request } from './request.ts';
+import { ServiceStates } from './service-states.ts';
 
 /** How long after a node goes down a task waits for it, if the node has its data. This covers a typical reboot. */
 export const VOLUME_WAIT_MS = 60_000;

@@ -42,14 +42,6 @@ export function failedTaskIn(changed: Changed): Task | undefined {
   return hasTerminated || hasLostReadiness ? after : undefined;
 }
 
-/** Returns the tasks that may have terminated on their own or lost their readiness while the cluster had no leader. */
-export function possiblyMissedFailures(tasks: readonly Task[]): readonly Task[] {
-  return tasks.filter(({ DesiredState, Status: { State }, Internal }) => {
-    const hasEnded = isTerminal(State) && State !== 'shutdown';
-    return DesiredState !== 'remove' && (hasEnded || Internal.FirstUnreadyAt !== undefined);
-  });
-}
-
 /**
  * Returns the tasks that count as update failures, because they never ran or were ready for less than the monitor
  * period. Each task counts once, and is returned again until its failure is recorded.

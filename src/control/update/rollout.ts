@@ -16,7 +16,6 @@ import {
   slotRefOf,
   tasksInSlot,
 } from '../tasks/index.ts';
-import { possiblyMissedFailures } from './failure.ts';
 import { monitoredTask, settledTime } from './monitored-task.ts';
 import { UpdateProgress } from './progress.ts';
 import { Releases } from './releases.ts';
@@ -225,4 +224,12 @@ function needsRestart(view: View, service: Service, upToDate: readonly Task[]): 
 function mayReplace(view: View, service: Service, key: SlotKey): boolean {
   const { slotRef } = parseSlotKey(key);
   return slotRef.kind === 'slot' || mayUpdateGlobal(view, service, view.get('node', slotRef.nodeId));
+}
+
+/** Returns the tasks that may have terminated on their own or lost their readiness while the cluster had no leader. */
+export function possiblyMissedFailures(tasks: readonly Task[]): readonly Task[] {
+  return tasks.filter(({ DesiredState, Status: { State }, Internal }) => {
+    const hasEnded = isTerminal(State) && State !== 'shutdown';
+    return DesiredState !== 'remove' && (hasEnded || Internal.FirstUnreadyAt !== undefined);
+  });
 }

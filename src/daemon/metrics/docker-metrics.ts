@@ -1,5 +1,6 @@
 import type { EngineInfo } from '../../api/index.ts';
-import { byNodeState, byTaskState, durations, gauge, type ScrapeInput } from './metric.ts';
+import { byNodeState, byTaskState, durations, gauge } from './metric.ts';
+import type { ScrapeInput } from './metrics.ts';
 import type { Metric } from './text-format.ts';
 
 /**

@@ -1,21 +1,6 @@
-import type { EngineInfo } from '../../api/index.ts';
 import { type NodeState, type TaskState, taskStateOrder } from '../../model/index.ts';
-import type { MemberReport, UsageReading } from '../../node/index.ts';
 import type { Histogram } from './histogram.ts';
-import type { Metrics } from './metrics.ts';
 import type { Metric, Sample } from './text-format.ts';
-
-/** The inputs for one scrape. */
-export interface ScrapeInput {
-  readonly version: string;
-  readonly metrics: Metrics;
-  readonly isReady: boolean;
-  /** Set while the node is in a swarm. */
-  readonly member: MemberReport | undefined;
-  readonly usage: UsageReading | undefined;
-  /** The container engine's info. It is missing while the daemon starts or if the engine does not respond. */
-  readonly engine: EngineInfo | undefined;
-}
 
 type Value = number | boolean | readonly Sample[] | undefined;
 

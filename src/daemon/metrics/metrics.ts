@@ -1,4 +1,6 @@
+import type { EngineInfo } from '../../api/index.ts';
 import { creationTime } from '../../model/index.ts';
+import type { MemberReport, UsageReading } from '../../node/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { Histogram, stopwatch } from './histogram.ts';
 import { RestartCounts } from './service-metrics.ts';
@@ -52,4 +54,16 @@ export class Metrics {
       return histogram.samples({ class: kind, code });
     });
   }
+}
+
+/** The inputs for one scrape. */
+export interface ScrapeInput {
+  readonly version: string;
+  readonly metrics: Metrics;
+  readonly isReady: boolean;
+  /** Set while the node is in a swarm. */
+  readonly member: MemberReport | undefined;
+  readonly usage: UsageReading | undefined;
+  /** The container engine's info. It is missing while the daemon starts or if the engine does not respond. */
+  readonly engine: EngineInfo | undefined;
 }

@@ -1,7 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { validUntil } from '../../ca/index.ts';
 import type { MemberReport } from '../../node/index.ts';
-import { counter, durations, gauge, type ScrapeInput } from './metric.ts';
+import { counter, durations, gauge } from './metric.ts';
+import type { ScrapeInput } from './metrics.ts';
 import type { Metric } from './text-format.ts';
 
 /** Returns the metrics that every daemon exports about itself and its swarm membership. */

@@ -1,6 +1,7 @@
 import { parseInstant, STACK_LABEL } from '../../model/index.ts';
 import type { TaskReading } from '../../node/index.ts';
-import { counter, gauge, type ScrapeInput } from './metric.ts';
+import { counter, gauge } from './metric.ts';
+import type { ScrapeInput } from './metrics.ts';
 import type { Labels, Metric, Sample } from './text-format.ts';
 
 /** The CFS period of containers, in microseconds. */

@@ -16,7 +16,6 @@ import type {
   ContainerLogOptions,
 } from '../interface/container.ts';
 import type {
-  ContainerEndpoint,
   CreateOptions,
   Engine,
   EngineImage,
@@ -25,6 +24,7 @@ import type {
   ResolveBindSource,
 } from '../interface/engine.ts';
 import { type ImageLookup, type TaggedImage, type TagInspect, toTaggedImage } from '../interface/image-lookup.ts';
+import type { ContainerEndpoint } from '../interface/networking.ts';
 import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { conflictOf, toConnectionError } from './connection-errors.ts';

@@ -1,10 +1,10 @@
 import type { Clock, Random, Semaphore } from '../../base/index.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import type { ContainerNetworking } from '../interface/networking.ts';
+import type { EngineLogger } from '../logger.ts';
 import type { LogArchive } from '../task-logs/archive.ts';
-import type { AutoRemover } from './containers/auto-remove.ts';
+import type { Container } from './containers/container.ts';
 import type { Journal } from './containers/journal.ts';
-import type { Restarter } from './containers/restarter.ts';
 import type { ContainerTable } from './containers/table.ts';
 import type { EventHub } from './events/event-hub.ts';
 import type { FileWorker } from './host/file-worker.ts';
@@ -20,11 +20,20 @@ import type { StartProbe } from './runtime/start-probe.ts';
 import type { AccountFiles } from './spec/user.ts';
 import type { Volumes } from './volumes/volumes.ts';
 
-/** The logger interface that the engine needs. The daemon supplies its own logger. */
-export interface EngineLogger {
-  info(fields: Readonly<Record<string, unknown>>, event: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, event: string): void;
-  error(fields: Readonly<Record<string, unknown>>, event: string): void;
+/**
+ * Restarts containers according to their restart policy. A restart is an operation on the context, so the context knows
+ * only this interface.
+ */
+export interface Restarts {
+  open(context: EngineContext): Promise<void>;
+  restartIfDue(context: EngineContext, container: Container): void;
+  close(): void;
+}
+
+/** Removes the containers that have `AutoRemove` set once they exit. */
+export interface AutoRemovals {
+  removeIfDue(context: EngineContext, container: Container): void;
+  close(): Promise<void>;
 }
 
 /** The components that all operations of a running engine share. */
@@ -54,8 +63,8 @@ export interface EngineContext {
   readonly startProbe: StartProbe;
   /** See `EmbeddedEngineOptions`. */
   readonly secretsDirectory?: string | undefined;
-  readonly autoRemover: AutoRemover;
-  readonly restarter: Restarter;
+  readonly autoRemover: AutoRemovals;
+  readonly restarter: Restarts;
   /** A cache of `/etc/passwd` and `/etc/group` by image ID. Entries stay valid because images are immutable. */
   readonly accounts: Map<string, AccountFiles>;
 }

@@ -10,6 +10,7 @@ import type {
   ContainerInspect,
   ContainerLogBatch,
   ContainerLogOptions,
+  EndpointSettings,
   HostConfig,
 } from '../interface/container.ts';
 import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../interface/engine.ts';
@@ -25,7 +26,7 @@ import type {
   UnpackOptions,
   WaitCondition,
 } from '../interface/local.ts';
-import type { ContainerNetworking, EndpointSettings } from '../interface/networking.ts';
+import type { ContainerNetworking } from '../interface/networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from '../interface/volumes.ts';
 import { readChanges } from './archive/changes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';

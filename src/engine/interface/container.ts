@@ -1,5 +1,4 @@
 import type { ContainerId, Healthcheck, Integer, Mount } from '../../model/index.ts';
-import type { EndpointSettings } from './networking.ts';
 
 /**
  * The configuration of a new container, in the shape of the Engine API's `POST /containers/create` body. Both engines
@@ -190,4 +189,18 @@ export interface ContainerLogOptions {
   readonly until?: string;
   /** The number of lines to return from the end of the log. Defaults to all lines. */
   readonly tail?: number;
+}
+
+/** A container's settings for one network, in the format of the Engine API. */
+export interface EndpointSettings {
+  readonly IPAMConfig?: {
+    readonly IPv4Address?: string;
+    readonly IPv6Address?: string;
+    readonly LinkLocalIPs?: readonly string[];
+  };
+  readonly Links?: readonly string[];
+  readonly Aliases?: readonly string[];
+  readonly MacAddress?: string;
+  readonly DriverOpts?: Readonly<Record<string, string>>;
+  readonly GwPriority?: Integer;
 }

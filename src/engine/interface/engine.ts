@@ -7,6 +7,7 @@ import type {
   ContainerLogBatch,
   ContainerLogOptions,
 } from './container.ts';
+import type { ContainerEndpoint, JoinedNetwork } from './networking.ts';
 
 export type { PullOptions, PullProgress };
 
@@ -90,19 +91,6 @@ export type OciHooks = Readonly<
     }>
   >
 >;
-
-export interface ContainerEndpoint {
-  /** The name of the network on the engine. */
-  readonly network: string;
-  /** Addresses in CIDR notation. If the list is empty, the engine assigns them. */
-  readonly addresses: readonly string[];
-  /** Additional DNS names under which other containers on this network and engine can reach the container. */
-  readonly aliases?: readonly string[];
-}
-
-export interface JoinedNetwork extends ContainerEndpoint {
-  readonly id: string;
-}
 
 export interface EngineImage {
   /** The `sha256:…` digest of the image configuration. */

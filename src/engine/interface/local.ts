@@ -1,8 +1,7 @@
 import type { ContainerId } from '../../model/index.ts';
-import type { ContainerCreate, HostConfig } from './container.ts';
+import type { ContainerCreate, EndpointSettings, HostConfig } from './container.ts';
 import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
-import type { EndpointSettings } from './networking.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from './volumes.ts';
 
 /** A container event in the format of `GET /events`. */

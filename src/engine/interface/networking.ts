@@ -1,19 +1,17 @@
-import type { ContainerId, Integer } from '../../model/index.ts';
+import type { ContainerId } from '../../model/index.ts';
 import type { HostConfig } from './container.ts';
-import type { JoinedNetwork } from './engine.ts';
 
-/** A container's settings for one network, in the format of the Engine API. */
-export interface EndpointSettings {
-  readonly IPAMConfig?: {
-    readonly IPv4Address?: string;
-    readonly IPv6Address?: string;
-    readonly LinkLocalIPs?: readonly string[];
-  };
-  readonly Links?: readonly string[];
-  readonly Aliases?: readonly string[];
-  readonly MacAddress?: string;
-  readonly DriverOpts?: Readonly<Record<string, string>>;
-  readonly GwPriority?: Integer;
+export interface ContainerEndpoint {
+  /** The name of the network on the engine. */
+  readonly network: string;
+  /** Addresses in CIDR notation. If the list is empty, the engine assigns them. */
+  readonly addresses: readonly string[];
+  /** Additional DNS names under which other containers on this network and engine can reach the container. */
+  readonly aliases?: readonly string[];
+}
+
+export interface JoinedNetwork extends ContainerEndpoint {
+  readonly id: string;
 }
 
 /** A network that a standalone container joins whenever it starts. */

@@ -1,10 +1,10 @@
 import { link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Cancel, type Clock, type Instant, messageOf, Semaphore, wallTime } from '../../base/index.ts';
-import type { EngineLogger } from '../embedded/context.ts';
 import { ignoreMissing } from '../embedded/host/path-exists.ts';
 import { systemErrorCode } from '../errors.ts';
 import type { LogLoss, TaskLog } from '../interface/task-logs.ts';
+import type { EngineLogger } from '../logger.ts';
 import { leastValuable } from './fair-share.ts';
 import { LostLogs } from './lost-logs.ts';
 

@@ -1,6 +1,6 @@
+import type { Batch } from './batch.ts';
 import type { Host, Lab } from './lab.ts';
 import { hostNamespace, labTable } from './names.ts';
-import type { Batch } from './network.ts';
 
 /** A stub resolver on the machine's loopback address, which lab hosts cannot reach, and its upstream server. */
 export interface Resolver {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { testLab } from '../../../test/support/lab/plan.ts';
+import type { Batch } from './batch.ts';
 import { isLabNamespace } from './names.ts';
-import { type Batch, linkStateBatch, networkPlan, partitionBatch, removalPlan } from './network.ts';
+import { linkStateBatch, networkPlan, partitionBatch, removalPlan } from './network.ts';
 
 const lab = testLab(1);
 const formatBatch = ({ program, namespace, text }: Batch) => `${program} in ${namespace ?? 'the machine'}:\n${text}`;

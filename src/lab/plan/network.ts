@@ -1,14 +1,8 @@
+import type { Batch } from './batch.ts';
 import type { Host, Lab } from './lab.ts';
 import { bridgePort, hostNamespace, labGateway, labHostAddress, labNamespace, labSubnet, labTable } from './names.ts';
 import { publishedChains } from './published-ports.ts';
 import { SIMULATED_SUBNET } from './simulated.ts';
-
-/** A script that is passed to one program on stdin. It runs in `namespace`, by default the machine's. */
-export interface Batch {
-  readonly program: 'ip' | 'nft' | 'sh';
-  readonly namespace?: string;
-  readonly text: string;
-}
 
 /** With br_netfilter loaded, bridged packets needlessly traverse the IP rules, which costs 40% of the throughput. */
 const DISABLE_BRIDGE_NETFILTER = 'f=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $f ] || echo 0 > $f\n';

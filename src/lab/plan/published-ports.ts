@@ -1,5 +1,5 @@
+import type { Batch } from './batch.ts';
 import { type LabRef, labNamespace, labTable } from './names.ts';
-import type { Batch } from './network.ts';
 
 /** A port that a swarm service publishes on all nodes. */
 export interface PublishedPort {

@@ -1,5 +1,5 @@
 import { LEVEL_0_3 } from '../cluster/feature-level.ts';
-import type { LabelRule } from '../labels/registry.ts';
+import type { LabelRule } from '../labels/rule.ts';
 import type { LabelType } from '../labels/value-types.ts';
 import { cronType } from '../schedule/cron.ts';
 

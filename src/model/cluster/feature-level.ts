@@ -1,7 +1,4 @@
-import type { RucheError } from '../../base/index.ts';
-import { modelError } from '../errors.ts';
-import type { NodeDescription, RucheVersion } from '../node/node.ts';
-import type { Cluster, ClusterInternal } from './cluster.ts';
+import type { Cluster } from './cluster.ts';
 
 /** The feature level of everything that Ruche 0.2 understands. */
 export const LEVEL_0_2 = 1;
@@ -18,6 +15,15 @@ export interface Feature {
   /** The subject of the error message, such as `the label ruche.lb`. */
   readonly name: string;
   readonly level: FeatureLevel;
+}
+
+/** The Ruche version that a node runs, and the cluster feature levels that it supports. */
+export interface RucheVersion {
+  readonly Version: string;
+  readonly OldestLevel: number;
+  readonly NewestLevel: number;
+  /** The `NewestLevel` that the node reported, if the leader has lowered that field. `rucheVersionOf` restores it. */
+  readonly ReportedLevel?: number;
 }
 
 /**
@@ -41,25 +47,4 @@ export const HOLD_LABEL = 'ruche-hold-feature-level';
 /** Ruche 0.2 does not validate the label. Raising the level cannot be undone, so every value but `false` holds it. */
 export function isFeatureLevelHeld({ Spec }: Pick<Cluster, 'Spec'>): boolean {
   return (Spec.Labels?.[HOLD_LABEL] ?? 'false') !== 'false';
-}
-
-/** Returns the version that a node last reported. Versions that report nothing support level 1. */
-export function rucheVersionOf(description: NodeDescription | undefined): RucheVersion {
-  const stored = description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
-  const { ReportedLevel } = stored;
-  // Managers store the unknown fields of a description without validating them.
-  if (ReportedLevel === undefined || !Number.isSafeInteger(ReportedLevel)) return stored;
-  return { ...stored, NewestLevel: ReportedLevel };
-}
-
-/** Returns an error, which names the version to install, if a version does not support the cluster's feature level. */
-export function featureLevelError(
-  cluster: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> | undefined,
-  { Version: version, OldestLevel: oldest, NewestLevel: newest }: RucheVersion,
-): RucheError | undefined {
-  if (cluster === undefined) return undefined;
-  const { FeatureLevel: level, FeatureVersion: since } = cluster;
-  if (level > newest) return modelError('version-too-old', { level, since, version, newest });
-  if (level < oldest) return modelError('version-too-new', { level, since, version, oldest });
-  return undefined;
 }

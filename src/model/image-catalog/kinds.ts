@@ -4,8 +4,7 @@ import { LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import { normalImageTag } from '../service/image.ts';
-import type { PullCredentials } from '../service/service.ts';
+import { normalImageTag, type PullCredentials } from '../service/image.ts';
 import { registryServerAddress } from './names.ts';
 
 /** What the configuration and the layers of an image say about it. */

@@ -27,23 +27,6 @@ export interface ProxySettings {
   readonly AcmeThumbprint?: string;
 }
 
-/** The state of the proxy on an ingress node. It has no time or counter, because every change is a Raft write. */
-export interface ProxyReport {
-  /** The HTTP and HTTPS ports on which the proxy listens. The list is empty while it does not run. */
-  readonly Ports: readonly number[];
-  /** The SHA-256 hash of `proxySettingsKey` for the settings with which the proxy runs, in hexadecimal. */
-  readonly SettingsDigest?: string;
-  /** Why the proxy does not run, or runs with an outdated configuration. */
-  readonly Problem?: string;
-  readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
-}
-
-/** The maximum number of rejected certificates that a node reports. */
-export const MAX_REJECTED_CERTIFICATES = 16;
-
-/** The maximum length of each message in a `ProxyReport`, in characters. */
-export const MAX_PROXY_MESSAGE = 300;
-
 /** Returns the settings of the proxy, or `undefined` if the ingress is disabled. */
 export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | undefined {
   if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;

@@ -3,7 +3,8 @@ import type { Feature } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { nearestName } from '../names.ts';
 import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
-import { type LabelScope, labelRegistry } from './registry.ts';
+import { labelRegistry } from './registry.ts';
+import type { LabelScope } from './rule.ts';
 
 /** Only this many characters of an unknown label are compared with the known ones, which bounds the work. */
 const MAX_COMPARED_LENGTH = 100;

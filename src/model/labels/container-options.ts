@@ -11,7 +11,7 @@ import {
   sizeLimitType,
   sizeType,
 } from './option-types.ts';
-import type { LabelRule, ValuePrivilege } from './registry.ts';
+import type { LabelRule, ValuePrivilege } from './rule.ts';
 import { booleanType, choiceType } from './value-types.ts';
 
 const option = { scope: 'container', level: LEVEL_0_3 } as const;

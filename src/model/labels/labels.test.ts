@@ -3,7 +3,8 @@ import { registerLabel } from '../../../test/support/labels.ts';
 import { meshModeOf } from '../service/policies.ts';
 import { checkLabels, labelFeatures, labelPrivileges } from './check.ts';
 import { labelGroups, labelValue } from './lookup.ts';
-import { type LabelRule, labelRegistry } from './registry.ts';
+import { labelRegistry } from './registry.ts';
+import type { LabelRule } from './rule.ts';
 
 const modesOf = (text: string) => [80, 8080].map((port) => meshModeOf({ Labels: { 'ruche.mesh': text } }, port));
 

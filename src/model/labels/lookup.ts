@@ -1,4 +1,5 @@
-import { type LabelRule, type LabelScope, labelRegistry } from './registry.ts';
+import { labelRegistry } from './registry.ts';
+import type { LabelRule, LabelScope } from './rule.ts';
 import type { LabelType } from './value-types.ts';
 
 export type Labels = Readonly<Record<string, string>>;

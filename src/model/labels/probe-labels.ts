@@ -1,5 +1,5 @@
 import { LEVEL_0_3 } from '../cluster/feature-level.ts';
-import type { LabelRule } from './registry.ts';
+import type { LabelRule } from './rule.ts';
 import { durationType, type LabelType, positiveDurationType } from './value-types.ts';
 
 /** What a probe checks. It has no host, because a probe always connects to its own task. */

@@ -2,7 +2,7 @@ import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
-import { INGRESS } from '../task-template/task-template.ts';
+import { INGRESS } from '../task-template/kind.ts';
 import type { Network } from './network.ts';
 
 export const networkKind: Kind<Network, 'role' | 'stack'> = {

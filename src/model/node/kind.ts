@@ -3,7 +3,8 @@ import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
-import { conditionsOf, describeConditions, fixConditions, unreachablePeersOf } from './conditions.ts';
+import { describeConditions, fixConditions } from './condition-types.ts';
+import { conditionsOf, unreachablePeersOf } from './conditions.ts';
 import { tunnelKeyPrefix } from './data-path.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 

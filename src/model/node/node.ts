@@ -1,12 +1,13 @@
 import type { Static } from 'typebox';
 import type { Instant } from '../../base/index.ts';
+import type { RucheVersion } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
-import type { ProxyReport } from '../ingress/settings.ts';
+import type { ProxyReport } from '../ingress/proxy-report.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
-import type { NodeCondition } from './conditions.ts';
+import type { NodeCondition } from './condition-types.ts';
 
 export const nodeSpecSchema = struct('NodeSpec', {
   Name: string(),
@@ -108,15 +109,6 @@ export interface DataPath {
   readonly PrivateAddr?: string;
   /** The MTU in bytes, if the host reports one. */
   readonly MTU?: number;
-}
-
-/** The Ruche version that a node runs, and the cluster feature levels that it supports. */
-export interface RucheVersion {
-  readonly Version: string;
-  readonly OldestLevel: number;
-  readonly NewestLevel: number;
-  /** The `NewestLevel` that the node reported, if the leader has lowered that field. `rucheVersionOf` restores it. */
-  readonly ReportedLevel?: number;
 }
 
 /** An address range that a host uses or routes, which cluster networks must not overlap. */

@@ -1,10 +1,8 @@
 import { STACK_LABEL } from '../access/grant.ts';
 import { type Feature, LEVEL_0_3 } from '../cluster/feature-level.ts';
-import type { Config } from '../config/config.ts';
 import { modelError } from '../errors.ts';
 import { bytes, map, string, struct } from '../json/schema.ts';
 import type { InternalMeta } from '../meta.ts';
-import type { Secret } from './secret.ts';
 
 export const driverSchema = struct('Driver', { Name: string(), Options: map(string()) });
 
@@ -29,23 +27,37 @@ export interface Rotation {
   readonly RetiredContents: readonly string[];
 }
 
+/** The fields that stored secrets and configs have in common. */
+interface PayloadObject {
+  readonly ID: string;
+  readonly Spec: {
+    readonly Name?: string;
+    readonly Labels?: Readonly<Record<string, string>>;
+    readonly Templating?: { readonly Name?: string };
+    /** The data of a config, in base64. */
+    readonly Data?: string;
+  };
+  /** The data of a secret is here, because clients never receive `Internal`. */
+  readonly Internal: PayloadInternal & { readonly Data?: string };
+}
+
 export const rotationRequestSchema = struct('ruche.RotationRequest', { Data: bytes() });
 
 export type PayloadIndex = 'stack' | 'replaces' | 'rotationOf';
 
 /** The indexes that secrets and configs have in common. */
 export const payloadIndexes = {
-  stack: ({ Spec }: Secret | Config) => Spec.Labels?.[STACK_LABEL],
-  replaces: ({ Internal }: Secret | Config) => Internal.Rotation?.Replaces,
-  rotationOf: ({ Internal }: Secret | Config) => Internal.Rotation?.Of,
+  stack: ({ Spec }: PayloadObject) => Spec.Labels?.[STACK_LABEL],
+  replaces: ({ Internal }: PayloadObject) => Internal.Rotation?.Replaces,
+  rotationOf: ({ Internal }: PayloadObject) => Internal.Rotation?.Of,
 };
 
-export function payloadFeatures({ Internal }: Secret | Config): readonly Feature[] {
+export function payloadFeatures({ Internal }: PayloadObject): readonly Feature[] {
   return Internal.Rotation === undefined ? [] : [{ name: 'a rotation', level: LEVEL_0_3 }];
 }
 
 /** Returns the names under which a privilege covers a secret or config. A rotation does not take a privilege away. */
-export function grantableNames({ Spec, Internal }: Secret | Config): readonly string[] {
+export function grantableNames({ Spec, Internal }: PayloadObject): readonly string[] {
   const { Name = '' } = Spec;
   return Internal.Rotation === undefined ? [Name] : [Internal.Rotation.Of, Name];
 }
@@ -60,9 +72,8 @@ export interface Payload {
 }
 
 /** Returns the payload of a stored secret or config. */
-export function payloadOf({ ID, Spec, Internal }: Secret | Config): Payload {
-  const Data = 'Data' in Internal ? Internal.Data : 'Data' in Spec ? Spec.Data : undefined;
-  return { ID, Data: Data ?? '', IsTemplate: Spec.Templating?.Name === 'golang' };
+export function payloadOf({ ID, Spec, Internal }: PayloadObject): Payload {
+  return { ID, Data: Internal.Data ?? Spec.Data ?? '', IsTemplate: Spec.Templating?.Name === 'golang' };
 }
 
 /** Throws if an update of a secret or config changes more than labels. The data may be omitted or resent. */

@@ -1,11 +1,10 @@
 /** Services with the labels `ruche.autoscale.*`. See docs/decisions/68-autoscaling.md. */
-import type { Instant } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { EventAttributes } from '../kind.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { Timestamp } from '../meta.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
-import type { Service } from './service.ts';
+import type { AutoscaleState, ScalingDecision, Service } from './service.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 const MAX_LABEL = 'ruche.autoscale.max';
@@ -27,22 +26,6 @@ export interface AutoscalePolicy {
   readonly metrics: readonly AutoscaleMetric[];
   /** How long fewer replicas must have been enough before any are removed. */
   readonly windowMs: number;
-}
-
-export interface ScalingDecision {
-  /** The time of day. */
-  readonly At: Instant;
-  readonly From: number;
-  readonly To: number;
-  /** The figures behind the decision, such as `the average CPU usage is 140%, and the target is 70%`. */
-  readonly Reason: string;
-}
-
-export interface AutoscaleState {
-  /** The latest changes of the replica count, oldest first. */
-  readonly Decisions: readonly ScalingDecision[];
-  /** Why the service cannot get the replicas that it needs: it has its maximum, or its tasks report no usage. */
-  readonly Obstacle?: 'max' | 'no-samples';
 }
 
 export const isAutoscaled = (spec: ServiceSpec): boolean => spec.Labels?.[MAX_LABEL] !== undefined;

@@ -1,6 +1,5 @@
 import { assert } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
-import type { Service } from './service.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /** The content that an image tag stood for when the cluster resolved it. */
@@ -40,6 +39,11 @@ export type ServiceImage =
   /** No manager could resolve the tag, so each node resolves it itself. */
   | { readonly State: 'unresolved'; readonly Reason: string };
 
+/** The credentials for pulling a service's image: the unmodified value of the client's X-Registry-Auth header. */
+export interface PullCredentials {
+  readonly RegistryAuth: string;
+}
+
 /** Returns the image reference of a spec, as the client wrote it. */
 export function imageReferenceOf(spec: ServiceSpec | undefined): string {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? '';
@@ -65,12 +69,6 @@ export function tagOfReference(reference: string): string | undefined {
 export function isFromRegistry(reference: string, repoDigests: readonly string[]): boolean {
   const repositoryOf = (name: string) => normalImageTag(name).replace(/:[^/]+$/, '');
   return repoDigests.some((digest) => repositoryOf(digest) === repositoryOf(reference));
-}
-
-/** Returns what the current spec of a service runs, whether the cluster pinned it or the client appended a digest. */
-export function currentPinOf({ Spec, Internal }: Service): ImagePin | undefined {
-  const Digest = /@(sha256:[0-9a-f]{64})$/.exec(imageReferenceOf(Spec))?.[1];
-  return Digest === undefined ? pinOf(Internal.Image) : { Source: 'registry', Digest };
 }
 
 export function pinOf(image: ServiceImage | undefined): ImagePin | undefined {

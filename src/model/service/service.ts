@@ -1,8 +1,8 @@
+import type { Instant } from '../../base/index.ts';
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
-import type { AutoscaleState } from './autoscale.ts';
-import type { ServiceImage } from './image.ts';
+import { type ImagePin, imageReferenceOf, type PullCredentials, pinOf, type ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
 import type { Run } from './run.ts';
@@ -27,11 +27,6 @@ export interface Endpoint {
   readonly Spec?: EndpointSpec;
   readonly Ports?: readonly PortConfig[];
   readonly VirtualIPs?: ReadonlyArray<{ readonly NetworkID: NetworkId; readonly Addr: string }>;
-}
-
-/** The credentials for pulling a service's image: the unmodified value of the client's X-Registry-Auth header. */
-export interface PullCredentials {
-  readonly RegistryAuth: string;
 }
 
 export interface ServiceInternal extends InternalMeta {
@@ -74,6 +69,22 @@ export interface Canary {
   readonly Slots: readonly number[];
   /** Set once these slots have been updated and monitored. */
   readonly IsWaiting?: true;
+}
+
+export interface ScalingDecision {
+  /** The time of day. */
+  readonly At: Instant;
+  readonly From: number;
+  readonly To: number;
+  /** The figures behind the decision, such as `the average CPU usage is 140%, and the target is 70%`. */
+  readonly Reason: string;
+}
+
+export interface AutoscaleState {
+  /** The latest changes of the replica count, oldest first. */
+  readonly Decisions: readonly ScalingDecision[];
+  /** Why the service cannot get the replicas that it needs: it has its maximum, or its tasks report no usage. */
+  readonly Obstacle?: 'max' | 'no-samples';
 }
 
 /** The rollout state that is persisted so that the failure ratio is counted across leader changes. */
@@ -129,4 +140,10 @@ export function withNextJobIteration(service: Service, before: Service | undefin
   }
   const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
   return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now }, Internal };
+}
+
+/** Returns what the current spec of a service runs, whether the cluster pinned it or the client appended a digest. */
+export function currentPinOf({ Spec, Internal }: Service): ImagePin | undefined {
+  const Digest = /@(sha256:[0-9a-f]{64})$/.exec(imageReferenceOf(Spec))?.[1];
+  return Digest === undefined ? pinOf(Internal.Image) : { Source: 'registry', Digest };
 }

@@ -3,8 +3,7 @@ import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
 import type { PayloadKind } from '../secret/payload.ts';
-import type { ImagePin } from '../service/image.ts';
-import type { PullCredentials } from '../service/service.ts';
+import type { ImagePin, PullCredentials } from '../service/image.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import { stackId } from './stack.ts';
 

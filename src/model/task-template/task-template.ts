@@ -1,11 +1,7 @@
-import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { ServiceId } from '../ids.ts';
-import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta } from '../meta.ts';
-import { joinsIngress } from '../network/rules.ts';
-import { imageRequestOf, type ServiceImage } from '../service/image.ts';
+import type { PullCredentials, ServiceImage } from '../service/image.ts';
 import type { RunOrigin } from '../service/run.ts';
-import type { PullCredentials } from '../service/service.ts';
 import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
 
 /**
@@ -27,20 +23,3 @@ export interface TaskTemplate {
   readonly RunOf?: RunOrigin;
   readonly Internal: InternalMeta;
 }
-
-/** The key of the ingress network in the `network` index. Templates do not reference that network by ID. */
-export const INGRESS = 'ingress';
-
-export const taskTemplateKind: Kind<TaskTemplate, 'network' | 'imageRequest'> = {
-  level: LEVEL_0_2,
-  indexes: {
-    // The networks that the template's tasks join.
-    network: (template) =>
-      distinctKeys([
-        ...(template.Spec.Networks ?? []).map(({ Target }) => Target),
-        joinsIngress(template, template.ServiceLabels) ? INGRESS : undefined,
-      ]),
-    // The resolution that the template's tasks wait for.
-    imageRequest: (template) => imageRequestOf(template.Image),
-  },
-};

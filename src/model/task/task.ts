@@ -4,7 +4,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
-import type { DesiredState, TaskState } from './states.ts';
+import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
 export interface ContainerStatus {
   readonly ContainerID: ContainerId;
@@ -190,4 +190,10 @@ export const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name';
 export function taskIdOf(labels: Readonly<Record<string, string>> | undefined): TaskId | undefined {
   // The agent wrote a task ID into this label.
   return labels?.[TASK_ID_LABEL] as TaskId | undefined;
+}
+
+/** Returns the exit code of a task whose container has run and exited. */
+export function exitCodeOf({ Status: { State, ContainerStatus } }: Task): number | undefined {
+  const hasExited = isTerminal(State) && State !== 'rejected' && State !== 'orphaned';
+  return hasExited && ContainerStatus?.ContainerID ? (ContainerStatus.ExitCode ?? 0) : undefined;
 }

@@ -1,6 +1,14 @@
-import { messageOf } from '../../base/index.ts';
+import { type Cancel, messageOf } from '../../base/index.ts';
 import { type ChildProcess, spawn } from '../../os/index.ts';
-import type { Follow } from './watch.ts';
+
+/**
+ * Starts a long-running command and returns a function that kills it. `data` receives its output, and `end` is called
+ * once if it exits on its own.
+ */
+export type Follow = (
+  command: readonly string[],
+  handlers: { readonly data: (chunk: Buffer) => void; readonly end: (reason: string) => void },
+) => Cancel;
 
 /**
  * Runs a command as a child process that is killed when this process exits for any reason. The child does not receive

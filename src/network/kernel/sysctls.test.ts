@@ -1,9 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { HOST_NAMESPACE } from '../plan/names.ts';
-import { followProcess } from './follow.ts';
+import { type Follow, followProcess } from './follow.ts';
 import { kernelSysctls } from './sysctls.ts';
-import type { Follow } from './watch.ts';
 
 const EXISTING = 'ipv4/conf/lo/forwarding';
 

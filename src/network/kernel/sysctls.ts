@@ -1,7 +1,7 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { ifExists } from '../../os/index.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
-import type { Follow } from './watch.ts';
+import type { Follow } from './follow.ts';
 
 /** An open file under /proc/sys/net. It stays bound to its original namespace but does not keep it alive. */
 export interface OpenSysctl {

@@ -5,18 +5,10 @@ import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { DriftPoller } from './drift-poller.ts';
 import { expectedChanges, parseEvent } from './events.ts';
+import type { Follow } from './follow.ts';
 import type { RunWithInput } from './kernel.ts';
 import { detectForeignChanges, RULES_MONITOR } from './nft-events.ts';
 import type { Sysctls } from './sysctls.ts';
-
-/**
- * Starts a long-running command and returns a function that kills it. `data` receives its output, and `end` is called
- * once if it exits on its own.
- */
-export type Follow = (
-  command: readonly string[],
-  handlers: { readonly data: (chunk: Buffer) => void; readonly end: (reason: string) => void },
-) => Cancel;
 
 /** The delay between the first sign of drift and the report. Both manual and Ruche's changes take several steps. */
 const SETTLE_MS = 250;

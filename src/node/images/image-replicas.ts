@@ -17,7 +17,7 @@ import type { Peers } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
 import { toBuffers } from './byte-streams.ts';
 import { ImageSearch, transferFailure } from './image-search.ts';
-import { managerSource } from './layer-transfer.ts';
+import { managerSource } from './manager-source.ts';
 
 /** A copy stays for this long after it was last needed or requested. That covers a redeployment, and a pin in progress. */
 export const UNUSED_COPY_GRACE_MS = 60_000;

@@ -24,7 +24,8 @@ import { Store } from '../../store/index.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
 import { type CatalogManager, ImageReplicator, SWEEP_INTERVAL_MS } from './image-replicator.ts';
 import { ImageUploads, UNFINISHED_UPLOAD_MS } from './image-uploads.ts';
-import { loadLayers, managerSource, serveLayers } from './layer-transfer.ts';
+import { loadLayers, serveLayers } from './layer-transfer.ts';
+import { managerSource } from './manager-source.ts';
 
 const { signal } = new AbortController();
 const log = createLog('silent');

@@ -1,12 +1,12 @@
 import { type Clock, messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import type { Engine, ImageArchives, ImageLayers } from '../../engine/index.ts';
 import { type ImageSource, loadableImage, parseDigest, readContents } from '../../images/index.ts';
-import { localImageIds, type NodeId } from '../../model/index.ts';
+import { localImageIds } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { type CallerInfo, imageBlob, imageSizes, type Peers } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import { abortOnClose, receiveBytes, sendBytes } from './byte-streams.ts';
+import { abortOnClose, sendBytes } from './byte-streams.ts';
 import type { ImageReplicas } from './image-replicas.ts';
 import { hasTaskWith, type TaskSource } from './task-access.ts';
 
@@ -45,20 +45,6 @@ export function serveLayers({ peers, clock, replicas, manager }: LayerServer): v
     const chunks = replicas.source(image).read(parseDigest(digest, 'the request'), signal);
     await sending.run(() => sendBytes(stream, chunks, { clock, idleMs: SEND_IDLE_MS }), signal);
   });
-}
-
-/** Returns the source that reads an image from a manager. The manager first gets a copy if it has none. */
-export function managerSource(
-  { peers, clock }: { readonly peers: Peers; readonly clock: Clock },
-  manager: NodeId,
-  image: string,
-): ImageSource {
-  return {
-    sizes: (signal) => peers.call(manager, imageSizes, { image }, { signal }),
-    async *read(digest, signal) {
-      yield* receiveBytes(await peers.open(manager, imageBlob, { image, digest }, { signal }), { clock, signal });
-    },
-  };
 }
 
 export interface LayerLoader {

@@ -1,17 +1,7 @@
-import type { NodeId } from '../../model/index.ts';
 import type { ChannelKind } from '../transport/framing/hello.ts';
-import type { PeerCertificate } from '../transport/peers/network.ts';
 import type { StreamLimits } from '../transport/streams/message-stream.ts';
+import type { Caller } from './caller.ts';
 import type { Codec } from './codec.ts';
-
-/**
- * The peer's role, which is determined again for each call:
- * - `manager`, `worker`: the node's current role in the store
- * - `removed`: the certificate is valid, but the node is no longer in the cluster
- * - `expired`: the certificate has expired, or it is a manager certificate that is not valid yet
- * - `anonymous`: the peer has no certificate
- */
-export type Caller = 'manager' | 'worker' | 'removed' | 'expired' | 'anonymous';
 
 interface MethodBase {
   /** At most 64 ASCII characters, because it is sent with each call. */
@@ -54,15 +44,4 @@ export function streamMethod<Request, Up, Down>(
   method: Omit<StreamMethod<Request, Up, Down>, 'kind'>,
 ): StreamMethod<Request, Up, Down> {
   return { kind: 'stream', ...method };
-}
-
-/** Identifies the caller of a method. */
-export interface CallerInfo {
-  readonly caller: Caller;
-  /** The node ID in the certificate. Anonymous callers have none. */
-  readonly nodeId: NodeId | undefined;
-  /** The certificate that the caller presented and proved it has the key for. */
-  readonly certificate?: PeerCertificate | undefined;
-  /** The connection's source address, without a port. */
-  readonly address: string;
 }

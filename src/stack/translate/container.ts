@@ -4,8 +4,9 @@ import { resolvePath } from '../files.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { itemsOf, textOf } from '../load/tree.ts';
 import { compact, compareText, cut, unlessEmpty } from '../records.ts';
+import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
-import { type ContainerOptions, translateOptions } from './options.ts';
+import { translateOptions } from './options.ts';
 import { readContent } from './payloads.ts';
 import { templateField } from './templates.ts';
 

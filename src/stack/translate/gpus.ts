@@ -3,8 +3,8 @@ import { formatGpuRequest } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { own } from '../records.ts';
+import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
-import type { ContainerOptions } from './options.ts';
 
 type DeviceRequest = NonNullable<ComposeService['gpus']>[number];
 

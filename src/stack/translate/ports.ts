@@ -3,8 +3,8 @@ import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { parsePortRange } from '../load/short-forms.ts';
 import { compact, compareText } from '../records.ts';
+import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
-import type { ContainerOptions } from './options.ts';
 
 type ComposePort = NonNullable<ComposeService['ports']>[number];
 

@@ -3,11 +3,11 @@ import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
 import { compact, compareText, own, unlessEmpty } from '../records.ts';
 import { translateContainer } from './container.ts';
+import { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
 import { type LinkAliases, translateAttachments } from './networks.ts';
-import { ContainerOptions } from './options.ts';
 import { type Payloads, payloadReferences } from './payloads.ts';
 import {
   translateMode,

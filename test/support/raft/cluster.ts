@@ -1,6 +1,6 @@
 import { assert, type Random } from '../../../src/base/index.ts';
-import { type Configuration, encodeConfiguration } from '../../../src/raft/configuration.ts';
-import type { Entry, MemberId } from '../../../src/raft/entry.ts';
+import { type Configuration, encodeConfiguration, type MemberId } from '../../../src/raft/configuration.ts';
+import type { Entry } from '../../../src/raft/entry.ts';
 import type { Message } from '../../../src/raft/messages.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import type { Settings } from '../../../src/raft/settings.ts';

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert, type Random } from '../../../src/base/index.ts';
-import type { MemberId } from '../../../src/raft/entry.ts';
+import type { MemberId } from '../../../src/raft/configuration.ts';
 import type { MemberChange } from '../../../src/raft/membership.ts';
 import type { Message } from '../../../src/raft/messages.ts';
 import { SeededRandom } from '../base/seeded-random.ts';

@@ -1,6 +1,7 @@
 import { assert, type Random } from '../../../src/base/index.ts';
+import type { MemberId } from '../../../src/raft/configuration.ts';
 import type { Effects } from '../../../src/raft/effects.ts';
-import type { Entry, HardState, MemberId } from '../../../src/raft/entry.ts';
+import type { Entry, HardState } from '../../../src/raft/entry.ts';
 import type { ChunkMessage, Message } from '../../../src/raft/messages.ts';
 import type { PersistBatch } from '../../../src/raft/persistence.ts';
 import type { Raft, RaftOptions } from '../../../src/raft/raft.ts';

@@ -1,8 +1,9 @@
 import type { Clock } from '../../../src/base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../../src/model/index.ts';
 import { rpcError } from '../../../src/rpc/errors.ts';
+import type { PeerCertificate } from '../../../src/rpc/protocol/caller.ts';
 import type { Schedule } from '../../../src/rpc/transport/agent/memory-transport.ts';
-import type { Authorizer, PeerCertificate } from '../../../src/rpc/transport/peers/network.ts';
+import type { Authorizer } from '../../../src/rpc/transport/peers/network.ts';
 import { Peers, type PeersOptions } from '../../../src/rpc/transport/peers/peers.ts';
 import type { RejectionEvent } from '../../../src/rpc/transport/peers/rejection-log.ts';
 import { ManualClock } from '../base/manual-clock.ts';

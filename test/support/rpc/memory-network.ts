@@ -1,7 +1,8 @@
 import { rpcError } from '../../../src/rpc/errors.ts';
+import type { PeerCertificate } from '../../../src/rpc/protocol/caller.ts';
 import { nextMicrotask, type Schedule } from '../../../src/rpc/transport/agent/memory-transport.ts';
 import type { Link, LinkListener } from '../../../src/rpc/transport/link.ts';
-import type { Network, PeerCertificate, PeerLink, Remote } from '../../../src/rpc/transport/peers/network.ts';
+import type { Network, PeerLink, Remote } from '../../../src/rpc/transport/peers/network.ts';
 
 /**
  * Creates both ends of an in-memory link. Writes arrive asynchronously and in order, and a close arrives after earlier

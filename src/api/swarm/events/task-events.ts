@@ -1,6 +1,6 @@
 import {
+  exitCodeOf,
   failsReadiness,
-  isTerminal,
   probeProblem,
   type Service,
   type Task,
@@ -35,12 +35,6 @@ export function taskAction(before: Task | undefined, after: Task | undefined): T
 
 function errorOf({ Status }: Task): string | undefined {
   return Status.Err ?? probeProblem(Status);
-}
-
-/** Returns the exit code of a task whose container has run and exited. */
-export function exitCodeOf({ Status: { State, ContainerStatus } }: Task): number | undefined {
-  const hasExited = isTerminal(State) && State !== 'rejected' && State !== 'orphaned';
-  return hasExited && ContainerStatus?.ContainerID ? (ContainerStatus.ExitCode ?? 0) : undefined;
 }
 
 export function taskEvent({ action, task, serviceName, nodeName, stack }: TaskTransition): EventSubject {

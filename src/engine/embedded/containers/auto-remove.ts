@@ -1,6 +1,6 @@
 import type { Cancel } from '../../../base/index.ts';
 import { engineError } from '../../errors.ts';
-import type { EngineContext } from '../context.ts';
+import type { AutoRemovals, EngineContext } from '../context.ts';
 import type { Container } from './container.ts';
 import { isAutoRemove } from './record.ts';
 import { removeContainer } from './stop.ts';
@@ -21,7 +21,7 @@ function isRemovable(container: Container): boolean {
  * A failed removal is logged, and the engine's sweep retries it. If the daemon stops first, recovery removes the
  * container.
  */
-export class AutoRemover {
+export class AutoRemover implements AutoRemovals {
   readonly #inFlight = new Map<Container, Promise<void>>();
   readonly #closing = new AbortController();
 

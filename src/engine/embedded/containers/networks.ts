@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { deriveMac, LOCAL_BRIDGE_ID } from '../../../model/index.ts';
-import type { JoinedNetwork } from '../../interface/engine.ts';
-import type { EndpointRequest } from '../../interface/networking.ts';
+import type { EndpointRequest, JoinedNetwork } from '../../interface/networking.ts';
 import type { ContainerRecord } from './record.ts';
 
 /** Returns the ID of a predefined or config-only network. It depends only on the name. */

@@ -1,5 +1,5 @@
 import type { Cancel } from '../../../base/index.ts';
-import type { EngineContext } from '../context.ts';
+import type { EngineContext, Restarts } from '../context.ts';
 import type { Container } from './container.ts';
 import { isRestarting, restartPolicyName } from './restart-policy.ts';
 import { startByPolicy } from './start.ts';
@@ -15,7 +15,7 @@ const STABLE_RUN_MS = 10_000;
  * Unlike Docker, it also retries a restart that fails. After a reboot, a container's network or device may not be
  * available yet.
  */
-export class Restarter {
+export class Restarter implements Restarts {
   readonly #timers = new Map<Container, Cancel>();
   readonly #lastDelaysMs = new WeakMap<Container, number>();
   readonly #closing = new AbortController();

@@ -1,11 +1,7 @@
 // Connects standalone containers to their networks. A task's container gets its network namespace from the agent instead.
 import { grantsNetAdmin } from '../../../model/index.ts';
-import type {
-  ContainerNetworking,
-  EndpointRequest,
-  EndpointSettings,
-  SandboxRequest,
-} from '../../interface/networking.ts';
+import type { EndpointSettings } from '../../interface/container.ts';
+import type { ContainerNetworking, EndpointRequest, SandboxRequest } from '../../interface/networking.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import {

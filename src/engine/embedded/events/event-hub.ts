@@ -2,8 +2,8 @@ import { type Clock, wallTime } from '../../../base/index.ts';
 import { timestampFromNanos } from '../../../model/index.ts';
 import type { ContainerEvent } from '../../interface/container.ts';
 import type { EngineMessage } from '../../interface/local.ts';
+import type { EngineLogger } from '../../logger.ts';
 import type { ContainerRecord } from '../containers/record.ts';
-import type { EngineLogger } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 
 /** The maximum backlog per watcher. Starting and stopping a thousand containers produces a few thousand events. */

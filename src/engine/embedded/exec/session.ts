@@ -15,7 +15,7 @@ import {
 } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
-import { runcMessage } from '../runtime/runc.ts';
+import { runcMessage } from '../runtime/runc-message.ts';
 import { watchForBackgroundChildren } from './background-children.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 

@@ -4,7 +4,7 @@ import { assert } from '../../../base/index.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { isSharedMount } from '../spec/propagation.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
-import { runcMessage } from './runc.ts';
+import { runcMessage } from './runc-message.ts';
 
 /**
  * Mounts the root file system and then executes the monitor. The mount is in the monitor's own mount namespace, so it

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { isHelperProcess, runcMessage } from './runc.ts';
+import { isHelperProcess } from './runc.ts';
+import { runcMessage } from './runc-message.ts';
 
 test("extracts the last error from runc's log and unquotes it", () => {
   const log = [

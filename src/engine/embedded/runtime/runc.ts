@@ -3,19 +3,13 @@ import { join } from 'node:path';
 import { type ExecResult, findByArguments, killNow, osError, processName } from '../../../os/index.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { releaseInitProcess } from './exec-fifo.ts';
+import { runcMessage } from './runc-message.ts';
 
 export interface RuncOptions {
   readonly path: string;
   /** runc's state directory. The engine treats it as empty after a reboot. */
   readonly root: string;
   readonly launcher: Launcher;
-}
-
-/** Extracts runc's error message from its log-formatted stderr. */
-export function runcMessage(stderr: string): string {
-  const messages = [...stderr.matchAll(/level=error msg="((?:[^"\\]|\\.)*)"/g)].map((match) => match[1] ?? '');
-  const last = messages.at(-1) ?? stderr.trim().split('\n').at(-1) ?? '';
-  return last.replace(/\\(["\\])/g, '$1');
 }
 
 /**

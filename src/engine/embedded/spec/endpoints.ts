@@ -1,6 +1,6 @@
 import { formatAddress, parseAddress } from '../../../model/index.ts';
-import type { ContainerCreate } from '../../interface/container.ts';
-import type { EndpointRequest, EndpointSettings, PortMapping } from '../../interface/networking.ts';
+import type { ContainerCreate, EndpointSettings } from '../../interface/container.ts';
+import type { EndpointRequest, PortMapping } from '../../interface/networking.ts';
 import { embeddedError } from '../errors.ts';
 import { rejectField } from './unsupported.ts';
 

@@ -1,7 +1,7 @@
 import { type Clock, type Random, wallTime } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../interface/volumes.ts';
-import type { EngineLogger } from '../context.ts';
+import type { EngineLogger } from '../../logger.ts';
 import { Listeners } from '../events/event-hub.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { treeSizes } from '../host/tree-size.ts';

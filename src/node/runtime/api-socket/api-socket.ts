@@ -3,13 +3,7 @@ import { chmod, chown, mkdir, rm, symlink } from 'node:fs/promises';
 import { join, resolve as resolvePath } from 'node:path';
 import { type Cancel, type Clock, messageOf, Semaphore } from '../../../base/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
-import {
-  type ContainerId,
-  DOCKER_SOCKETS,
-  SERVICE_NAME_LABEL,
-  TASK_ID_LABEL,
-  VIEWER_SOCKET_SOURCE,
-} from '../../../model/index.ts';
+import { DOCKER_SOCKETS, SERVICE_NAME_LABEL, TASK_ID_LABEL, VIEWER_SOCKET_SOURCE } from '../../../model/index.ts';
 import {
   findHelperProcesses,
   helperProgram,
@@ -25,6 +19,7 @@ import {
 import type { Log, NodeConfig } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import { SOCKET_NAME, UPSTREAM_NAME } from './relay.ts';
+import type { SocketUsers } from './socket-users.ts';
 
 const sockets = {
   /** It has the same mode as the daemon's own socket. */
@@ -34,15 +29,6 @@ const sockets = {
 };
 /** The kernel reports only the exit of a child, and the relay may be the child of an earlier daemon. */
 const CHECK_INTERVAL_MS = 2_000;
-
-/** The engine's operations on the containers that mount the socket. */
-export interface SocketUsers {
-  /** Lists the containers, running or not, that have a bind mount with this source. */
-  list(source: string): Promise<readonly ContainerInspect[]>;
-  kill(id: ContainerId): Promise<void>;
-  /** Restarts a standalone container if it has a restart policy. Returns false if it has none. */
-  restartIfAllowed(container: ContainerInspect): Promise<boolean>;
-}
 
 export interface ContainerApiSocketOptions {
   /** The `mounted` socket gives full access, and the `viewer` socket is read-only. */

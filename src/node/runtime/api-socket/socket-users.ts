@@ -1,7 +1,6 @@
 import { type EngineConnection, getField } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine, LocalEngine } from '../../../engine/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import type { SocketUsers } from './api-socket.ts';
 
 /** The daemon lists containers while it stops, so it does not wait long for an unresponsive engine. */
 const LIST_TIMEOUT_MS = 5_000;
@@ -41,4 +40,13 @@ async function inspectAll(engine: Engine, summaries: readonly unknown[]): Promis
   const ids = summaries.map((summary) => getField(summary, 'Id') as ContainerId);
   const containers = await Promise.all(ids.map((id) => engine.inspectContainer(id, signal)));
   return containers.filter((container) => container !== undefined);
+}
+
+/** The engine's operations on the containers that mount the socket. */
+export interface SocketUsers {
+  /** Lists the containers, running or not, that have a bind mount with this source. */
+  list(source: string): Promise<readonly ContainerInspect[]>;
+  kill(id: ContainerId): Promise<void>;
+  /** Restarts a standalone container if it has a restart policy. Returns false if it has none. */
+  restartIfAllowed(container: ContainerInspect): Promise<boolean>;
 }

@@ -1,7 +1,7 @@
 import { assert, type Clock, type Random, RucheError, wallTime } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Caller } from '../../protocol/method.ts';
+import type { Caller } from '../../protocol/caller.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import type { ChannelKind, Hello, Versions } from '../framing/hello.ts';
 import { ByteBudget } from '../streams/byte-budget.ts';

@@ -1,29 +1,6 @@
-import type { Instant, RucheError } from '../../../base/index.ts';
-import type { ClusterId, NodeId, NodeRole } from '../../../model/index.ts';
-import type { Caller } from '../../protocol/method.ts';
+import type { RucheError } from '../../../base/index.ts';
+import type { Caller, PeerCertificate } from '../../protocol/caller.ts';
 import type { Link } from '../link.ts';
-
-/** The fields of a node certificate. */
-export interface CertificateInfo {
-  readonly nodeId: NodeId;
-  readonly clusterId: ClusterId;
-  /** The role when the certificate was issued. The node's current role may differ. */
-  readonly role: NodeRole;
-  /** The SHA-256 hash of the certificate, in hex. */
-  readonly fingerprint: string;
-  readonly validFrom: Instant;
-  readonly validUntil: Instant;
-}
-
-/** A certificate that the peer presented and proved it has the key for. */
-export interface PeerCertificate extends CertificateInfo {
-  /** Whether a trusted root signed the certificate directly, regardless of its validity period. */
-  readonly isSigned: boolean;
-  /** Whether the certificate chains to a trusted root and is within its validity period. */
-  readonly isTrusted: boolean;
-  /** The OpenSSL error code if the certificate is not trusted. */
-  readonly problem?: string;
-}
 
 /**
  * Returns the current role of a certificate's owner, or the reason why the certificate is rejected. Nodes with a store

@@ -1,6 +1,6 @@
 import { RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Caller, CallerInfo } from '../../protocol/method.ts';
+import type { Caller, CallerInfo } from '../../protocol/caller.ts';
 import type { ChannelKind } from '../framing/hello.ts';
 import type { Service } from '../streams/server.ts';
 import type { Authorizer, Remote } from './network.ts';

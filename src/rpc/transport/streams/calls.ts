@@ -1,6 +1,7 @@
 import { baseError, type Cancel, type Clock, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
 import { protocolError, rpcError } from '../../errors.ts';
-import type { CallerInfo, CallMethod } from '../../protocol/method.ts';
+import type { CallerInfo } from '../../protocol/caller.ts';
+import type { CallMethod } from '../../protocol/method.ts';
 import { END_MESSAGE, END_STREAM, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
 import type { Multiplexer, StreamHandler } from './stream-handler.ts';
 

@@ -1,6 +1,7 @@
 import { baseError, type Clock, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { CallerInfo, Method } from '../../protocol/method.ts';
+import type { CallerInfo } from '../../protocol/caller.ts';
+import type { Method } from '../../protocol/method.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import { type CallContext, IncomingCall } from './calls.ts';
 import { MessageStream, type Stream } from './message-stream.ts';

@@ -1,7 +1,8 @@
 import { assert, baseError, type Cancel, type Clock, formatBytes, RucheError } from '../../../base/index.ts';
 import { protocolError, rpcError } from '../../errors.ts';
+import type { CallerInfo } from '../../protocol/caller.ts';
 import { decodeError, encodeError } from '../../protocol/error-codec.ts';
-import type { CallerInfo, CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
+import type { CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import { FrameReader, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
 import {

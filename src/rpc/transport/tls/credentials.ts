@@ -1,7 +1,8 @@
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls';
 import { rpcError } from '../../errors.ts';
-import type { PeerCertificate, Remote } from '../peers/network.ts';
+import type { PeerCertificate } from '../../protocol/caller.ts';
+import type { Remote } from '../peers/network.ts';
 
 /** Parses the peer's certificate. Returns `undefined` if it is not a node certificate. */
 export type CertificateReader = (

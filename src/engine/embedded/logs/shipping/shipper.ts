@@ -2,7 +2,7 @@ import { renameSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { Backoff, type BackoffPolicy, messageOf, sleep } from '../../../../base/index.ts';
 import { nanosToMs, parseDuration } from '../../../../model/index.ts';
-import type { EngineLogger } from '../../context.ts';
+import type { EngineLogger } from '../../../logger.ts';
 import { contentSize, hasGapBetween, isSameFile, type LogFile, listLogFiles, openIfExists } from '../files.ts';
 import { LineSplitter } from '../line.ts';
 import { ChangeNotifier, type LogSource } from '../reader.ts';

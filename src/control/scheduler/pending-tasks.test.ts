@@ -2,8 +2,7 @@ import { expect, test } from 'vitest';
 import { cluster, taskObject } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
-import { Group } from './group.ts';
-import { createRequest } from './request.ts';
+import { createRequest, Group } from './request.ts';
 
 const blocked = { dependsOnTasks: true, advice: '', text: 'insufficient resources', epoch: 0, changeSequence: 0 };
 

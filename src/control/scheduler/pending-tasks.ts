@@ -3,7 +3,6 @@ import type { Task, TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 import { isLive } from '../tasks/index.ts';
-import { type Request, requestKey } from './request.ts';
 
 /** Number of dequeued tasks from which the list may be compacted. Copying then costs no more than dequeuing did. */
 const COMPACTION_THRESHOLD = 1_024;
@@ -22,25 +21,13 @@ export interface Blocked {
 }
 
 /**
- * A FIFO queue of pending tasks that are scheduled together, and the reason why they are blocked.
+ * A FIFO queue of the pending tasks of a group, and the reason why they are blocked.
  *
  * Tasks are dequeued one at a time, so a change that makes room for one task does not scan the thousands behind it.
  * Tasks that no longer need scheduling are dropped when they reach the head.
  */
-export class Group {
-  /** The scheduling request that all its tasks share. */
-  request: Request;
-  /** Set if the group stands for a single task, which is preassigned or follows its local volumes. */
-  readonly onlyTask: TaskId | undefined;
-  /** Whether `onlyTask` follows its local volumes. */
-  followsVolumes = false;
+export class PendingTasks {
   blocked: Blocked | undefined;
-  /** Priority among blocked groups. The lowest value is retried first. */
-  order: number;
-  /** Whether the group is in the `GroupQueue`. */
-  isMarked = false;
-  /** Store time until which the group is skipped after scheduling it threw. */
-  quarantinedUntil: Instant = 0;
   /** Whether a task may be queued twice. The duplicate is skipped if the task is already assigned. */
   #mayHaveDuplicates = false;
   /** The tasks as they were enqueued. An entry is replaced by its ID once it has been looked up. */
@@ -55,17 +42,6 @@ export class Group {
   #reasonSince: Instant = 0;
   /** Queued tasks that have a reason. A skipped task is removed, because it returns if its shutdown is dropped. */
   #reported: Set<TaskId> | undefined;
-
-  constructor(request: Request, order = 0, onlyTask?: TaskId) {
-    this.request = request;
-    this.order = order;
-    this.onlyTask = onlyTask;
-  }
-
-  /** Identifies the group in quarantine reports. */
-  get key(): string {
-    return this.onlyTask ?? requestKey(this.request);
-  }
 
   get size(): number {
     return this.#tasks.length - this.#next;

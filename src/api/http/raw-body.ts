@@ -1,0 +1,74 @@
+import type { IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { apiError } from '../errors.ts';
+
+/** The whole body must arrive within this time, so that a stalled client does not hold memory indefinitely. */
+const BODY_TIMEOUT_MS = 20_000;
+
+/** Reads the body of an ordinary request. Rejects as soon as it exceeds `limitBytes`. */
+export function readRequestBody(request: IncomingMessage, limitBytes: number): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    // Chunks are not kept separately, because a client can send one byte in each, and each costs hundreds of bytes.
+    let buffer: Buffer = Buffer.alloc(0);
+    let length = 0;
+    const timer = setTimeout(() => finish(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
+    const finish = (error?: Error) => {
+      clearTimeout(timer);
+      request.removeAllListeners('data');
+      if (error === undefined) resolve(buffer.subarray(0, length));
+      else reject(error);
+    };
+    request.on('data', (chunk: Buffer) => {
+      const end = length + chunk.length;
+      if (end > limitBytes) return finish(apiError('body-too-large', { limitBytes }));
+      if (length === 0) buffer = chunk;
+      else if (end > buffer.length)
+        buffer = Buffer.concat([buffer.subarray(0, length), chunk], Math.min(2 * end, limitBytes));
+      else chunk.copy(buffer, length);
+      length = end;
+    });
+    request.once('end', () => finish());
+    request.once('error', finish);
+  });
+}
+
+/**
+ * Reads the body of an upgrade request, which Node leaves on the socket. The caller must have checked `Content-Length`.
+ *
+ * @param head The bytes that Node has already read beyond the headers.
+ * @returns The body, and the bytes read beyond it, which belong to the raw stream.
+ */
+export async function readUpgradeBody(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<{ readonly body: Buffer; readonly remainder: Buffer }> {
+  if (request.headers['transfer-encoding'] !== undefined) throw apiError('upgrade-body-chunked');
+  const length = Number(request.headers['content-length'] ?? 0);
+  let bytes = head;
+  while (bytes.length < length) bytes = Buffer.concat([bytes, await nextChunk(socket)]);
+  return { body: bytes.subarray(0, length), remainder: bytes.subarray(length) };
+}
+
+function nextChunk(socket: Duplex): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      cleanUp();
+      reject(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
+    }, BODY_TIMEOUT_MS);
+    const cleanUp = () => {
+      clearTimeout(timer);
+      socket.off('data', onData).off('close', onClose);
+      socket.pause();
+    };
+    const onData = (chunk: Buffer) => {
+      cleanUp();
+      resolve(chunk);
+    };
+    const onClose = () => {
+      cleanUp();
+      reject(new Error('the client disconnected while sending the request body'));
+    };
+    socket.on('data', onData).on('close', onClose);
+  });
+}

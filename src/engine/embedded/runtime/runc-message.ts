@@ -1,0 +1,6 @@
+/** Extracts runc's error message from its log-formatted stderr. */
+export function runcMessage(stderr: string): string {
+  const messages = [...stderr.matchAll(/level=error msg="((?:[^"\\]|\\.)*)"/g)].map((match) => match[1] ?? '');
+  const last = messages.at(-1) ?? stderr.trim().split('\n').at(-1) ?? '';
+  return last.replace(/\\(["\\])/g, '$1');
+}
