@@ -38,6 +38,8 @@ export class Candidate {
   freeNanoCpus = 0;
   freeMemoryBytes = 0;
   activeTasks = 0;
+  /** The number of pending tasks whose predecessors are stopping on this node. See `NodeSet.previousNode`. */
+  returningTasks = 0;
   /** Sequence number of the last change to this node's reservations. See `ChangedNodes`. */
   changeSequence = 0;
   /** Whether the node was removed. Tasks may still have reservations on it. */

@@ -24,6 +24,11 @@ export interface Chooser {
   best(): Candidate | undefined;
   /** Records that the node returned by `best` received a task. */
   placed(): void;
+  /**
+   * Replaces the result of `best` with a task's previous node, if that is as good, and returns whether it did. See
+   * `NodeSet.previousNode`.
+   */
+  prefer?(previous: Candidate): boolean;
 }
 
 /**
@@ -73,6 +78,8 @@ export class ServiceChooser implements Chooser {
       }
     | undefined;
   #chosen: Candidate | undefined;
+  /** Set if `prefer` has overruled the ranking's choice. */
+  #preferred: Candidate | undefined;
   /** The last node change that the ranking reflects, and the number of changes that were applied by `catchUp`. */
   #seen: number;
   #updates = 0;
@@ -98,11 +105,32 @@ export class ServiceChooser implements Chooser {
 
   best(): Candidate | undefined {
     this.#chosen = this.#root.best();
+    this.#preferred = undefined;
     return this.#chosen;
   }
 
+  /**
+   * The spread of the service is never worse than with the best node. The loads of the two nodes include the other tasks
+   * that are about to return to them, because an update of many tasks lowers the counts only for a moment.
+   */
+  prefer(previous: Candidate): boolean {
+    const best = this.#chosen;
+    if (best === undefined || best === previous || previous.isRemoved) return false;
+    const { request, now } = this;
+    const otherTasks = previous.activeTasks + previous.returningTasks - 1;
+    const isAsGood =
+      this.#leafOf(previous) === this.#leafOf(best) &&
+      request.service.stayingOn(previous) <= request.service.stayingOn(best) &&
+      otherTasks <= best.activeTasks + best.returningTasks &&
+      hasCapacity(previous, request) &&
+      previous.recentFailures(requestKey(request), now) === 0;
+    if (isAsGood) this.#preferred = previous;
+    return isAsGood;
+  }
+
   placed(): void {
-    this.#root.placed();
+    if (this.#preferred === undefined) this.#root.placed();
+    else this.update(this.#preferred);
     if (this.#chosen !== undefined) this.#count(this.#chosen);
     this.#seen = this.#nodeSet.changedNodes.sequence;
   }

@@ -47,6 +47,7 @@ export class NodeSet {
   readonly #eligible = new EligibleNodes(this.changedNodes);
   /** The task that each start-first replacement takes over from. This is the inverse of `replacedBy`. */
   readonly #predecessors = new Map<TaskId, TaskId>();
+  readonly #previousNodes = new Map<TaskId, Candidate>();
   /** Indexes of removed candidates, available for reuse. */
   readonly #freeIndexes: number[] = [];
   #nextIndex = 0;
@@ -67,6 +68,7 @@ export class NodeSet {
     this.#candidates.clear();
     this.#entries.clear();
     this.#predecessors.clear();
+    this.#previousNodes.clear();
     this.services.clear();
     this.#freeIndexes.length = 0;
     this.#nextIndex = 0;
@@ -91,6 +93,14 @@ export class NodeSet {
 
   candidate(id: NodeId): Candidate | undefined {
     return this.#candidates.get(id);
+  }
+
+  /**
+   * For a pending task of a stop-first update, returns the node on which its predecessor still runs. Only tasks with
+   * networks have one, because moving them makes nodes join and leave those networks.
+   */
+  previousNode(id: TaskId): Candidate | undefined {
+    return this.#previousNodes.size === 0 ? undefined : this.#previousNodes.get(id);
   }
 
   candidates(): Iterable<Candidate> {
@@ -146,6 +156,8 @@ export class NodeSet {
     if (entry !== undefined) this.#addEntry(id, entry);
     if (before?.replacedBy !== undefined) this.#setReplacement(id, before.replacedBy);
     this.#syncPredecessor(view, task, id);
+    const previousId = task && findPreviousNode(view, task);
+    this.#setPreviousNode(id, previousId && this.#candidates.get(previousId));
     if (before === undefined) return undefined;
     if (task !== undefined && entry === undefined) this.recordFailure(task, now);
     if (entry?.active === before.active) return undefined;
@@ -167,6 +179,7 @@ export class NodeSet {
   /** Records the assignment of a task to a node. */
   assign(id: TaskId, candidate: Candidate, request: Request, generic: readonly GenericResource[] = noResources): void {
     this.#addEntry(id, { nodeId: candidate.node.ID, candidate, request, active: true, generic });
+    this.#setPreviousNode(id, undefined);
   }
 
   /** Records a task's failure against its node. Global tasks are excluded, because they have no choice of node. */
@@ -186,6 +199,18 @@ export class NodeSet {
     if (before === current) return;
     if (before !== undefined) this.#setReplacement(before, undefined);
     if (current !== undefined) this.#setReplacement(current, id);
+  }
+
+  #setPreviousNode(id: TaskId, candidate: Candidate | undefined): void {
+    const before = this.previousNode(id);
+    if (before === candidate) return;
+    if (before !== undefined) before.returningTasks--;
+    if (candidate === undefined) {
+      this.#previousNodes.delete(id);
+      return;
+    }
+    candidate.returningTasks++;
+    this.#previousNodes.set(id, candidate);
   }
 
   #setReplacement(id: TaskId, replacedBy: TaskId | undefined): void {
@@ -231,6 +256,14 @@ export class NodeSet {
   #recordChange(candidate: Candidate | undefined): void {
     if (candidate !== undefined && !candidate.isRemoved) this.changedNodes.record(candidate, this.#candidates.size);
   }
+}
+
+function findPreviousNode(view: View, task: Task): NodeId | undefined {
+  const isUpdate = task.Internal.ByUpdate === true && task.NodeID === undefined && isLive(task);
+  if (!isUpdate || task.NetworksAttachments === undefined) return undefined;
+  for (const other of view.tasksOfSlot(task.ServiceID, task.Slot))
+    if (!isLive(other) && other.Status.State === 'running') return other.NodeID;
+  return undefined;
 }
 
 /** Reports whether a task may be a start-first replacement that is not running yet. It does not read the slot. */

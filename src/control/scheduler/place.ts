@@ -88,12 +88,14 @@ function placeTasks(pass: SchedulingPass, group: Group, chooser: Chooser): Decis
       group.blocked = undefined;
       return { transactions: others, more: true };
     }
-    const candidate = chooser.best();
-    if (candidate === undefined) {
+    const best = chooser.best();
+    if (best === undefined) {
       group.blocked = explainBlocked(pass, group, chooser, placed > 0);
       const Err = noSuitableNode(group.blocked.text) + group.blocked.advice;
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
+    const previous = nodeSet.previousNode(task.ID);
+    const candidate = previous !== undefined && chooser.prefer?.(previous) ? previous : best;
     const conditions = pendingReleases.preconditions(candidate, request);
     if (!reservesGeneric(request.requirements) && conditions.length === 0)
       assignBatched(pass, task, candidate, request, PLACED_MESSAGE);

@@ -307,3 +307,70 @@ test('gives freed capacity to blocked services in round-robin order', () => {
   world.run(5);
   expect([world.running(large.ID).length, world.running(small.ID).length]).toEqual([1, 1]);
 });
+
+/** Runs services with one overlay network each, and returns functions that update all of them and list their slots' nodes. */
+function servicesOnNetworks(
+  world: World,
+  count: number,
+  replicas: number,
+  overrides: ServiceSpec['TaskTemplate'] = {},
+) {
+  const ids = Array.from({ length: count }, (_, index) => {
+    const Networks = [{ Target: world.createNetwork({ Name: `net${index}` }).ID }];
+    const spec = web(replicas, { TaskTemplate: { ...overrides, Networks }, UpdateConfig: { Parallelism: 2 } });
+    return world.createService({ ...spec, Name: `web${index}` }).ID;
+  });
+  world.run(5);
+  const running = () => ids.flatMap((id) => world.running(id).toSorted((a, b) => a.Slot - b.Slot));
+  const update = () => {
+    const before = new Set(running().map(({ ID }) => ID));
+    for (const id of ids)
+      world.updateService(id, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }));
+    world.run(60);
+    expect(running().filter(({ ID }) => !before.has(ID))).toHaveLength(count * replicas);
+  };
+  return { running, update, nodes: () => running().map(({ NodeID }) => NodeID) };
+}
+
+test('an update keeps the tasks of balanced services on their nodes, so that no node joins a network', () => {
+  const world = new World();
+  world.addNodes(12);
+  const { nodes, update } = servicesOnNetworks(world, 6, 4);
+  const before = nodes();
+  update();
+  expect(nodes()).toEqual(before);
+});
+
+test.each([
+  { services: 1, replicas: 6 },
+  { services: 6, replicas: 1 },
+])('an update of $services services with $replicas tasks on networks still fills a new node', ({
+  services,
+  replicas,
+}) => {
+  const world = new World();
+  const old = world.addNodes(2).map(({ ID }) => ID);
+  const { running, update } = servicesOnNetworks(world, services, replicas);
+  const added = world.addNode().ID;
+  update();
+  expect(counts(running(), ...old, added)).toEqual([2, 2, 2]);
+});
+
+test('an update moves a task on a network away from a node that is no longer eligible', () => {
+  const world = new World();
+  const [paused, other] = world.addNodes(2).map(({ ID }) => ID) as [NodeId, NodeId];
+  const { nodes, update } = servicesOnNetworks(world, 1, 2);
+  world.setAvailability(paused, 'pause');
+  update();
+  expect(nodes()).toEqual([other, other]);
+});
+
+test('an update of tasks on a network restores the spread over label values', () => {
+  const world = new World();
+  world.addNodes(4, { labels: { zone: 'east' } });
+  const Preferences = [{ Spread: { SpreadDescriptor: 'node.labels.zone' } }];
+  const { running, update } = servicesOnNetworks(world, 1, 4, { Placement: { Preferences } });
+  const west = world.addNode({ labels: { zone: 'west' } }).ID;
+  update();
+  expect(counts(running(), west)).toEqual([2]);
+});
