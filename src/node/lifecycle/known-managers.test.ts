@@ -44,3 +44,14 @@ test('chooses a preferred manager next, and only once', () => {
   managers.prefer('gone' as NodeId);
   expect(managers.next()).toBe(one);
 });
+
+test('tries another manager first after a session, although the manager of that session has reordered the list', () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const managers = new KnownManagers('w' as NodeId, three, new SeededRandom(seed));
+    const current = managers.next() ?? '';
+    managers.update([manager(current), ...three.filter(({ nodeId }) => nodeId !== current)]);
+    const tried = [managers.next(), managers.next(), managers.next()];
+    expect(tried[0]).not.toBe(current);
+    expect(new Set(tried).size).toBe(3);
+  }
+});

@@ -8,6 +8,8 @@ export class KnownManagers {
   #managers: readonly RemoteManager[];
   #cursor: number;
   #preferred: NodeId | undefined;
+  /** The last result of `next`. */
+  #last: NodeId | undefined;
 
   /** Starts at a random manager, to spread the nodes across the managers. */
   constructor(self: NodeId, managers: readonly RemoteManager[], random: Random) {
@@ -36,13 +38,18 @@ export class KnownManagers {
     return this.#others.map(({ nodeId }) => nodeId);
   }
 
-  /** Returns the manager for the next connection attempt, in round-robin order. */
+  /**
+   * Returns the manager for the next connection attempt, in round-robin order. Unless it is preferred or the only one, a
+   * manager is never returned twice in a row, because an attempt to reach a dead host takes seconds.
+   */
   next(): NodeId | undefined {
     const others = this.#others;
     const preferred = others.find(({ nodeId }) => nodeId === this.#preferred);
     this.#preferred = undefined;
-    if (preferred !== undefined) return preferred.nodeId;
-    return others[this.#cursor++ % others.length]?.nodeId;
+    // Each manager lists itself first, so an update can move the last manager to the cursor.
+    if (preferred === undefined && others[this.#cursor % others.length]?.nodeId === this.#last) this.#cursor++;
+    this.#last = (preferred ?? others[this.#cursor++ % others.length])?.nodeId;
+    return this.#last;
   }
 
   /** Returns all other managers, starting with a different one on each call. */
