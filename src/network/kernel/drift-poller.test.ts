@@ -33,7 +33,13 @@ function setUp(plan: NodePlan) {
   const files = new Map<string, { value: string }>();
   for (const [namespace, items] of plan)
     for (const { name, value } of sysctlItems(items)) files.set(`${namespace} ${name}`, { value });
-  const kernel = { open: 0, processes: 0, hasBridges: true, tunnels: async () => `4790 ${peer('y')}${peer('x')}\n` };
+  const kernel = {
+    open: 0,
+    processes: 0,
+    hasBridges: true,
+    hasNeighborLimits: true,
+    tunnels: async () => `4790 ${peer('y')}${peer('x')}\n`,
+  };
   const reports: (readonly string[])[] = [];
   const warnings: unknown[] = [];
   const opened = (path: string, file: { value: string }) => {
@@ -49,7 +55,8 @@ function setUp(plan: NodePlan) {
       return kernel.tunnels();
     },
     sysctls: {
-      has: (directory) => directory !== 'bridge' || kernel.hasBridges,
+      has: (directory) =>
+        directory.endsWith('/neigh/default') ? kernel.hasNeighborLimits : directory !== 'bridge' || kernel.hasBridges,
       open: async (namespace, names) => {
         kernel.processes += 1;
         if (![...files.keys()].some((path) => path.startsWith(`${namespace} `))) throw new Error('no namespace');
@@ -113,6 +120,16 @@ test('opens sysctls with one process per namespace and starts no more, even if s
   applyPlan(plain);
   await advanceSeconds(60);
   expect([kernel.processes, reports]).toEqual([2, []]);
+});
+
+test('starts no process after a change if the host is a namespace without the limits of the neighbor table', async () => {
+  const { files, kernel, applyPlan, advanceSeconds } = setUp(new Map([['', hostLimits]]));
+  for (const path of files.keys()) if (path.includes('/neigh/')) files.delete(path);
+  kernel.hasNeighborLimits = false;
+  await advanceSeconds(1);
+  applyPlan(new Map([['', hostLimits]]));
+  await advanceSeconds(1);
+  expect(kernel.processes).toBe(1);
 });
 
 test('starts reading sysctls that appear when a module is loaded', async () => {

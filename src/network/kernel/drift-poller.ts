@@ -150,7 +150,7 @@ export class DriftPoller {
   #unopened(): Unopened {
     const directories = new Map<string, boolean>();
     const isInKernel = (name: string) => {
-      const directory = name.slice(0, name.indexOf('/'));
+      const directory = optionalDirectory(name);
       if (!directories.has(directory)) directories.set(directory, this.#options.sysctls.has(directory));
       return directories.get(directory);
     };
@@ -176,6 +176,14 @@ export class DriftPoller {
     }
     this.#isCheckingTunnels = false;
   }
+}
+
+/**
+ * Returns the directory of a sysctl that the kernel may lack. The limits of the neighbor table exist only in the initial
+ * namespace, and the other directories appear with their modules.
+ */
+function optionalDirectory(name: string): string {
+  return name.slice(0, name.includes('/neigh/default/') ? name.lastIndexOf('/') : name.indexOf('/'));
 }
 
 /** A setting that replaces a kernel default is satisfied by every other value. */
