@@ -6,6 +6,7 @@ import {
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
   type EndpointRecord,
+  equalCanonical,
   expandTemplate,
   failsReadiness,
   forwardsPackets,
@@ -22,6 +23,7 @@ import {
   MTU_OPTION,
   meshModeOf,
   type Network,
+  type NetworkAttachment,
   type NetworkId,
   type NetworkSpec,
   type Node,
@@ -85,9 +87,39 @@ function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }
   return { Name, ...(EnableIPv6 && { EnableIPv6 }), ...(IPAM && { IPAM }), ...(Options && { Options }) };
 }
 
-/** Returns one record for each of the node's networks. Records for encrypted networks include its tunnel keys. */
-export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
-  const { ID, Internal, Description } = node;
+/**
+ * Returns the records of a node before and after a change, without those that cannot have changed. A node may be on
+ * hundreds of networks, and most writes attach it to one of them or detach it.
+ */
+export function changedNodeRecords(
+  view: View,
+  before: Node,
+  after: Node,
+): readonly [readonly EndpointRecord[], readonly EndpointRecord[]] {
+  // Apart from the attachments, `nodeRecords` reads only these fields of a node.
+  const isSameHost =
+    before.Description === after.Description && before.Spec === after.Spec && before.Status.Addr === after.Status.Addr;
+  if (!isSameHost) return [nodeRecords(view, before), nodeRecords(view, after)];
+  const [earlier = [], later = []] = [before.Internal.Attachments, after.Internal.Attachments];
+  if (earlier === later) return [[], []];
+  const replaced = new Map(earlier.map((attachment) => [attachment.Network, attachment]));
+  const added: NetworkAttachment[] = [];
+  for (const attachment of later) {
+    const isSame = equalCanonical(replaced.get(attachment.Network)?.Addresses, attachment.Addresses);
+    if (isSame) replaced.delete(attachment.Network);
+    else added.push(attachment);
+  }
+  return [nodeRecords(view, before, [...replaced.values()]), nodeRecords(view, after, added)];
+}
+
+/** Returns one record for each of the node's attachments. Records for encrypted networks include its tunnel keys. */
+export function nodeRecords(
+  view: View,
+  node: Node,
+  attachments: readonly NetworkAttachment[] = node.Internal.Attachments ?? [],
+): readonly EndpointRecord[] {
+  if (attachments.length === 0) return [];
+  const { ID, Description } = node;
   // The store can hold any text as an address, because version 0.2 did not validate it. `ruche status` names such nodes.
   const DataPathAddr = dataPathAddressOf(node);
   if (DataPathAddr === undefined) return [];
@@ -96,7 +128,7 @@ export function nodeRecords(view: View, node: Node): readonly EndpointRecord[] {
   const DataPathMTU = reportedMtu === undefined ? undefined : Math.max(MIN_DATA_PATH_MTU, reportedMtu);
   const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
   const proxyNetwork = isIngressNode(view.cluster()?.Spec, node) ? findIngressId(view) : undefined;
-  return (Internal.Attachments ?? []).map(({ Network, Addresses }) => {
+  return attachments.map(({ Network, Addresses }) => {
     const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
     const optionalFields = {
       ...(PrivateAddr !== undefined && { PrivateAddr }),

@@ -17,6 +17,7 @@ import { PublishedHosts } from './published-hosts.ts';
 import { RecordIndex } from './record-index.ts';
 import {
   allRecords,
+  changedNodeRecords,
   findIngressId,
   isIngressInUse,
   networkRecord,
@@ -217,6 +218,8 @@ export class EndpointUpdates {
       case 'task':
         return beforeAndAfter(changed, (task) => taskRecords(this.#view, task));
       case 'node':
+        if (changed.before !== undefined && changed.after !== undefined)
+          return changedNodeRecords(this.#view, changed.before, changed.after);
         return beforeAndAfter(changed, (node) => nodeRecords(this.#view, node));
       case 'network':
         return beforeAndAfter(changed, (network) => optional(networkRecord(this.#view, network)));
