@@ -83,7 +83,8 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
   /** The managers that the leader can reach. */
   const reachable = new Set(['manager', 'other']);
   /** How long a manager has been silent by the time that Raft reports it as unreachable. */
-  const silentMs = () => 1_500;
+  const silence = { ms: 1_500 };
+  const silentMs = () => silence.ms;
   const startDispatcher = (nodeId: string, caughtUp = async (): Promise<void> => undefined) => {
     const managerList = [{ nodeId: nodeId as NodeId, address: '192.0.2.1:2377' }];
     const managers = () => managerList;
@@ -127,7 +128,20 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     agent.take();
     return Object.assign(agent, { joinedSessionId: sessionId });
   };
-  return { store, clock, log, proposer, dispatcher, leader, startDispatcher, reachable, runningHosts, connect, join };
+  return {
+    store,
+    clock,
+    log,
+    proposer,
+    dispatcher,
+    leader,
+    startDispatcher,
+    reachable,
+    runningHosts,
+    silence,
+    connect,
+    join,
+  };
 }
 
 export function node(store: Store, id = 'node1'): Node {

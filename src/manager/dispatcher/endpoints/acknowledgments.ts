@@ -9,7 +9,7 @@ import type { Session } from '../sessions/session.ts';
 const ACK_TIMEOUT_MS = 10_000;
 
 /** A session that receives the endpoint records of a network. */
-export type NetworkSubscriber = Pick<Session, 'nodeId' | 'hasConfirmed'>;
+export type NetworkSubscriber = Pick<Session, 'nodeId' | 'hasConfirmed' | 'sentIndex'>;
 
 export interface AckTrackerOptions {
   readonly nodeId: NodeId;
@@ -61,7 +61,7 @@ export class AckTracker {
 
   onApplied(session: NetworkSubscriber): void {
     const { nodeId } = session;
-    if (session.hasConfirmed(Number.POSITIVE_INFINITY)) this.#timedOut.delete(nodeId);
+    if (session.hasConfirmed(session.sentIndex)) this.#timedOut.delete(nodeId);
     for (const waiter of this.#waiters)
       if (session.hasConfirmed(waiter.change.index)) this.#stopWaitingFor(waiter, nodeId);
   }

@@ -21,6 +21,8 @@ export interface DrainRoundOptions {
   readonly query: QueryManager;
   /** Managers that are not waited for. The round updates this set. */
   readonly unresponsive: UnresponsiveManagers;
+  /** Called with the nodes without a manager that did not find one before the round timed out. */
+  readonly onNodesTimedOut: (nodes: readonly NodeId[]) => void;
   /** Called once, when all nodes have applied the change or the round has timed out. */
   readonly onComplete: () => void;
 }
@@ -128,6 +130,7 @@ export class DrainRound {
       'endpoint drain timed out; stopping tasks before all nodes have acknowledged',
     );
     for (const manager of managers) this.#options.unresponsive.add(manager);
+    this.#options.onNodesTimedOut(nodes);
     this.#finish();
   }
 

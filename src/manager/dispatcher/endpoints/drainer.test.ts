@@ -4,6 +4,7 @@ import { MemoryLog, settle } from '../../../../test/support/replication/fixtures
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NetworkId, Node, NodeId, Task } from '../../../model/index.ts';
 import { storeError } from '../../../store/index.ts';
+import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
 import { EndpointDrainer } from './drainer.ts';
 
 const demo = 'demo' as NetworkId;
@@ -45,16 +46,21 @@ function setup() {
   const queries: string[] = [];
   const sessionOf = (id: string) => ({
     nodeId: id as NodeId,
+    sentIndex: store.index,
     hasConfirmed: (index: number) => (applied.get(id) ?? 0) >= Math.min(index, store.index),
   });
   const owners = new Map(Object.entries(initialOwners));
+  // Only node1 is on the networks other than `demo` and `remote`, and only node3 is on `remote`.
+  const isSubscribed = (id: string, network: string) =>
+    network === demo || id === (network === 'remote' ? 'node3' : 'node1');
   const reachable = new Set([m1, m2]);
   let listed: readonly NodeId[] = [m1, m2];
   const managers = new Map<NodeId, EndpointDrainer>();
   for (const nodeId of [m1, m2]) {
     const drainer = new EndpointDrainer({
       ...{ nodeId, view: store, clock, log: new MemoryLog() },
-      subscribers: () => [...owners].flatMap(([id, owner]) => (owner === nodeId ? [sessionOf(id)] : [])),
+      subscribers: (network) =>
+        [...owners].flatMap(([id, owner]) => (owner === nodeId && isSubscribed(id, network) ? [sessionOf(id)] : [])),
       managers: () => listed.map((id) => ({ nodeId: id, address: '' })),
       queryManager: async (manager, networksChange) => {
         queries.push(`${nodeId} queries ${manager}`);
@@ -201,10 +207,8 @@ test('queries a manager once more, however many nodes move to it during a query'
   expect(notified).toEqual(['node1: a']);
 });
 
-test('does not wait for a down node or for a manager that already timed out', async () => {
-  const { change, acknowledge, owners, advance, updateNode, reachable, notified } = setup();
-  owners.delete('node3');
-  updateNode('node3', {}, 'down');
+test('does not wait for a manager that already timed out', async () => {
+  const { change, acknowledge, advance, reachable, notified } = setup();
   reachable.delete(m2);
   change('a', { DesiredState: 'shutdown' });
   await acknowledge('node1', 'node2');
@@ -279,4 +283,80 @@ test('repeats the drain notification for a new session', async () => {
   managers.get(m1)?.onSessionOpened('node1' as NodeId);
   await acknowledge();
   expect(notified).toEqual(['node1: a', 'node1: a']);
+});
+
+test.each([
+  'before',
+  'after',
+])('waits for the nodes of a manager that fails %s a drain starts, but not for the manager', async (when) => {
+  const { change, acknowledge, owners, managers, reachable, updateNode, notified } = setup();
+  reachable.delete(m2);
+  if (when === 'before') updateNode('node3', {}, 'unknown');
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  if (when === 'after') updateNode('node3', {}, 'unknown');
+  await acknowledge();
+  expect(notified).toEqual([]);
+  owners.set('node3', m1);
+  managers.get(m1)?.onSessionOpened('node3' as NodeId);
+  updateNode('node3', { SessionOwner: m1 });
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
+});
+
+test.each([
+  { State: 'down' },
+  { State: 'unknown', Message: HOST_UNREACHABLE },
+] as const)('stops waiting for a node without a manager once its status is %o', async (Status) => {
+  const { store, change, acknowledge, owners, updateNode, notified } = setup();
+  owners.delete('node3');
+  updateNode('node3', {}, 'unknown');
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  write(store, [put('node', { ...(store.get('node', 'node3') ?? expect.unreachable()), Status })]);
+  expect(notified).toEqual(['node1: a']);
+});
+
+test('waits once for a node without a manager, however long ago it lost its manager', async () => {
+  const { change, acknowledge, advance, owners, updateNode, notified } = setup();
+  owners.delete('node3');
+  updateNode('node3', {}, 'unknown');
+  await advance(20_000);
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  await advance(12_000);
+  change('b', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual(['node1: a', 'node1: b']);
+});
+
+const onNetwork = (id: string) => ({ NetworksAttachments: [{ Network: id as NetworkId, Addresses: [] }] });
+
+test('does not make a task wait for the nodes of a task on another network that stops at the same time', async () => {
+  const { change, acknowledge, notified } = setup();
+  change('b', onNetwork('other'));
+  change('a', { DesiredState: 'shutdown' });
+  change('b', { DesiredState: 'shutdown' });
+  await acknowledge('node1');
+  expect(notified).toEqual(['node1: b']);
+});
+
+test('stays below the limit of concurrent queries while tasks keep stopping, and drains all of them', async () => {
+  const { store, acknowledge, advance, notified, queries } = setup();
+  const template = { ...(store.get('task', 'a') ?? expect.unreachable()), ...onNetwork('remote') };
+  const ids = Array.from({ length: 900 }, (_, index) => `task${index}` as Task['ID']);
+  for (const ID of ids) {
+    write(store, [put('task', { ...template, ID })]);
+    write(store, [put('task', { ...template, ID, DesiredState: 'shutdown' })]);
+    await advance(10);
+  }
+  await advance(200);
+  expect(notified).toEqual([]);
+  expect(queries.length).toBeLessThan(150);
+  await acknowledge('node3');
+  expect(notified.flatMap((line) => line.split(' ').slice(1)).sort()).toEqual(ids.toSorted());
 });

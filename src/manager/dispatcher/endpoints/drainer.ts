@@ -1,4 +1,4 @@
-import type { Instant } from '../../../base/index.ts';
+import type { Cancel } from '../../../base/index.ts';
 import {
   compareStates,
   isTerminal,
@@ -9,12 +9,19 @@ import {
   type TaskId,
 } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
+import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
 import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
 import { DrainRound, type QueryManager } from './drain-round.ts';
+import { findIngressId } from './records.ts';
 
-/** How long to wait for a node that has no manager. Agent failover and daemon restarts take less than this. */
-const RECONNECT_TIMEOUT_MS = 10_000;
+/**
+ * Up to this many rounds, tasks share a round only if they have the same networks, so that no task waits for the nodes
+ * of another network. Beyond it, at most two rounds start per interval. A round lasts at most 12 seconds, so the number
+ * of rounds stays below the limit of concurrent `networks.sync` calls.
+ */
+const MAX_SEPARATE_ROUNDS = 96;
+const SHARED_ROUND_INTERVAL_MS = 200;
 
 export interface EndpointDrainerOptions extends AckTrackerOptions {
   readonly managers: () => readonly RemoteManager[];
@@ -24,10 +31,12 @@ export interface EndpointDrainerOptions extends AckTrackerOptions {
   readonly notifyDrained: (nodeId: NodeId, tasks: readonly TaskId[]) => void;
 }
 
-/** The tasks that were removed from the load balancers in one event loop turn. */
-interface DrainBatch {
-  readonly networks: Set<NetworkId>;
-  readonly tasks: Map<NodeId, TaskId[]>;
+/** Stopping tasks that have the same networks. */
+interface DrainGroup {
+  readonly networks: readonly NetworkId[];
+  /** A Raft index at which all of the tasks have been removed from the load balancers. */
+  index: number;
+  readonly tasks: Array<{ readonly taskId: TaskId; readonly nodeId: NodeId }>;
 }
 
 /**
@@ -41,11 +50,16 @@ export class EndpointDrainer {
   readonly #options: EndpointDrainerOptions;
   readonly #acks: AckTracker;
   readonly #rounds = new Set<DrainRound>();
-  /** Nodes without a session owner, and the time at which they lost it. */
-  readonly #unownedSince = new Map<NodeId, Instant>();
+  /** Nodes that may be running, but have no session owner. Each is waited for until it has made one round time out. */
+  readonly #unowned = new Map<NodeId, 'awaited' | 'timed out'>();
+  /** The number of nodes of each session owner. Owners without nodes are absent. */
+  readonly #ownedCounts = new Map<NodeId, number>();
   readonly #unresponsive: UnresponsiveManagers;
   #managers: ReadonlySet<NodeId> = new Set();
-  #batch: DrainBatch | undefined;
+  /** The tasks whose round has not started yet, grouped by their networks. */
+  readonly #waiting = new Map<string, DrainGroup>();
+  /** Set while shared rounds may not start. */
+  #cancelInterval: Cancel | undefined;
 
   constructor(options: EndpointDrainerOptions) {
     this.#options = options;
@@ -101,18 +115,23 @@ export class EndpointDrainer {
     // Use the previous state, because the leader may set a terminal state in the same change that shuts the task down.
     const { State } = (before ?? task).Status;
     if ((before !== undefined && shouldStop(before)) || isTerminal(State)) return;
-    this.#batch ??= this.#startBatch();
-    const { networks, tasks } = this.#batch;
-    tasks.set(NodeID, [...(tasks.get(NodeID) ?? []), ID]);
     // A task that was not running is in no load balancer, so its networks need no acknowledgment.
-    if (State === 'running') for (const { Network } of NetworksAttachments) networks.add(Network);
+    const networks = State === 'running' ? NetworksAttachments.map(({ Network }) => Network) : [];
+    const key = networks.join(' ');
+    const group = this.#waiting.get(key) ?? { networks, index: 0, tasks: [] };
+    group.index = this.#options.view.index;
+    group.tasks.push({ taskId: ID, nodeId: NodeID });
+    // Defer to a microtask, so that all entries applied in this turn share their rounds.
+    if (!this.#waiting.has(key)) Promise.resolve().then(() => this.#startRounds());
+    this.#waiting.set(key, group);
   }
 
   onNodeChanged(before: Node | undefined, after: Node | undefined): void {
     const id = (after ?? before)?.ID;
     if (id === undefined) return;
-    const hasMoved = after?.Internal.SessionOwner !== before?.Internal.SessionOwner;
-    this.#trackNode(id, after, hasMoved);
+    const [from, to] = [before?.Internal.SessionOwner, after?.Internal.SessionOwner];
+    this.#trackNode(id, after, from !== to);
+    if (from !== to) this.#countMove(from, to);
     this.#acks.onNodeChanged(id, after);
   }
 
@@ -143,9 +162,12 @@ export class EndpointDrainer {
     this.#acks.clear();
     for (const round of this.#rounds) round.cancel();
     this.#rounds.clear();
-    this.#unownedSince.clear();
+    this.#unowned.clear();
+    this.#ownedCounts.clear();
     this.#unresponsive.clear();
-    this.#batch = undefined;
+    this.#waiting.clear();
+    this.#cancelInterval?.();
+    this.#cancelInterval = undefined;
   }
 
   #managerIds(): ReadonlySet<NodeId> {
@@ -156,27 +178,53 @@ export class EndpointDrainer {
   #trackNode(id: NodeId, node: Node | undefined, hasMoved: boolean): void {
     const owner = node?.Internal.SessionOwner;
     const isOwned = owner !== undefined && this.#managers.has(owner);
-    const isUnowned = node !== undefined && !isOwned && node.Status.State !== 'down';
-    if (!isUnowned) this.#unownedSince.delete(id);
-    else if (!this.#unownedSince.has(id)) this.#unownedSince.set(id, this.#options.clock.now());
+    const isUnowned = node !== undefined && !isOwned && mayBeRunning(node);
+    // Most changes, such as those of a node's addresses, do not affect its session.
+    if (!hasMoved && isUnowned === this.#unowned.has(id)) return;
+    if (!isUnowned) this.#unowned.delete(id);
+    else if (!this.#unowned.has(id)) this.#unowned.set(id, 'awaited');
     for (const round of this.#rounds) {
       if (!isUnowned) round.stopWaitingForNode(id);
-      if (node === undefined || !hasMoved || !round.affects(node)) continue;
+      if (node === undefined || !round.affects(node)) continue;
       if (isUnowned) round.waitForNode(id);
       // The new owner may have responded before the node moved to it, so query it again.
       if (isOwned) round.queryAgain(owner);
     }
   }
 
-  /** Starts a batch that is drained in a later microtask, so that all entries applied in this turn share one round. */
-  #startBatch(): DrainBatch {
-    const batch: DrainBatch = { networks: new Set(), tasks: new Map() };
-    Promise.resolve().then(() => {
-      if (this.#batch !== batch) return;
-      this.#batch = undefined;
-      this.#drain(batch);
+  /**
+   * Counts a change of a node's session owner. A manager that has lost its last node has nothing to confirm. This is
+   * what ends the wait for a failed manager, whose nodes are then waited for one by one.
+   */
+  #countMove(from: NodeId | undefined, to: NodeId | undefined): void {
+    if (to !== undefined) this.#ownedCounts.set(to, (this.#ownedCounts.get(to) ?? 0) + 1);
+    if (from === undefined) return;
+    const remaining = (this.#ownedCounts.get(from) ?? 0) - 1;
+    if (remaining > 0) this.#ownedCounts.set(from, remaining);
+    else this.#ownedCounts.delete(from);
+    if (!this.#mayHaveNodes(from)) for (const round of this.#rounds) round.stopWaitingForManager(from);
+  }
+
+  #mayHaveNodes(manager: NodeId): boolean {
+    return manager === this.#options.nodeId || this.#ownedCounts.has(manager);
+  }
+
+  #startRounds(): void {
+    for (const [key, group] of this.#waiting) {
+      if (group.networks.length > 0 && this.#rounds.size >= MAX_SEPARATE_ROUNDS) continue;
+      this.#waiting.delete(key);
+      this.#drain([group]);
+    }
+    if (this.#waiting.size === 0 || this.#cancelInterval !== undefined) return;
+    this.#cancelInterval = this.#options.clock.after(SHARED_ROUND_INTERVAL_MS, () => {
+      this.#cancelInterval = undefined;
+      this.#startRounds();
     });
-    return batch;
+    // All nodes are on the ingress network, so its tasks never share a round with the others.
+    const ingress = findIngressId(this.#options.view);
+    const shared = Map.groupBy(this.#waiting.values(), ({ networks }) => networks.some((id) => id === ingress));
+    this.#waiting.clear();
+    for (const groups of shared.values()) this.#drain(groups);
   }
 
   #query(manager: NodeId, change: NetworksChange, signal: AbortSignal): Promise<number> {
@@ -184,42 +232,58 @@ export class EndpointDrainer {
     return manager === nodeId ? this.waitForAcks(change) : queryManager(manager, change, signal);
   }
 
-  #drain({ networks, tasks }: DrainBatch): void {
-    this.drainNetworks(networks, () => {
-      for (const [nodeId, ids] of tasks) this.#options.notifyDrained(nodeId, ids);
+  #drain(groups: readonly DrainGroup[]): void {
+    const networks = [...new Set(groups.flatMap((group) => group.networks))];
+    const index = Math.max(...groups.map((group) => group.index));
+    this.#startRound({ index, networks }, () => {
+      const tasks = groups.flatMap((group) => group.tasks);
+      for (const [nodeId, ofNode] of Map.groupBy(tasks, (task) => task.nodeId))
+        this.#options.notifyDrained(
+          nodeId,
+          ofNode.map(({ taskId }) => taskId),
+        );
     });
   }
 
   /** Calls `onDrained` when all nodes have applied the current state of the networks, unless `clear` is called first. */
   drainNetworks(networks: ReadonlySet<NetworkId>, onDrained: () => void): void {
-    const { view, clock } = this.#options;
-    if (networks.size === 0) {
+    this.#startRound({ index: this.#options.view.index, networks: [...networks] }, onDrained);
+  }
+
+  #startRound(change: NetworksChange, onDrained: () => void): void {
+    if (change.networks.length === 0) {
       onDrained();
       return;
     }
     const round = new DrainRound({
       ...this.#options,
-      query: (manager, change, signal) => this.#query(manager, change, signal),
-      change: { index: view.index, networks: [...networks] },
+      query: (...request) => this.#query(...request),
+      change,
       unresponsive: this.#unresponsive,
+      onNodesTimedOut: (nodes) => {
+        for (const id of nodes) this.#unowned.set(id, 'timed out');
+      },
       onComplete: () => {
         this.#rounds.delete(round);
         onDrained();
       },
     });
     this.#rounds.add(round);
-    for (const [id, since] of this.#unownedSince) {
-      const node = view.get('node', id);
-      if (clock.now() < since + RECONNECT_TIMEOUT_MS && node !== undefined && round.affects(node))
-        round.waitForNode(id);
+    for (const [id, state] of this.#unowned) {
+      const node = state === 'awaited' ? this.#options.view.get('node', id) : undefined;
+      if (node !== undefined && round.affects(node)) round.waitForNode(id);
     }
-    for (const manager of this.#managers) round.query(manager);
+    for (const manager of this.#managers) if (this.#mayHaveNodes(manager)) round.query(manager);
     round.finishIfComplete();
   }
 }
 
 async function rejectQuery(): Promise<never> {
   throw rpcError('peer-unreachable', { reason: 'this manager has no transport to other managers' });
+}
+
+function mayBeRunning({ Status }: Node): boolean {
+  return Status.State !== 'down' && Status.Message !== HOST_UNREACHABLE;
 }
 
 function shouldStop({ DesiredState }: Task): boolean {

@@ -10,6 +10,8 @@ export const DAEMON_STOPPED =
   "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
 export const DAEMON_EXITED =
   "the node's daemon closed its connection; its tasks keep running while the cluster waits for it to return";
+/** A manager that Raft has lost, and whose host did not respond to the leader's probe either. */
+export const HOST_UNREACHABLE = "the node's host does not respond";
 
 /** Returns the node with the given status and without a session or a session owner. */
 export function withoutSession(node: Node, State: Node['Status']['State'], Message: string): Node {

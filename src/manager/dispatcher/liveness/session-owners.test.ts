@@ -5,6 +5,7 @@ import { put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../../model/index.ts';
 import { PEER_CLOSED } from '../../../rpc/index.ts';
 import type { Store } from '../../../store/index.ts';
+import { HOST_UNREACHABLE } from './node-states.ts';
 import { MASS_RECONNECT_NODES, MAX_MASS_RECONNECT_MS } from './unowned-nodes.ts';
 
 const other = 'other' as NodeId;
@@ -225,6 +226,34 @@ test.each([
   clock.advance(1);
   await settle();
   expect(node(store, other).Status.State).toBe('down');
+});
+
+test.each([
+  true,
+  false,
+])("reports that a lost manager's host is dead before a long heartbeat period ends (running: %s)", async (isRunning) => {
+  const { store, clock, join, startDispatcher, reachable, runningHosts, silence } = setUp({ nodes: [{ id: 'other' }] });
+  const cluster = store.cluster() ?? expect.unreachable();
+  write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Dispatcher: { HeartbeatPeriod: 5e9 } } })]);
+  setRole(store, other, 'manager');
+  const ManagerStatus = { Reachability: 'reachable', Addr: '192.0.2.2:2377' } as const;
+  write(store, [put('node', { ...node(store, other), ManagerStatus })]);
+  if (isRunning) runningHosts.add(ManagerStatus.Addr);
+  const second = startDispatcher('other');
+  await join('other', second);
+  reachable.delete(other);
+  second.stop('crashed');
+  const isReportedAfter = async (silentMs: number) => {
+    silence.ms = silentMs;
+    clock.advance(1_000);
+    await settle();
+    expect(node(store, other).Status.State).toBe('unknown');
+    return node(store, other).Status.Message === HOST_UNREACHABLE;
+  };
+  expect([await isReportedAfter(1_500), await isReportedAfter(2_500)]).toEqual([false, false]);
+  expect(await isReportedAfter(3_500)).toBe(!isRunning);
+  // Raft hears from the manager again.
+  expect(await isReportedAfter(0)).toBe(false);
 });
 
 test.each([

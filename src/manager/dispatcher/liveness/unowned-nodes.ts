@@ -7,6 +7,7 @@ import {
   DAEMON_EXITED,
   DAEMON_STOPPED,
   HEARTBEAT_FAILURE,
+  HOST_UNREACHABLE,
   LEADERSHIP_CHANGED,
   markedDown,
   UNKNOWN_HEARTBEAT_FAILURE,
@@ -35,6 +36,12 @@ const POLL_INTERVAL_MS = 1_000;
 
 /** An expired deadline is postponed in steps of this length while the probe of the manager's host is pending. */
 const PROBE_WAIT_MS = 50;
+
+/**
+ * How long a manager's host must have been silent before its node gets the message `HOST_UNREACHABLE`. With the default
+ * heartbeat period, the node is marked down at this time anyway.
+ */
+const HOST_SILENCE_MS = 3_000;
 
 /** A running host refuses a connection to any closed port. Firewalls are most likely to admit this one from a manager. */
 const PROBE_PORT = 2377;
@@ -72,6 +79,8 @@ export class UnownedNodes {
   readonly #writerProbes = new Map<NodeId, { isPending: boolean }>();
   /** The nodes whose hosts have answered either kind of probe. */
   readonly #runningHosts = new Set<NodeId>();
+  /** The unreachable managers whose hosts have not answered the probe. */
+  readonly #silentHosts = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
   #managers: ReadonlySet<string> = new Set();
@@ -112,6 +121,7 @@ export class UnownedNodes {
     this.#nodesByOwner.clear();
     this.#expired.clear();
     this.#writerProbes.clear();
+    this.#silentHosts.clear();
   }
 
   /** Must be called for every commit, in the event loop turn that applied it. */
@@ -154,6 +164,7 @@ export class UnownedNodes {
         this.#writer.sync(nodeId);
       }
     }
+    for (const nodeId of this.#silentHosts) this.#writer.sync(nodeId);
     this.#cancelPoll = this.#options.clock.after(POLL_INTERVAL_MS, () => this.#pollManagers());
   }
 
@@ -165,7 +176,11 @@ export class UnownedNodes {
     this.#probing.add(nodeId);
     const isRunning = await isHostRunning(address);
     this.#probing.delete(nodeId);
-    if (!isRunning || !this.#managerNodeDeadlines.has(nodeId)) return;
+    if (!this.#managerNodeDeadlines.has(nodeId)) return;
+    if (!isRunning) {
+      this.#silentHosts.add(nodeId);
+      return;
+    }
     this.#managerNodeDeadlines.delete(nodeId);
     this.#runningHosts.add(nodeId);
     this.#setDeadline(nodeId, false);
@@ -193,6 +208,7 @@ export class UnownedNodes {
     this.#managerNodeDeadlines.delete(nodeId);
     this.#expired.delete(nodeId);
     this.#runningHosts.delete(nodeId);
+    this.#silentHosts.delete(nodeId);
     this.#writerProbes.delete(nodeId);
   }
 
@@ -262,6 +278,11 @@ export class UnownedNodes {
     }
     const { SessionOwner } = node.Internal;
     if (SessionOwner !== undefined) return withoutSession(node, 'unknown', MANAGER_UNREACHABLE);
-    return State === 'ready' ? withoutSession(node, 'unknown', LEADERSHIP_CHANGED) : undefined;
+    if (State === 'ready') return withoutSession(node, 'unknown', LEADERSHIP_CHANGED);
+    const isHostLost = this.#silentHosts.has(node.ID) && this.#options.silentMs(node.ID) >= HOST_SILENCE_MS;
+    if (isHostLost)
+      return node.Status.Message === HOST_UNREACHABLE ? undefined : withoutSession(node, State, HOST_UNREACHABLE);
+    // The host has responded again, or an earlier leader made the observation.
+    return node.Status.Message === HOST_UNREACHABLE ? withoutSession(node, State, LEADERSHIP_CHANGED) : undefined;
   }
 }

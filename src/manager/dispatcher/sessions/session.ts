@@ -115,6 +115,11 @@ export class Session {
     return this.#fence !== undefined;
   }
 
+  /** The Raft index of the last assignments sent. */
+  get sentIndex(): number {
+    return this.#fence?.index ?? 0;
+  }
+
   /** Whether `sendChanges` has anything to send. */
   get hasPendingChanges(): boolean {
     if (this.isClosed || this.#fence === undefined) return false;
