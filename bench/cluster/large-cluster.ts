@@ -39,10 +39,18 @@ export interface ProcessUsage {
   readonly peakMemoryBytes: number;
 }
 
+interface CommandOptions {
+  readonly input?: string;
+  readonly host?: Host | undefined;
+  readonly timeoutMs?: number;
+}
+
 interface LogLine {
   readonly level: string;
   readonly msg: string;
   readonly nodeId?: string;
+  /** The manager with which a simulated worker had its session. */
+  readonly manager?: string;
   readonly reason?: string;
 }
 
@@ -88,9 +96,12 @@ export class LargeCluster {
   }
 
   /** Runs a docker command whose arguments are separated by spaces, and returns the lines of its output. */
-  docker(command: string, { input = '', host }: { input?: string; host?: Host | undefined } = {}): Promise<string[]> {
+  docker(
+    command: string,
+    { input = '', host, timeoutMs = COMMAND_TIMEOUT_MS }: CommandOptions = {},
+  ): Promise<string[]> {
     const args = ['--host', `unix://${this.#socket(host)}`, ...command.split(' ')];
-    const options = { signal: this.signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES };
+    const options = { signal: this.signal, timeout: timeoutMs, maxBuffer: MAX_OUTPUT_BYTES };
     return new Promise((resolve, reject) => {
       const child = execFile('docker', args, options, (error, stdout) =>
         error === null ? resolve(stdout.split('\n').filter((line) => line !== '')) : reject(error),
@@ -166,9 +177,14 @@ export class LargeCluster {
     return readWarnings(this.#lab.hosts.map((host) => hostPaths(this.#lab, host).log));
   }
 
+  /** Returns the warnings and errors in the logs of the simulated workers. */
+  workerWarnings(): Promise<readonly LogLine[]> {
+    return readWarnings(planPools(this.#lab).map((pool) => poolPaths(pool).log));
+  }
+
   /** Returns one line for each kind of warning that the managers and workers have logged. */
   async warningSummary(): Promise<readonly string[]> {
-    const workerWarnings = await readWarnings(planPools(this.#lab).map((pool) => poolPaths(pool).log));
+    const workerWarnings = await this.workerWarnings();
     const groups = Map.groupBy([...(await this.managerWarnings()), ...workerWarnings], ({ msg, reason = '' }) =>
       `${msg} ${reason.replace(/\S*\d\S*/g, 'N').slice(0, 100)}`.trim(),
     );

@@ -13,6 +13,13 @@ const LIST_SAMPLES = 5;
 const DRAINED_FRACTION = 0.1;
 /** `docker node update` takes one node, so several commands run at the same time. */
 const DRAIN_CONCURRENCY = 4;
+/** The phases that start every task once. They also report the CPU time of all managers together, per task. */
+const PHASES_OF_ALL_TASKS = ['create', 'roll and failover'];
+/** What a manager logs when it stops waiting for its own nodes, and when it gives up a whole drain. */
+const DRAIN_TIMEOUT_MESSAGES = [
+  'timed out waiting for nodes to acknowledge a network change',
+  'endpoint drain timed out; stopping tasks before all nodes have acknowledged',
+];
 const LIST_WORKERS = `node ls --filter label=${SIMULATED_LABEL} --format`;
 
 /** Runs the phases of the benchmark and yields their results. Throws if a check fails. */
@@ -55,9 +62,9 @@ class Scenario {
     yield* this.#totals();
     yield this.#result('writes verified', 'requests', [await probe.verify()]);
     await this.#verifyEndpoints();
-    await this.#verifyNoFalseFailure();
+    yield* this.#verifyNoFailure();
     for (const line of await cluster.warningSummary()) cluster.log(line);
-    cluster.log('verified: no false node failure, no lost write, and no endpoints of other networks');
+    cluster.log('verified: no drain timeout, no false node failure, no lost write, and no endpoints of other networks');
   }
 
   /** Measures one phase. The CPU time of the managers has one sample for each manager. */
@@ -76,6 +83,8 @@ class Scenario {
     const managersCpuMs = after.managers.map(({ cpuMs }, index) => cpuMs - (before.managers[index]?.cpuMs ?? 0));
     yield this.#result(name, 'ms', [elapsedMs]);
     yield this.#result(`${name}, manager CPU`, 'ms', managersCpuMs);
+    const managersMsPerTask = managersCpuMs.reduce((total, ms) => total + ms, 0) / this.#size.replicas;
+    if (PHASES_OF_ALL_TASKS.includes(name)) yield this.#result(`${name}, CPU per task`, 'ms', [managersMsPerTask]);
     yield this.#result(`${name}, worker CPU`, 'ms', [(after.workersCpuMs - before.workersCpuMs) / nodes]);
     yield this.#result(`${name}, per node`, 'B', [(after.bytes - before.bytes) / nodes]);
   }
@@ -184,16 +193,32 @@ class Scenario {
     }
   }
 
-  /** Checks that no manager has ever marked a node as down, except for the killed leader. */
-  async #verifyNoFalseFailure(): Promise<void> {
+  /**
+   * Reports drain timeouts, lost sessions and false node failures. The killed leader and its sessions are expected to be
+   * lost. Throws if anything else has happened.
+   */
+  async *#verifyNoFailure(): AsyncGenerator<Result> {
     const cluster = this.#cluster;
     const nodes = (await cluster.docker('node ls --format {{.ID}}={{.Hostname}}')).map((line) => line.split('='));
     const isAlive = (name = '') => name.startsWith('sim') || cluster.managers.some((host) => host.name === name);
     const alive = new Set(nodes.filter(([, name]) => isAlive(name)).map(([id]) => id));
-    const lost = (await cluster.managerWarnings()).filter(
-      ({ msg, nodeId }) => msg === 'node lost' && alive.has(nodeId),
-    );
-    if (lost.length > 0) throw new Error(`live nodes were marked as down ${lost.length} times`);
+    const warnings = await cluster.managerWarnings();
+    const falseFailures = warnings.filter(({ msg, nodeId }) => msg === 'node lost' && alive.has(nodeId)).length;
+    const managerTimeouts = warnings.filter(({ msg }) => DRAIN_TIMEOUT_MESSAGES.includes(msg)).length;
+    const workerTimeouts = await cluster.total('undrainedTasks');
+    const lostSessions = (await cluster.workerWarnings()).filter(({ msg }) => msg === 'session lost');
+    const withLiveManager = lostSessions.filter(({ manager }) => alive.has(manager)).length;
+    yield this.#result('drain timeouts, managers', 'events', [managerTimeouts]);
+    yield this.#result('drain timeouts, workers', 'events', [workerTimeouts]);
+    yield this.#result('lost sessions, killed leader', 'events', [lostSessions.length - withLiveManager]);
+    yield this.#result('lost sessions, other managers', 'events', [withLiveManager]);
+    yield this.#result('false node failures', 'events', [falseFailures]);
+    if (falseFailures > 0) throw new Error(`live nodes were marked as down ${falseFailures} times`);
+    if (withLiveManager > 0) throw new Error(`workers lost ${withLiveManager} sessions with live managers`);
+    if (managerTimeouts + workerTimeouts > 0)
+      throw new Error(
+        `drains timed out ${managerTimeouts} times on managers and for ${workerTimeouts} tasks on workers`,
+      );
   }
 
   #result(name: string, unit: Result['unit'], samples: readonly number[]): Result {

@@ -19,6 +19,8 @@ export const ROLLED_ENV = 'VERSION=2';
 const CONSTRAINT = `engine.labels.${SIMULATED_LABEL}==true`;
 const STACK = 'app';
 const FIRST_PUBLISHED_PORT = 20_000;
+const DEPLOY_BASE_MS = 300_000;
+const DEPLOY_MS_PER_SERVICE = 2_000;
 
 /** One service with all replicas and no network. */
 export function plainWorkload({ replicas, parallelism }: Size): Workload {
@@ -64,7 +66,11 @@ export function overlayWorkload(size: Size): Workload {
       networks: Object.fromEntries(indexes.map((index) => [`net${index}`, network(index)])),
     };
     const command = `stack deploy --detach=true --resolve-image never --compose-file - ${STACK}`;
-    return cluster.docker(command, { input: JSON.stringify(stack) });
+    // The CLI writes one service after another, so its duration grows with the stack.
+    return cluster.docker(command, {
+      input: JSON.stringify(stack),
+      timeoutMs: DEPLOY_BASE_MS + count * DEPLOY_MS_PER_SERVICE,
+    });
   };
   return {
     name: 'overlay',

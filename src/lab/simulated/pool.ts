@@ -46,6 +46,8 @@ export interface PoolStatus {
   readonly sessionsOpened: number;
   readonly startedTasks: number;
   readonly runningTasks: number;
+  /** The tasks that were stopped because the managers did not confirm their drain in time. */
+  readonly undrainedTasks: number;
   /** The size of the session messages that all workers have received, and the most that one worker has received. */
   readonly receivedBytes: number;
   readonly maxReceivedBytes: number;
@@ -154,6 +156,7 @@ function statusOf(workers: readonly SimulatedWorker[], { ingressServices }: Work
     sessionsOpened: sum(({ sessionCount }) => sessionCount),
     startedTasks: sum(({ tasks }) => tasks.startedCount),
     runningTasks: sum(({ tasks }) => tasks.runningCount),
+    undrainedTasks: sum(({ tasks }) => tasks.undrainedCount),
     receivedBytes: sum(({ receivedBytes }) => receivedBytes),
     maxReceivedBytes: Math.max(0, ...workers.map(({ receivedBytes }) => receivedBytes)),
     receivedRecords: sum(({ kernel }) => kernel.recordCount),

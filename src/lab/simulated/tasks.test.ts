@@ -48,5 +48,6 @@ describe('a simulated task', () => {
     if (outcome === 'is drained') tasks.onDrained(ID);
     else clock.advance(1);
     expect(states.at(-1)).toBe('shutdown');
+    expect(tasks.undrainedCount).toBe(outcome === 'times out' ? 1 : 0);
   });
 });

@@ -41,6 +41,8 @@ export interface SimulatedTasksOptions {
 export class SimulatedTasks {
   /** The number of tasks that have been started. */
   startedCount = 0;
+  /** The number of tasks that were stopped without the managers' confirmation of their drain. */
+  undrainedCount = 0;
   readonly #options: SimulatedTasksOptions;
   readonly #entries = new Map<TaskId, Entry>();
 
@@ -102,6 +104,7 @@ export class SimulatedTasks {
 
   #after(entry: Entry, delayMs: number, state: TaskState, message: string): void {
     entry.cancel = this.#options.clock.after(delayMs, () => {
+      if (state === 'shutdown') this.undrainedCount++;
       this.#report(entry, state, message);
       this.#advance(entry);
     });

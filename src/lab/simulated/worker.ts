@@ -8,7 +8,7 @@ import {
   templateKey,
 } from '../../agent/index.ts';
 import type { StoredIdentity } from '../../ca/index.ts';
-import type { NodeDescription, ServiceId, TaskId, TaskTemplate } from '../../model/index.ts';
+import type { NodeDescription, NodeId, ServiceId, TaskId, TaskTemplate } from '../../model/index.ts';
 import {
   CertificateRenewer,
   KnownManagers,
@@ -70,6 +70,8 @@ export class SimulatedWorker {
   readonly #assignments = new SimulatedAssignments();
   readonly #firstSession = Promise.withResolvers<void>();
   #connection: AgentConnection | undefined;
+  /** The manager of the latest connection. */
+  #manager: NodeId | undefined;
   /** The bytes received on earlier connections. */
   #earlierBytes = 0;
 
@@ -100,7 +102,11 @@ export class SimulatedWorker {
         return this.#peers.call(target, certificateRenew, { request });
       },
     });
-    const transport = agentTransport({ ...context, peers: this.#peers, manager: () => this.#managers.next() });
+    const chooseManager = () => {
+      this.#manager = this.#managers.next();
+      return this.#manager;
+    };
+    const transport = agentTransport({ ...context, peers: this.#peers, manager: chooseManager });
     this.#sessions = new SessionLoop({
       nodeId,
       // A simulated worker never reboots.
@@ -132,7 +138,7 @@ export class SimulatedWorker {
       onClusterInfo: (info) => this.#onClusterInfo(info),
       onLost: (reason) => {
         this.state = 'connecting';
-        log.warn({ hostname: simulatedHostname(number), reason }, 'session lost');
+        log.warn({ hostname: simulatedHostname(number), manager: this.#manager, reason }, 'session lost');
       },
       onRemoved: () => {
         this.state = 'removed';
