@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
-import type { NodeDescription, NodeId } from '../../model/index.ts';
+import type { EndpointRecord, NodeDescription, NodeId } from '../../model/index.ts';
 import { type Assignments, type Fence, MAX_DESCRIPTION_BYTES, memoryPair, memoryTransport } from '../../rpc/index.ts';
 import type { SessionOptions } from './session.ts';
 import { SessionLoop } from './session-loop.ts';
@@ -293,4 +293,42 @@ test('keeps the connection open on stop until the manager acknowledges or the wa
   clock.advance(1);
   await running;
   await expect.poll(() => isClosed).toBe(true);
+});
+
+test('detects a manager that fails after an endpoint update without waiting for a long heartbeat period', async () => {
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  const heartbeatPeriodMs = 5_000;
+  const record = {
+    Kind: 'node',
+    Network: 'demo',
+    ID: 'node2',
+    Addresses: [],
+    DataPathAddr: '192.0.2.2',
+  } as unknown as EndpointRecord;
+  let heartbeats = 0;
+  let lostAt: number | undefined;
+  const sessions = sessionsWith({
+    clock,
+    transport: memoryTransport((connection) => {
+      connection.onMessage(({ kind }) => {
+        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
+        if (kind !== 'heartbeat' || ++heartbeats > 1) return;
+        connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
+        connection.send({ kind: 'assignments', assignments: { ...emptyAssignments, records: [record] } });
+      });
+    }),
+    onLost: () => {
+      lostAt ??= clock.now();
+    },
+  });
+  const running = sessions.run(stopping.signal);
+  const startedAt = clock.now();
+  for (let tick = 0; lostAt === undefined && tick < 120; tick++) {
+    for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
+    if (lostAt === undefined) clock.advance(100);
+  }
+  expect([lostAt, heartbeats]).toEqual([startedAt + 7_500, 2]);
+  stopping.abort();
+  await running;
 });

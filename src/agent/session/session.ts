@@ -29,6 +29,11 @@ const HEARTBEAT_TIMEOUT_PERIODS = 2;
 const MIN_HEARTBEAT_TIMEOUT_MS = 2000;
 /** A node that needs a lease sends heartbeats at least this often, whatever the cluster's period is. */
 const MAX_LEASE_RENEWAL_MS = 1000;
+/**
+ * When endpoint updates stop for this many milliseconds, the next heartbeat is sent early. If the manager has failed in
+ * the middle of an update, drains are waiting for this node. The time is longer than the pause between two broadcasts.
+ */
+const QUIET_AFTER_RECORDS_MS = 2500;
 /** Interval between checks for a changed node description, in milliseconds. */
 const DESCRIPTION_CHECK_MS = 20_000;
 /** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
@@ -102,7 +107,7 @@ export class Session {
   /** The fence of the newest assignments that have not taken effect yet. */
   #unacknowledged: Fence | undefined;
   readonly #closed = new AbortController();
-  readonly #timers: Timers<'heartbeat' | 'response' | 'ack' | 'description' | 'leave'>;
+  readonly #timers: Timers<'heartbeat' | 'quiet' | 'response' | 'ack' | 'description' | 'leave'>;
   readonly #logs: LogPublisher;
   readonly #fullSync: FullSyncTracker;
   #id: string | undefined;
@@ -259,7 +264,16 @@ export class Session {
     this.#awaitResponse('a heartbeat', Math.min(RPC_TIMEOUT_MS, timeoutMs));
   }
 
+  #sendHeartbeatEarly(): void {
+    // Another heartbeat would restart the timeout of the one that is unanswered.
+    if (this.#timers.has('response')) return;
+    this.#timers.cancel('heartbeat');
+    this.#sendHeartbeat();
+  }
+
   #assign(assignments: Assignments): void {
+    if (assignments.records?.length && this.#periodMs > QUIET_AFTER_RECORDS_MS)
+      this.#timers.set('quiet', QUIET_AFTER_RECORDS_MS, () => this.#sendHeartbeatEarly());
     const isComplete = assignments.kind === 'complete';
     if (isComplete && !this.#fullSync.isNext(assignments)) return;
     const result = this.#options.assign(assignments);
@@ -470,6 +484,11 @@ class Timers<Name extends string> {
   set(name: Name, delayMs: number, wake: () => void): void {
     this.cancel(name);
     this.#timers.set(name, this.#clock.after(delayMs, wake));
+  }
+
+  /** Whether the timer has been set since it was last canceled, even if it has fired. */
+  has(name: Name): boolean {
+    return this.#timers.has(name);
   }
 
   cancel(name: Name): void {
