@@ -252,7 +252,7 @@ test.each([
   };
   expect([await isReportedAfter(1_500), await isReportedAfter(2_500)]).toEqual([false, false]);
   expect(await isReportedAfter(3_500)).toBe(!isRunning);
-  // Raft hears from the manager again.
+  // The manager responds to Raft again.
   expect(await isReportedAfter(0)).toBe(false);
 });
 

@@ -79,7 +79,7 @@ export class UnownedNodes {
   readonly #writerProbes = new Map<NodeId, { isPending: boolean }>();
   /** The nodes whose hosts have answered either kind of probe. */
   readonly #runningHosts = new Set<NodeId>();
-  /** The unreachable managers whose hosts have not answered the probe. */
+  /** The unreachable managers whose hosts have not responded to the probe. */
   readonly #silentHosts = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
