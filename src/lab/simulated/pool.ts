@@ -19,9 +19,10 @@ const JOIN_CONCURRENCY = 16;
 
 /**
  * The number of workers that start to connect in one event loop iteration. Hundreds of TLS handshakes in a row would
- * delay the heartbeats of all other workers in the process.
+ * delay the heartbeats of all other workers in the process. Too few would make the workers of a failed manager return much
+ * later than real ones, because an iteration of a busy process takes long.
  */
-const CONNECTS_PER_ITERATION = 2;
+const CONNECTS_PER_ITERATION = 8;
 
 /** The capacity of a simulated worker if the lab sets none. */
 const DEFAULT_CPUS = 8;

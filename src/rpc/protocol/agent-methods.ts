@@ -80,10 +80,17 @@ export const agentSession = streamMethod({
   limits: { windowBytes: 256 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 8 * MAX_MESSAGE_BYTES },
 });
 
-/** Returns `agentSession` with another decoder for endpoint records. */
+/**
+ * The receive window of an agent that shares its process with many others. One event loop iteration may read a full
+ * window for each of them, and no heartbeat is sent until it ends.
+ */
+const SHARED_PROCESS_WINDOW_BYTES = 32 * 1024;
+
+/** Returns `agentSession` for a process that runs many agents, which share one decoder for endpoint records. */
 export function agentSessionWith(recordDecoder: RecordDecoder): typeof agentSession {
   const decode = (bytes: Uint8Array) => decodeManagerMessage(bytes, recordDecoder);
-  return { ...agentSession, down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decode) };
+  const limits = { ...agentSession.limits, windowBytes: SHARED_PROCESS_WINDOW_BYTES };
+  return { ...agentSession, limits, down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decode) };
 }
 
 /** Carries task logs, separately from the session that requested them. */
