@@ -4,7 +4,7 @@ import { Client, type Json } from '../lifecycle/client.ts';
 import { startDockerd } from './daemons.ts';
 import { type Dial, startDialer } from './dialer.ts';
 import type { Host } from './hosts.ts';
-import { type Cluster, type ClusterOptions, IMAGE, type Service } from './system.ts';
+import { type Cluster, type ClusterOptions, IMAGE, type Service, type Stack } from './system.ts';
 
 const HTTP_PORTS = { server: 4646, client: 5646 };
 const TASK = 'main';
@@ -77,14 +77,22 @@ export class NomadCluster implements Cluster {
   }
 
   async create(service: Service, manager?: Host, signal?: AbortSignal): Promise<void> {
-    await this.#server(manager).read('POST', '/jobs', { Job: jobSpec(service) }, signal);
+    await this.#server(manager).read('POST', '/jobs', { Job: jobSpec(service.name, [service]) }, signal);
     this.#revisions.set(service.name, { revision: service.revision, jobVersion: 0 });
+  }
+
+  async deployStack({ name, services }: Stack): Promise<void> {
+    await this.#server().call('POST', '/jobs', { Job: jobSpec(name, services) });
+  }
+
+  async countRunningTasks({ name }: Stack): Promise<number> {
+    return (await this.#runningAllocations(name)).length;
   }
 
   async update(service: Service): Promise<void> {
     const { name, revision } = service;
     const { Version } = await this.#server().call<{ Version: number }>('GET', `/job/${name}`);
-    await this.#server().call('POST', `/job/${name}`, { Job: jobSpec(service) });
+    await this.#server().call('POST', `/job/${name}`, { Job: jobSpec(name, [service]) });
     if (this.#revisions.get(name)?.revision !== revision)
       this.#revisions.set(name, { revision, jobVersion: Version + 1 });
   }
@@ -216,7 +224,11 @@ plugin "docker" {
 }`;
 }
 
-function jobSpec({ name, replicas, command, revision, parallelism, isPublished }: Service): Json {
+function jobSpec(name: string, services: readonly Service[]): Json {
+  return { ID: name, Type: 'service', TaskGroups: services.map(groupSpec) };
+}
+
+function groupSpec({ name, replicas, command, revision, parallelism, isPublished }: Service): Json {
   const task = {
     Name: TASK,
     Driver: 'docker',
@@ -227,7 +239,7 @@ function jobSpec({ name, replicas, command, revision, parallelism, isPublished }
     Resources: { CPU: 10, MemoryMB: 32 },
     LogConfig: { MaxFiles: 2, MaxFileSizeMB: 10 },
   };
-  const group = {
+  return {
     Name: name,
     Count: replicas,
     // Like the other systems, Nomad then continues an update as soon as a new task is running. Its default is 10 s.
@@ -236,5 +248,4 @@ function jobSpec({ name, replicas, command, revision, parallelism, isPublished }
     ...(isPublished && { Networks: [{ DynamicPorts: [{ Label: 'http', To: 80 }] }] }),
     Tasks: [task],
   };
-  return { ID: name, Type: 'service', TaskGroups: [group] };
 }

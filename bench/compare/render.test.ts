@@ -35,6 +35,7 @@ describe('the table', () => {
       '| Scale from 1 to 30 replicas | 1.5 s | **900 ms** |',
       '',
       'Lower is better, and the best result in each row is bold. Each value is the median of 1 to 3 rounds.',
+      'The best and the worst round typically differ by 520% of the value, and at most by 520% (Ruche in "Scale from 1 to 30 replicas").',
       'Measured on 2026-01-02 with 2 CPUs (Test CPU), 8 GiB of memory and Linux 6.1.',
       'Versions: Ruche 1.0.0; Docker Swarm 1.0.0.',
     ]);
@@ -43,6 +44,13 @@ describe('the table', () => {
   test('shows the range of the samples on request', () => {
     const text = renderTable(results([ok('ruche', 100), ok('ruche', 300), ok('swarm', 400)]), { showRanges: true });
     expect(text).toContain('| **200 ms** (100 ms to 300 ms) | 400 ms |');
+  });
+
+  test('summarizes the spread between rounds, unless there is only one', () => {
+    const rounds = (system: SystemId, spread: number) => [ok(system, 100 - spread / 2), ok(system, 100 + spread / 2)];
+    const text = table(results([...rounds('ruche', 2), ...rounds('swarm', 40), ...rounds('nomad', 10)]));
+    expect(text).toContain('typically differ by 10% of the value, and at most by 40% (Docker Swarm in');
+    expect(table(results([ok('ruche', 100)]))).not.toContain('differ');
   });
 
   test('marks all systems whose rounded values tie', () => {

@@ -5,6 +5,7 @@ export const workloadIds = [
   'scale',
   'update',
   'busy-update',
+  'stack',
   'leader-failover',
   'node-failure',
   'api',
@@ -19,6 +20,8 @@ export const fullSizes = {
   parallelism: 4,
   busyReplicas: 100,
   busyParallelism: 10,
+  stackServices: 10,
+  stackReplicas: 3,
   failedReplicas: 5,
   listedServices: 100,
   requests: 500,
@@ -32,6 +35,8 @@ export const quickSizes: Sizes = {
   parallelism: 2,
   busyReplicas: 4,
   busyParallelism: 2,
+  stackServices: 3,
+  stackReplicas: 2,
   failedReplicas: 2,
   listedServices: 10,
   requests: 20,
@@ -45,6 +50,7 @@ export type MetricId =
   | 'update'
   | 'busy-start'
   | 'busy-update'
+  | 'stack'
   | 'leader-failover'
   | 'node-failure'
   | 'api-create'
@@ -73,6 +79,10 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     'The tasks have an overlay network and a published port. Nomad has no overlay network or load balancer, so it ' +
     'only maps one host port to each task. Swarm waits a fixed 2 seconds before it stops a task, while Ruche waits ' +
     `until the load balancers have removed it.${hasIpvs ? '' : ipvs}`;
+  const stack =
+    `Each service has ${sizes.stackReplicas} replicas, and all share one overlay network. Ruche and Swarm receive the ` +
+    'write requests of `docker stack deploy`. Nomad receives one job with a group for each service, and has no ' +
+    `overlay network to set up.${hasIpvs ? '' : ipvs}`;
   const leader =
     'Each system uses its default election timeout: about 2 seconds in Ruche, 10 seconds in Swarm and 1 second in Nomad.';
   const node =
@@ -98,6 +108,7 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     row('update', 'update', `Idle node: update ${replicas}, ${parallelism} at a time`, update),
     row('busy-update', 'busy-start', `Busy node: start ${busyReplicas} replicas`, busy),
     row('busy-update', 'busy-update', `Busy node: update ${busyReplicas}, ${busyParallelism} at a time`, busy),
+    row('stack', 'stack', `Deploy a stack of ${sizes.stackServices} services`, stack),
     row('leader-failover', 'leader-failover', 'Leader fails: next write succeeds', leader),
     row('node-failure', 'node-failure', `Worker fails: ${failedReplicas} replacements run`, node),
     row('api', 'api-create', 'API: create a service', api),

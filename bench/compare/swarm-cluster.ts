@@ -2,9 +2,10 @@ import { FrameParser } from '../../src/base/index.ts';
 import { Client, type Json } from '../lifecycle/client.ts';
 import type { StartDaemon } from './daemons.ts';
 import type { Host } from './hosts.ts';
-import { type Cluster, type ClusterOptions, IMAGE, type Service } from './system.ts';
+import { type Cluster, type ClusterOptions, IMAGE, type Service, type Stack } from './system.ts';
 
 const NETWORK = 'compare';
+const STACK_LABEL = 'com.docker.stack.namespace';
 
 interface NodeView {
   readonly ID: string;
@@ -50,6 +51,24 @@ export class SwarmCluster implements Cluster {
 
   async create(service: Service, manager?: Host, signal?: AbortSignal): Promise<void> {
     await this.#client(manager).read('POST', '/services/create', this.#spec(service), signal);
+  }
+
+  /** Like `docker stack deploy`, this creates the network and then one service after the other. */
+  async deployStack(stack: Stack): Promise<void> {
+    const network = { Name: `${stack.name}_default`, Driver: 'overlay', Labels: { [STACK_LABEL]: stack.name } };
+    await this.#client().call('POST', '/networks/create', network);
+    for (const service of stack.services) {
+      const spec = this.#spec(service, [{ Target: network.Name, Aliases: [service.name] }]);
+      const Name = `${stack.name}_${service.name}`;
+      await this.#client().call('POST', '/services/create', { ...spec, Name, Labels: network.Labels });
+    }
+  }
+
+  async countRunningTasks({ name }: Stack): Promise<number> {
+    const filters = { label: [`${STACK_LABEL}=${name}`], 'desired-state': ['running'] };
+    const path = `/tasks?filters=${encodeURIComponent(JSON.stringify(filters))}`;
+    const tasks = await this.#client().call<TaskView[]>('GET', path);
+    return tasks.filter(({ Status }) => Status.State === 'running').length;
   }
 
   async update(service: Service): Promise<void> {
@@ -130,7 +149,8 @@ export class SwarmCluster implements Cluster {
     return client;
   }
 
-  #spec({ name, replicas, command, revision, parallelism, isPublished }: Service): Json {
+  #spec(service: Service, networks: readonly Json[] = service.isPublished ? [{ Target: NETWORK }] : []): Json {
+    const { name, replicas, command, revision, parallelism, isPublished } = service;
     const Env = [`SERVICE=${name}`, `REVISION=${revision}`];
     return {
       Name: name,
@@ -138,7 +158,7 @@ export class SwarmCluster implements Cluster {
         ContainerSpec: { Image: IMAGE, Command: command, Env, StopSignal: 'SIGKILL' },
         RestartPolicy: { Condition: 'any', Delay: 0 },
         ...(!this.#options.runsTasksOnManagers && { Placement: { Constraints: ['node.role==worker'] } }),
-        ...(isPublished && { Networks: [{ Target: NETWORK }] }),
+        ...(networks.length > 0 && { Networks: networks }),
       },
       Mode: { Replicated: { Replicas: replicas } },
       UpdateConfig: { Parallelism: parallelism, Order: 'stop-first' },

@@ -17,6 +17,12 @@ export interface Service {
   readonly isPublished: boolean;
 }
 
+/** Services that are deployed together. They share an overlay network if the system has one. */
+export interface Stack {
+  readonly name: string;
+  readonly services: readonly Service[];
+}
+
 /** A running cluster of one system. By default, a method resolves when the API has responded. */
 export interface Cluster {
   /** Adds a worker, and resolves when it can run tasks. */
@@ -25,6 +31,10 @@ export interface Cluster {
   createNetwork(): Promise<void>;
   /** Creates a service through the API of `manager`, which defaults to the first manager. */
   create(service: Service, manager?: Host, signal?: AbortSignal): Promise<void>;
+  /** Creates the stack's network and services. */
+  deployStack(stack: Stack): Promise<void>;
+  /** Returns the number of the stack's tasks that the API reports as running. It sends one request. */
+  countRunningTasks(stack: Stack): Promise<number>;
   /** Applies a new revision or a new number of replicas. */
   update(service: Service): Promise<void>;
   /** Returns the host name of each task that the API reports as running the service's revision. */

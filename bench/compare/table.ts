@@ -1,3 +1,4 @@
+import { median } from '../runner/statistics.ts';
 import {
   type Cell,
   formatCell,
@@ -60,12 +61,30 @@ function describeRun(results: Results): string[] {
   });
   return [
     `Lower is better, and the best result in each row is bold. Each value is ${rounds}.`,
+    ...describeSpread(results),
     `Measured on ${formatDates(results)} with ${machine.cpus} CPUs (${machine.cpuModel}), ${machine.memoryGib} GiB of memory and Linux ${machine.kernel}.`,
     `Versions: ${versions.join('; ')}.`,
     ...systemIds.flatMap((id) => {
       const reason = missing[id];
       return reason === undefined ? [] : `${systemNames[id]} was left out: ${formatReason(reason)}`;
     }),
+  ];
+}
+
+/** Summarizes how much the rounds differ. Returns no lines if every cell has a single round. */
+function describeSpread(results: Results): string[] {
+  const spreads = summarizeResults(results).rows.flatMap(({ title, cells }) =>
+    cells.flatMap((cell) => {
+      if (cell.status !== 'ok' || cell.samples.length < 2) return [];
+      const percent = (100 * (Math.max(...cell.samples) - Math.min(...cell.samples))) / cell.value;
+      return { percent, place: `${systemNames[cell.system]} in "${title}"` };
+    }),
+  );
+  const [widest] = spreads.toSorted((a, b) => b.percent - a.percent);
+  if (widest === undefined) return [];
+  const typical = median(spreads.map(({ percent }) => percent));
+  return [
+    `The best and the worst round typically differ by ${Math.round(typical)}% of the value, and at most by ${Math.round(widest.percent)}% (${widest.place}).`,
   ];
 }
 

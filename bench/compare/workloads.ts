@@ -5,7 +5,7 @@ import { timed } from '../runner/bench.ts';
 import { median } from '../runner/statistics.ts';
 import type { Host, Testbed } from './hosts.ts';
 import type { MetricId, Sizes, WorkloadId } from './rows.ts';
-import type { Cluster, Service, System } from './system.ts';
+import type { Cluster, Service, Stack, System } from './system.ts';
 
 /** A workload fails if its tasks are not running after this time plus the allowance for each replica. */
 const CONVERGENCE_TIMEOUT_MS = 60_000;
@@ -62,6 +62,16 @@ export const workloads: Readonly<Record<WorkloadId, (context: WorkloadContext) =
     const web = service({ replicas: busyReplicas, parallelism: busyParallelism, isPublished: true });
     const start = await node.create(web);
     return { 'busy-start': start, 'busy-update': await node.update({ ...web, revision: 2 }) };
+  },
+
+  async stack(context) {
+    const { stackServices, stackReplicas } = context.sizes;
+    const node = await startSingleNode(context);
+    await node.warmUp();
+    const services = Array.from({ length: stackServices }, (_, index) =>
+      service({ name: `part-${index + 1}`, replicas: stackReplicas }),
+    );
+    return { stack: await node.deploy({ name: 'shop', services }) };
   },
 
   async 'leader-failover'({ system, testbed, signal }) {
@@ -184,9 +194,27 @@ class TaskHost {
       const description = `${replicas} tasks of ${name} run revision ${revision}`;
       await poll(description, isRunning, { signal, timeoutMs });
     });
-    const processes = this.countProcesses(spec);
-    if (processes < replicas) throw new Error(`the API reports ${replicas} running tasks, but only ${processes} exist`);
+    this.#requireProcesses(spec);
     return elapsedMs;
+  }
+
+  /** Returns the time from the first request until the API reports the tasks of all services as running. */
+  async deploy(stack: Stack): Promise<number> {
+    const tasks = stack.services.reduce((sum, { replicas }) => sum + replicas, 0);
+    const timeoutMs = CONVERGENCE_TIMEOUT_MS + tasks * TIMEOUT_PER_REPLICA_MS;
+    const isRunning = async () => (await this.cluster.countRunningTasks(stack)) === tasks;
+    const elapsedMs = await timed(async () => {
+      await this.cluster.deployStack(stack);
+      await poll(`${tasks} tasks of ${stack.name} run`, isRunning, { signal: this.#signal, timeoutMs });
+    });
+    for (const spec of stack.services) this.#requireProcesses(spec);
+    return elapsedMs;
+  }
+
+  #requireProcesses(spec: Service): void {
+    const processes = this.countProcesses(spec);
+    if (processes < spec.replicas)
+      throw new Error(`the API reports ${spec.replicas} running tasks of ${spec.name}, but only ${processes} exist`);
   }
 
   /** Counts the main processes of the containers that run a service's revision. */
