@@ -2,13 +2,17 @@
 import * as fs from 'node:fs';
 import { unreachable } from '../base/index.ts';
 
+/** Zeros are written in small chunks, because the kernel processes a whole cached chunk for every later small write. */
+export const MAX_ZERO_BYTES = 64 * 1024;
+const ZERO_CHUNK = new Uint8Array(MAX_ZERO_BYTES);
+
 export type DiskCall =
   | { readonly kind: 'make-directory' | 'list' | 'remove' | 'sync-directory'; readonly path: string }
   | { readonly kind: 'rename'; readonly path: string; readonly to: string }
   | { readonly kind: 'open'; readonly path: string; readonly flags: number }
   | { readonly kind: 'size' | 'close'; readonly fd: number }
   | { readonly kind: 'truncate'; readonly fd: number; readonly sizeBytes: number }
-  | { readonly kind: 'read'; readonly fd: number; readonly offset: number; readonly length: number }
+  | { readonly kind: 'read' | 'write-zeros'; readonly fd: number; readonly offset: number; readonly length: number }
   | { readonly kind: 'sync'; readonly fd: number; readonly path: string }
   | {
       readonly kind: 'write';
@@ -56,6 +60,8 @@ function perform(call: DiskCall): unknown {
       return fs.ftruncateSync(call.fd, call.sizeBytes);
     case 'read':
       return read(call.fd, call.offset, call.length);
+    case 'write-zeros':
+      return write(call.fd, call.offset, ZERO_CHUNK.subarray(0, call.length));
     case 'sync':
       fs.fdatasyncSync(call.fd);
       return throwIfUnlinked(call.fd, call.path);

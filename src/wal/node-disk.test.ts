@@ -3,7 +3,8 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { mkdtemp, open, readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { HelperSupervisor } from '../os/index.ts';
 import { openNodeDisk } from './node-disk.ts';
 
 let directory: string;
@@ -64,6 +65,7 @@ test('only small writes block the thread, and they still detect an unlinked file
   const mayBlockCalls: string[] = [];
   const disk = await openNodeDisk(directory, () => mayBlockCalls.push('mayBlock') > 0);
   const file = await disk.open('log', { create: true, syncWrites: 'batch' });
+  mayBlockCalls.length = 0;
   const large = Buffer.alloc(100_000, 'l');
   await file.write(0, Buffer.from('small'));
   await file.write(5, large);
@@ -72,6 +74,36 @@ test('only small writes block the thread, and they still detect an unlinked file
   await rm(join(directory, 'log'));
   await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon was running');
   await file.close();
+});
+
+test('a file that the calling thread opened is closed after its pending writes', async () => {
+  const file = await (await openNodeDisk(directory, () => true)).open('log', { create: true, syncWrites: 'batch' });
+  const large = Buffer.alloc(100_000, 'l');
+  await Promise.all([file.write(0, large), file.close()]);
+  expect((await readFile(join(directory, 'log'))).equals(large)).toBe(true);
+  await expect(openFlags(join(directory, 'log'))).rejects.toThrow('is not open');
+});
+
+test('an idle thread stops only when it has no open file, and the log stays writable', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const disk = await openNodeDisk(directory, () => true);
+  const log = await disk.open('log', { create: true, syncWrites: 'batch' });
+  const snapshot = await disk.open('snapshot', { create: true });
+  const stop = vi.spyOn(HelperSupervisor.prototype, 'close');
+  onTestFinished(() => stop.mockRestore());
+  vi.runAllTimers();
+  await snapshot.preallocate(3);
+  await snapshot.close();
+  expect(stop).not.toHaveBeenCalled();
+  vi.runAllTimers();
+  expect(stop).toHaveBeenCalledOnce();
+  await stop.mock.results[0]?.value;
+  await log.write(0, Buffer.from('entry'));
+  await log.close();
+  expect((await disk.list()).toSorted()).toEqual(['log', 'snapshot']);
+  expect(await readFile(join(directory, 'log'), 'utf8')).toBe('entry');
+  expect(await readFile(join(directory, 'snapshot'), 'utf8')).toBe('\0\0\0');
 });
 
 test('works while every thread of the shared pool is blocked', async () => {
