@@ -417,6 +417,7 @@ export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusi
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export type { PullCredentials } from './service/image.ts';
 export {
+  buildKey,
   type ClusterImage,
   type ImageOrigin,
   type ImagePin,
@@ -426,6 +427,7 @@ export {
   isMutableReference,
   isSameImage,
   normalImageTag,
+  originOf,
   pinDigest,
   pinnedReference,
   pinOf,

@@ -179,6 +179,11 @@ export class Store implements View {
     return mtus.length === 0 ? DEFAULT_DATA_PATH_MTU : Math.min(...mtus);
   }
 
+  buildOrigins(): Iterable<NodeId> {
+    // The keys of this index are node IDs.
+    return this.#contents.indexes.service.keys('buildOrigin') as Iterable<NodeId>;
+  }
+
   taskTotals(serviceId: ServiceId): TaskTotals {
     return this.#contents.serviceTotals.of(serviceId);
   }

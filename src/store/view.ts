@@ -19,6 +19,8 @@ export interface View {
   count(table: TableName): number;
   /** Returns the smallest data path MTU of all nodes, in bytes. */
   smallestDataPathMtu(): number;
+  /** Returns the managers that built or loaded the pinned images of the committed services. They may have left the cluster. */
+  buildOrigins(): Iterable<NodeId>;
   /** Returns the committed numbers of a service's tasks, in constant time. */
   taskTotals(serviceId: ServiceId): TaskTotals;
   /** Returns the committed numbers of objects that have an address in a network, in constant time. */

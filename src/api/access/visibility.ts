@@ -48,6 +48,7 @@ export function visibleView(view: View, permissions: Permissions | undefined): V
     taskTotals: (serviceId) => view.taskTotals(serviceId),
     addressOwners: (networkId) => view.addressOwners(networkId),
     smallestDataPathMtu: () => view.smallestDataPathMtu(),
+    buildOrigins: () => view.buildOrigins(),
   };
 }
 

@@ -163,6 +163,10 @@ export class StagedView implements View {
     return this.#base.smallestDataPathMtu();
   }
 
+  buildOrigins(): Iterable<NodeId> {
+    return this.#base.buildOrigins();
+  }
+
   taskTotals(serviceId: ServiceId) {
     return this.#base.taskTotals(serviceId);
   }

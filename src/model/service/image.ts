@@ -75,6 +75,17 @@ export function pinOf(image: ServiceImage | undefined): ImagePin | undefined {
   return image?.State === 'pinned' ? image.Pin : undefined;
 }
 
+/** Returns where a pinned image was built or loaded. Uploaded images and those of a registry have no origin. */
+export function originOf(image: ServiceImage | undefined): ImageOrigin | undefined {
+  const pin = pinOf(image);
+  return pin?.Source === 'cluster' ? pin.Origin : undefined;
+}
+
+/** Returns the key of the service index `build`. */
+export function buildKey(origin: NodeId, reference: string): string {
+  return `${origin} ${normalImageTag(reference)}`;
+}
+
 /** Returns the `sha256:…` value that identifies a pin. The IDs of several architectures are separated by commas. */
 export function pinDigest(pin: ImagePin): string {
   return pin.Source === 'registry' ? pin.Digest : pin.Images.map(({ ID }) => ID).join(',');

@@ -1,7 +1,7 @@
 import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
-import { type ApiObject, toApiObject } from '../json/api-form.ts';
+import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
 import { NEWEST_MINOR } from '../json/canonical.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type EventAttributes, type Kind } from '../kind.ts';
@@ -13,7 +13,7 @@ import { runAttributes } from '../schedule/scheduled-job.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
 import { isAutoscaled, scalingAttributes } from './autoscale.ts';
 import { specsInUse } from './canary.ts';
-import { imageRequestOf, pinDigest, pinOf } from './image.ts';
+import { buildKey, imageReferenceOf, imageRequestOf, originOf, pinDigest, pinOf } from './image.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
 import type { Service } from './service.ts';
@@ -37,6 +37,8 @@ type ServiceIndex =
   | 'routeSecret'
   | 'affinityTarget'
   | 'imageRequest'
+  | 'buildOrigin'
+  | 'build'
   | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
@@ -75,6 +77,12 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
     // The resolutions of image tags that the current and the previous spec wait for.
     imageRequest: ({ Internal }) => distinctKeys([Internal.Image, Internal.PreviousImage].map(imageRequestOf)),
+    // The manager that built or loaded the current image: alone, and with the image's tag by `buildKey`.
+    buildOrigin: ({ Internal }) => originOf(Internal.Image)?.NodeID,
+    build: ({ Spec, Internal }) => {
+      const origin = originOf(Internal.Image);
+      return origin && buildKey(origin.NodeID, imageReferenceOf(Spec));
+    },
     has: ({ Spec, Internal }) =>
       distinctKeys([
         affinityRules(Spec).length > 0 ? 'affinity' : undefined,
@@ -90,8 +98,8 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     routeSecret: (service) => distinctKeys(routeSecretNames(service.Spec)),
   },
   present: (service, apiMinor) => {
-    const Spec = serviceSpecView(service.Spec);
-    const PreviousSpec = service.PreviousSpec && serviceSpecView(service.PreviousSpec);
+    const Spec = sharedServiceSpec(service.Spec, apiMinor);
+    const PreviousSpec = service.PreviousSpec && sharedServiceSpec(service.PreviousSpec, apiMinor);
     return toApiObject(
       serviceApiSchema,
       { ...service, Spec, PreviousSpec, UpdateStatus: updateStatusView(service) },
@@ -152,6 +160,9 @@ const serviceApiSchema = struct('Service', {
   UpdateStatus: struct('UpdateStatus', { State: string(), StartedAt: time(), CompletedAt: time(), Message: string() }),
   JobStatus: struct('JobStatus', { JobIteration: always(versionSchema), LastExecution: time() }),
 });
+
+/** Converting the specs is most of the work of listing services, and they rarely change. */
+const sharedServiceSpec = sharedStruct(serviceSpecSchema, serviceSpecView);
 
 /** Returns a spec as the newest API version shows it in a service. */
 export function presentServiceSpec(spec: ServiceSpec): ApiObject {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { silentLog } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { World } from '../../../test/support/control/world.ts';
@@ -185,6 +185,27 @@ test.each<[string, boolean, Host]>([
     ...(recordCopy(store, image.ID, 'other' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []),
   ]);
   expect([await resolve(), registryRequests]).toEqual([Pin, []]);
+});
+
+test('finds the newest lost build of a tag without reading all services', async () => {
+  const { resolve, world } = setUp({ image: built('1', 4) });
+  const { store } = world;
+  const runBuild = (name: string, image: string, digit: string, TaggedAt: number) => {
+    const Origin = { NodeID: 'lost' as NodeId, TaggedAt };
+    const Pin: ImagePin = { Source: 'cluster', Images: [{ ID: digest(digit) }], Origin };
+    const service = serviceObject({ id: name, image });
+    write(store, [put('service', { ...service, Internal: { ...service.Internal, Image: { State: 'pinned', Pin } } })]);
+  };
+  const image = { ID: digest('1'), Platform: 'linux/amd64', SizeBytes: 1 };
+  write(store, recordCopy(store, image.ID, 'other' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []);
+  const list = vi.spyOn(store, 'list');
+  runBuild('older', 'app:1', '2', 3);
+  runBuild('unrelated', 'app:2', '3', 9);
+  expect(pinDigest(await resolve())).toBe(digest('1'));
+  runBuild('newest', 'docker.io/library/app:1', '4', 6);
+  runBuild('newer', 'app:1', '5', 5);
+  expect(pinDigest(await resolve())).toBe(digest('4'));
+  expect(new Set(list.mock.calls.flat())).toEqual(new Set(['node']));
 });
 
 test("tries the cluster's login after the service's own credentials have failed", async () => {

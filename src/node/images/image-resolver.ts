@@ -3,14 +3,14 @@ import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index
 import type { ImageLookup } from '../../engine/index.ts';
 import { clusterCredentials, findUpload, type ImageQuery, type ImageResolver } from '../../manager/index.ts';
 import {
+  buildKey,
   type ImageOrigin,
   type ImagePin,
   type ImageUpload,
-  imageReferenceOf,
   isFromRegistry,
   type Node,
   type NodeId,
-  normalImageTag,
+  originOf,
   type PullCredentials,
   pinDigest,
   pinOf,
@@ -110,7 +110,7 @@ export class ManagerImageResolver implements ImageResolver {
     const isPinnedImageNewest = query.lastPin !== undefined && pinDigest(query.lastPin) === newest?.id;
     if (origin !== undefined && isLostBuild(origin) && !isPinnedImageNewest)
       throw nodeError('image-origin-unavailable', { nodeId: origin.NodeID, isUntagged: responded.has(origin.NodeID) });
-    const lostBuild = isPinnedImageNewest ? undefined : this.#pinOfService(query.reference, isLostBuild);
+    const lostBuild = isPinnedImageNewest ? undefined : this.#lostBuild(query.reference, copies);
     if (lostBuild !== undefined) return { pin: lostBuild };
     if (newest === undefined) return upload === undefined ? {} : { pin: uploadPin(upload) };
     const isPublished = copies.some(({ id, followsRegistry }) => id === newest.id && followsRegistry);
@@ -126,22 +126,24 @@ export class ManagerImageResolver implements ImageResolver {
   }
 
   /**
-   * Returns the newest build of this name that a service runs and whose origin matches. The name of a build thereby
-   * outlives its tag and its manager for as long as a service uses it, because the managers have copies.
+   * Returns the newest build of this name that a service runs, if it is newer than all copies and its manager has none.
+   * The name of a build thereby outlives its tag and its manager for as long as a service uses it, because the managers
+   * have copies.
    */
-  #pinOfService(reference: string, matches: (origin: ImageOrigin) => boolean): ImagePin | undefined {
+  #lostBuild(reference: string, copies: readonly Copy[]): ImagePin | undefined {
     const view = this.#options.view();
     if (view.count('replicatedImage') === 0) return undefined;
-    const name = normalImageTag(reference);
-    let newest: { readonly pin: ImagePin; readonly taggedAt: number } | undefined;
-    for (const { Spec, Internal } of view.list('service')) {
-      const pin = pinOf(Internal.Image);
-      if (pin?.Source !== 'cluster' || pin.Origin === undefined || !matches(pin.Origin)) continue;
-      const taggedAt = pin.Origin.TaggedAt;
-      if (normalImageTag(imageReferenceOf(Spec)) === name && taggedAt > (newest?.taggedAt ?? -1))
-        newest = { pin, taggedAt };
+    const origins = [...view.buildOrigins()].filter((origin) => !copies.some(({ nodeId }) => nodeId === origin));
+    const services = origins.flatMap((origin) => [...view.find('service', 'build', buildKey(origin, reference))]);
+    let newest: ImagePin | undefined;
+    let newestTaggedAt = Math.max(-1, ...copies.map(({ taggedAt }) => taggedAt));
+    for (const { Internal } of services) {
+      const origin = originOf(Internal.Image);
+      if (origin === undefined || origin.TaggedAt <= newestTaggedAt) continue;
+      newest = pinOf(Internal.Image);
+      newestTaggedAt = origin.TaggedAt;
     }
-    return newest?.pin;
+    return newest;
   }
 
   async #collectCopies(image: string, signal: AbortSignal): Promise<{ copies: Copy[]; responded: Set<NodeId> }> {

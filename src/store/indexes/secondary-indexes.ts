@@ -29,9 +29,18 @@ export class SecondaryIndexes<T extends TableName> {
   }
 
   find(name: IndexName<T>, key: string): Iterable<string> {
+    return this.#groupsOf(name).get(key);
+  }
+
+  /** Returns the keys that at least one object has in an index. */
+  keys(name: IndexName<T>): Iterable<string> {
+    return this.#groupsOf(name).keys();
+  }
+
+  #groupsOf(name: IndexName<T>): IdGroups<string> {
     const index = this.#indexes.find((candidate) => candidate.name === name);
     assert(index !== undefined, 'the index must be declared by the object kind', { name });
-    return index.ids.get(key);
+    return index.ids;
   }
 
   /** Updates the indexes for one write. `before` is undefined for a creation, and `after` for a removal. */

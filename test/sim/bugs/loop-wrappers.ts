@@ -154,6 +154,7 @@ function transformView(view: View, readTransform: ReadTransform): View {
     list: (table) => [...view.list(table)].map((object) => transformObject(readTransform, table, object) ?? object),
     count: (table) => view.count(table),
     smallestDataPathMtu: () => view.smallestDataPathMtu(),
+    buildOrigins: () => view.buildOrigins(),
     taskTotals: (id) => view.taskTotals(id),
     addressOwners: (id) => view.addressOwners(id),
     byName: (table, name) => view.byName(table, name),
