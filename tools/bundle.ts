@@ -1,15 +1,43 @@
+import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { constants, zstdCompress } from 'node:zlib';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
+import { RUNTIME } from './compiled-code.ts';
+import { DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
 
 /** The minimum supported major version of Node.js. */
 export const NODE_MAJOR = 24;
 
 /** These commands run from src/cli/client-main.ts, because compiling the whole daemon would take most of their time. */
 export const CLIENT_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
+
+/** These commands run from src/cli/daemon-main.ts, so that a daemon does not keep the other commands in memory. */
+export const DAEMON_COMMANDS = ['daemon', 'start'];
+
+/**
+ * The libraries that most daemons never use, or use only briefly. Each is compiled separately and loaded on first use.
+ * An import statement must name the exports that it needs, because a default or namespace import would be empty.
+ */
+export const OPTIONAL_LIBRARIES = [
+  '@peculiar/x509',
+  'acme-client',
+  'croner',
+  'dockerfile-ast',
+  'openid-client',
+  're2js',
+  'reflect-metadata',
+  'undici',
+  'ws',
+  'yaml',
+];
+
+/** Higher levels save little and slow down every build. */
+const COMPRESSION_LEVEL = 9;
 
 /**
  * Runs first, on whichever Node.js version is installed, so it uses only old syntax. The bundle has no import
@@ -78,39 +106,151 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
 
 /**
  * Bundles the daemon and the CLI into one file, which starts in half the time of the sources. It also writes the
- * licenses of the bundled dependencies and a source map. Tests use `plugins` to build other versions.
+ * licenses of the bundled dependencies and a source map for each program. Tests use `plugins` to build other versions.
+ *
+ * The file consists of a small loader and compressed files. See docs/decisions/74-bundle-layout.md.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  const [helpers, dashboard] = await Promise.all([bundleHelpers(plugins), bundleDashboard(plugins)]);
-  const { outputFiles } = await build({
-    ...common,
-    ...asFunction,
-    entryPoints: ['src/cli/main.ts'],
+  const [helpers, dashboard, daemon, client, cli, libraries] = await Promise.all([
+    bundleHelpers(plugins),
+    bundleDashboard(plugins),
+    bundleProgram('ruche-daemon', 'src/cli/daemon-main.ts', outfile, plugins),
+    bundleProgram('ruche-client', 'src/cli/client-main.ts', outfile, plugins),
+    bundleProgram('ruche', 'src/cli/main.ts', outfile, plugins),
+    Promise.all(OPTIONAL_LIBRARIES.map((name) => bundleLibrary(name, outfile, plugins))),
+  ]);
+  const programs = [daemon, client, cli];
+  const files = new EmbeddedFiles();
+  const index: FileIndex = {
+    programs: await files.addAll(programs),
+    libraries: await files.addAll(libraries),
+    helpers: await files.addAll(Object.entries(helpers).map(([name, helper]) => ({ name, ...helper }))),
+    dashboard: await files.add({ name: 'dashboard', text: JSON.stringify(dashboard) }),
+    precompiled: { runtime: RUNTIME, programs: { [daemon.name]: await files.addBytes(precompile(daemon)) } },
+  };
+  const isAmong = (commands: readonly string[]) => `${JSON.stringify(commands)}.includes(process.argv[2])`;
+  const program = `${isAmong(CLIENT_COMMANDS)}?'${client.name}':${isAmong(DAEMON_COMMANDS)}?'${daemon.name}':'${cli.name}'`;
+  const start = `loader.run(${program},function(){/*${files.base64}*/},${JSON.stringify(index)},require,bundleUrl);`;
+  await mkdir(dirname(outfile), { recursive: true });
+  await writeFile(outfile, `${prelude}\n${await bundleLoader('embedded-files.ts')}${start}\n`);
+  await chmod(outfile, 0o755);
+  for (const { name, sourceMap } of programs) await writeFile(join(dirname(outfile), `${name}.map`), sourceMap);
+  const licenses = new Set([...programs, ...libraries].map(({ licenses }) => licenses));
+  await writeFile(`${outfile}.LEGAL.txt`, [...licenses].join(''));
+}
+
+interface EmbeddedFile {
+  readonly name: string;
+  readonly text: string;
+  /** Defaults to a hash of the text. */
+  readonly id?: string;
+}
+
+interface Script extends EmbeddedFile {
+  readonly sourceMap: string;
+  /** The license comments of the dependencies in the script. */
+  readonly licenses: string;
+}
+
+function bundleProgram(name: string, entry: string, outfile: string, plugins: Plugin[]): Promise<Script> {
+  return bundleScript(name, 'embedded', {
+    entryPoints: [entry],
     outfile,
-    plugins: [undiciSubset, ...plugins],
+    plugins: [externalLibraries({ defersImports: true }), ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
-      BUNDLED_HELPERS: JSON.stringify(helpers),
-      // This is a string, so that it is parsed only when a browser requests the dashboard.
-      BUNDLED_DASHBOARD: JSON.stringify(JSON.stringify(dashboard)),
+      BUNDLED_HELPERS: 'embedded.helpers',
+      BUNDLED_DASHBOARD: 'embedded.dashboard',
+    },
+    sourcemap: 'external',
+  });
+}
+
+function bundleLibrary(name: string, outfile: string, plugins: Plugin[]): Promise<Script> {
+  return bundleScript(name, 'module,exports', {
+    entryPoints: [name],
+    outfile,
+    plugins: [externalLibraries({ defersImports: false }), undiciSubset, ...plugins],
+    define: {
+      'import.meta.url': 'bundleUrl',
       // When this is defined, undici omits its second, experimental HTTP parser.
       esbuildDetection: 'true',
     },
-    sourcemap: 'external',
+  });
+}
+
+/** Compiles a function expression whose parameters are `require`, `bundleUrl` and `parameters`. */
+async function bundleScript(name: string, parameters: string, options: BuildOptions): Promise<Script> {
+  const { outputFiles } = await build({
+    ...common,
+    ...options,
+    write: false,
+    banner: { js: `(function(require,bundleUrl,${parameters}){` },
+    footer: { js: '})' },
+    // A dynamic import then calls `require`, which knows the embedded libraries.
+    supported: { 'dynamic-import': false },
     legalComments: 'external',
   });
-  const isClient = `${JSON.stringify(CLIENT_COMMANDS)}.includes(process.argv[2])`;
-  await mkdir(dirname(outfile), { recursive: true });
-  for (const { path, text } of outputFiles) {
-    const isProgram = path === resolve(outfile);
-    await writeFile(
-      path,
-      isProgram
-        ? `${prelude}\nif(${isClient}){${await bundleClient(plugins)}}else{${await withCompiledCode('ruche', text, 'require, bundleUrl')}}\n`
-        : text,
-    );
+  const output = (isWanted: (path: string) => boolean) => outputFiles.find(({ path }) => isWanted(path))?.text ?? '';
+  return {
+    name,
+    text: output((path) => !/\.(map|LEGAL\.txt)$/.test(path)),
+    sourceMap: output((path) => path.endsWith('.map')),
+    licenses: output((path) => path.endsWith('.LEGAL.txt')),
+  };
+}
+
+/**
+ * Returns V8's code for the top level of a program. Parsing the daemon takes 19 MB, which malloc never returns to the system.
+ *
+ * A new process compiles it, because V8 rejects code that was compiled with other flags. The seed makes it reproducible.
+ */
+function precompile({ name, text }: EmbeddedFile): Buffer {
+  const script = `new vm.Script(fs.readFileSync(0, 'latin1'), { filename: ${JSON.stringify(name)} })`;
+  const args = ['--random-seed=1', '--eval', `process.stdout.write(${script}.createCachedData())`];
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  return execFileSync(process.execPath, args, { input: text, env, maxBuffer: Number.POSITIVE_INFINITY });
+}
+
+/** Leaves the optional libraries out of a script. With `defersImports`, an import statement does not load them yet. */
+function externalLibraries({ defersImports }: { readonly defersImports: boolean }): Plugin {
+  return {
+    name: 'optional libraries',
+    setup: ({ onResolve }) =>
+      onResolve({ filter: new RegExp(`^(${OPTIONAL_LIBRARIES.join('|')})$`) }, ({ path, kind }) => {
+        if (kind === 'entry-point') return undefined;
+        const isDeferred = defersImports && kind === 'import-statement';
+        return { path: isDeferred ? DEFERRED_PREFIX + path : path, external: true, sideEffects: !isDeferred };
+      }),
+  };
+}
+
+/** Collects compressed files in the form that embedded-files.ts reads. */
+class EmbeddedFiles {
+  base64 = '';
+
+  /** @throws {Error} If the text is not ASCII. Any other character would double its size in memory. */
+  add({ name, text, id }: EmbeddedFile): Promise<FileEntry> {
+    const at = text.search(/\P{ASCII}/u);
+    if (at >= 0) throw new Error(`${name} must be ASCII, so escape the first character of: ${text.slice(at, at + 60)}`);
+    return this.addBytes(Buffer.from(text), id);
   }
-  await chmod(outfile, 0o755);
+
+  async addBytes(bytes: Buffer, id = contentHash(bytes)): Promise<FileEntry> {
+    // The checksum matters for compiled code, because V8 crashes if that is corrupt.
+    const params = { [constants.ZSTD_c_compressionLevel]: COMPRESSION_LEVEL, [constants.ZSTD_c_checksumFlag]: 1 };
+    // With a known size, the decompressor writes straight into its output and allocates no window.
+    const compressed = await promisify(zstdCompress)(bytes, { params, pledgedSrcSize: bytes.length });
+    const start = this.base64.length;
+    this.base64 += compressed.toString('base64');
+    return { start, end: this.base64.length, bytes: bytes.length, id };
+  }
+
+  async addAll(files: readonly EmbeddedFile[]): Promise<Record<string, FileEntry>> {
+    const entries: Record<string, FileEntry> = {};
+    for (const file of files) entries[file.name] = await this.add(file);
+    return entries;
+  }
 }
 
 /** Bundles the command of the npm package. It contains no daemon, helpers or dashboard. */
@@ -126,28 +266,22 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
   await writeFile(outfile, `${prelude}\n${program}`, { mode: 0o755 });
 }
 
-async function bundleClient(plugins: Plugin[]): Promise<string> {
-  const { outputFiles } = await build({
-    ...common,
-    ...asFunction,
-    entryPoints: ['src/cli/client-main.ts'],
-    plugins: [undiciSubset, ...plugins],
-    define: { 'import.meta.url': 'bundleUrl' },
-  });
-  return withCompiledCode('ruche-client', outputFiles[0]?.text ?? '', 'require, bundleUrl');
-}
-
 /**
  * Returns a script that embeds the program as a string and runs it with its V8 code cache. `args` is the source of its
  * argument list.
  */
 async function withCompiledCode(name: string, text: string, args: string): Promise<string> {
-  const entryPoints = [join(import.meta.dirname, 'compiled-code.ts')];
-  const { outputFiles } = await build({ ...common, entryPoints, format: 'iife', globalName: 'loader' });
-  const loader = outputFiles[0]?.text ?? '';
+  const loader = await bundleLoader('compiled-code.ts');
   return `${loader}loader.load(${JSON.stringify({ name, id: contentHash(text), text })})(${args});\n`;
 }
 
-function contentHash(text: string): string {
-  return createHash('sha256').update(text).digest('hex').slice(0, 12);
+/** Returns a script that defines the variable `loader` with the exports of a module in this folder. */
+async function bundleLoader(file: string): Promise<string> {
+  const entryPoints = [join(import.meta.dirname, file)];
+  const { outputFiles } = await build({ ...common, entryPoints, format: 'iife', globalName: 'loader' });
+  return outputFiles[0]?.text ?? '';
+}
+
+function contentHash(content: string | Buffer): string {
+  return createHash('sha256').update(content).digest('hex').slice(0, 12);
 }

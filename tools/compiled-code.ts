@@ -1,4 +1,4 @@
-// This loader is the only part of the bundle that Node.js parses at startup. See `withCompiledCode` in bundle.ts.
+// Compiles the programs, libraries and helpers of the bundle. See embedded-files.ts, and `withCompiledCode` in bundle.ts.
 
 /** The source of a program, which evaluates to its main function. */
 export interface Program {
@@ -7,6 +7,8 @@ export interface Program {
   /** Must be unique per source text, because V8 accepts cached code for any source of the same length. */
   readonly id: string;
   readonly text: string;
+  /** Returns the top-level code that the build compiled for this runtime. It is used until the cache has better code. */
+  readonly precompiled?: (() => Buffer) | undefined;
 }
 
 /**
@@ -24,6 +26,9 @@ const REWRITE_GROWTH_FACTOR = 1.1;
 /** Size of the digest that precedes the code. V8 does not validate cached code and crashes if it is corrupt. */
 const DIGEST_BYTES = 32;
 
+/** Identifies the V8 build that can run compiled code. V8 does not check the architecture itself. */
+export const RUNTIME = `${process.versions.v8} ${process.platform} ${process.arch}`;
+
 type Main = (...args: readonly unknown[]) => unknown;
 
 /**
@@ -34,7 +39,7 @@ type Main = (...args: readonly unknown[]) => unknown;
  */
 export function load(program: Program): Main {
   const directory = process.getBuiltinModule('node:module').getCompileCacheDir();
-  if (directory === undefined) return createScript(program).runInThisContext();
+  if (directory === undefined) return createScript(program, program.precompiled?.()).runInThisContext();
   const { main, save } = compileWithCache(program, directory);
   setTimeout(save, SAVE_DELAY_MS).unref();
   return main;
@@ -46,7 +51,7 @@ export function load(program: Program): Main {
  */
 export function compileWithCache(program: Program, directory: string): { readonly main: Main; save(): Promise<void> } {
   const file = `${directory}/${program.name}.code`;
-  const cached = readCode(file, program.id);
+  const cached = readCode(file, program.id) ?? program.precompiled?.();
   const script = createScript(program, cached);
   const cachedBytes = script.cachedDataRejected === false ? (cached?.length ?? 0) : 0;
   return {

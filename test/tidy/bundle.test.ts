@@ -1,10 +1,11 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Plugin } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { bundle, CLIENT_COMMANDS } from '../../tools/bundle.ts';
+import { bundle, CLIENT_COMMANDS, DAEMON_COMMANDS } from '../../tools/bundle.ts';
 import { skipUnless } from '../support/skip.ts';
 
 /** The system Node.js, which is outdated on many hosts. */
@@ -12,10 +13,25 @@ const SYSTEM_NODE = '/usr/bin/node';
 
 let directory: string;
 let file: string;
+/** The source files that have code in the daemon's program. */
+let daemonInputs: string[] = [];
+
+const recordDaemonInputs: Plugin = {
+  name: 'record the inputs of the daemon',
+  setup({ initialOptions, onEnd }) {
+    initialOptions.metafile = true;
+    onEnd(({ metafile }) => {
+      for (const { entryPoint, inputs } of Object.values(metafile?.outputs ?? {}))
+        if (entryPoint === 'src/cli/daemon-main.ts')
+          daemonInputs = Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? path : []));
+    });
+  },
+};
+
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-bundle-'));
   file = join(directory, 'ruche.mjs');
-  await bundle(file);
+  await bundle(file, [recordDaemonInputs]);
 });
 afterAll(() => rm(directory, { recursive: true }));
 
@@ -24,6 +40,68 @@ function run(node: string, args: readonly string[]): Promise<{ status: number; s
     execFile(node, args, (error, stdout, stderr) => resolve({ status: Number(error?.code ?? 0), stdout, stderr }));
   });
 }
+
+/** Returns the names of the programs and libraries that a command compiles, and whether V8 accepted code for them. */
+async function compiledScripts(args: readonly string[], program = file, preload = ''): Promise<string[]> {
+  const spy = `${preload};const vm = process.getBuiltinModule('node:vm');
+    process.getBuiltinModule('node:module').getCompileCacheDir = () => undefined;
+    vm.Script = class extends vm.Script {
+      constructor(text, options) {
+        super(text, options);
+        console.error('compiled', options.filename + (this.cachedDataRejected === false ? ' from code' : ''));
+      }
+    };`;
+  const { stderr } = await run(process.execPath, [
+    `--import=data:text/javascript,${encodeURIComponent(spy)}`,
+    program,
+    ...args,
+  ]);
+  return stderr.match(/(?<=^compiled ).*/gm) ?? [];
+}
+
+describe('optional parts', () => {
+  test.each(DAEMON_COMMANDS)('are not loaded with the modules of `ruche %s`', async (name) => {
+    expect(await compiledScripts([name, '--help'])).toEqual(['ruche-daemon from code']);
+  });
+
+  test('are not in the program of the daemon', () => {
+    const libraries = new Set(
+      daemonInputs.flatMap((path) => /.*node_modules\/((@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
+    );
+    // Every daemon pays for these libraries. Add any other to `OPTIONAL_LIBRARIES` in tools/bundle.ts.
+    expect([...libraries].sort()).toEqual([
+      '@pinojs/redact',
+      'atomic-sleep',
+      'commander',
+      'ipaddr.js',
+      'msgpackr',
+      'on-exit-leak-free',
+      'pino',
+      'pino-std-serializers',
+      'quick-format-unescaped',
+      'safe-stable-stringify',
+      'sonic-boom',
+      'thread-stream',
+      'typebox',
+    ]);
+    expect(daemonInputs.filter((path) => /^src\/(lab|migrate|stack\/load)\//.test(path))).toEqual([]);
+  });
+
+  test('are loaded on first use, even if the bundle has been overwritten since the start', async () => {
+    const [copy, stackFile] = [join(directory, 'overwritten.mjs'), join(directory, 'compose.yaml')];
+    await copyFile(file, copy);
+    await writeFile(stackFile, 'services: { web: { image: nginx } }');
+    // The prelude calls `createRequire` before the loader runs.
+    const overwrite = `const modules = process.getBuiltinModule('node:module'), { createRequire } = modules;
+      modules.createRequire = (path) => {
+        process.getBuiltinModule('node:fs').writeFileSync(path, 'another version');
+        return createRequire(path);
+      }`;
+    const scripts = await compiledScripts(['deploy', '--offline', '-f', stackFile], copy, overwrite);
+    expect(scripts).toEqual(['ruche', 'library-yaml']);
+    expect(await readFile(copy, 'utf8')).toBe('another version');
+  });
+});
 
 describe('the bundle', () => {
   test('runs under any file name', async () => {
@@ -43,6 +121,11 @@ describe('the bundle', () => {
 
   test('contains only ASCII, because any other character doubles its memory use and slows startup', async () => {
     expect((await readFile(file)).findIndex((byte) => byte > 0x7f)).toBe(-1);
+  });
+
+  test('does not use precompiled code on another architecture', async () => {
+    const preload = 'Object.defineProperty(process, "arch", { value: "s390x" })';
+    expect(await compiledScripts(['daemon', '--help'], file, preload)).toEqual(['ruche-daemon']);
   });
 
   test('reports the required version on an older Node.js', async () => {
