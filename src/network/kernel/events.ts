@@ -48,8 +48,9 @@ function routeSubject(to: string, via = ''): string {
   return to === 'default' && via.includes(':') ? 'route ::/0' : `route ${to}`;
 }
 
+/** The name of the master is omitted, because `ip monitor` prints that of the host's device with the same index. */
 function linkState(mtu: number, master: string | undefined, isUp: boolean): string {
-  return `mtu ${mtu} master ${master ?? 'none'} ${isUp ? 'up' : 'down'}`;
+  return `mtu ${mtu} ${master === undefined ? 'detached' : 'attached'} ${isUp ? 'up' : 'down'}`;
 }
 
 type MatchGroups = Readonly<Partial<Record<string, string>>>;

@@ -69,6 +69,8 @@ test('ignores changes that end in the planned state or concern unplanned objects
   emit(
     '[nsid 0]3: br0: <BROADCAST,MULTICAST> mtu 1500 qdisc noop state DOWN group default \\    link/ether',
     '[nsid 0]3: br0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1450 qdisc noqueue state UP group default \\    link/ether',
+    // The name of the master is that of the host's device with the bridge's index.
+    '[nsid 0]4: tweb1@if2: <BROADCAST,UP> mtu 1450 qdisc noqueue master docker0 state UP group default \\    link/ether',
     '[nsid 0]Deleted default via 169.254.255.1 dev eth0 onlink ',
     '[nsid 0]default via 169.254.255.1 dev eth0 onlink ',
     '[nsid 0]Deleted dev eth0 lladdr 02:42:0a:00:01:04 NOARP ',
