@@ -208,15 +208,20 @@ export class StepRunner {
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
-    const { describe } = this.#options;
+    const { describe, queue } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
+    const prepareNetwork = () => this.#prepareNetwork(target, signal);
+    // A task waits until it has joined its networks, and it must not occupy one of the engine's slots meanwhile. A task
+    // without networks does not wait, because its link is set up while its container is created.
+    const hasNetworks = networksOf(target.task).length > 0;
+    const joined = hasNetworks ? await queue.run('network', signal, prepareNetwork) : undefined;
     return this.#enqueue('create', template, signal, async () => {
       const newVolumes = await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
       const mounted =
         plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
-      const sandbox = await this.#prepareNetwork(target, signal);
+      const sandbox = hasNetworks ? joined : await prepareNetwork();
       const bound = withPorts(withHostGateway(mounted, sandbox?.hostAddress), sandbox?.ports ?? hostPorts(template));
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;

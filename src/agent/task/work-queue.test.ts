@@ -36,6 +36,15 @@ test('limits concurrency, runs starts before creates, and does not queue stops b
   await Promise.all(all);
 });
 
+test('lets tasks join their networks without occupying or waiting for an engine slot', async () => {
+  const { add, started, finish } = manualOperations(new WorkQueue(1, new ManualClock()));
+  const all = [add('network', 'join1'), add('create', 'create1'), add('network', 'join2')];
+  await settled();
+  expect(started).toEqual(['join1', 'create1', 'join2']);
+  for (const name of started) await finish(name);
+  await Promise.all(all);
+});
+
 test('skips an operation that is canceled while waiting and runs the next one', async () => {
   const { add, started, finish } = manualOperations(new WorkQueue(1, new ManualClock()));
   const controller = new AbortController();

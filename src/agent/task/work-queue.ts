@@ -2,7 +2,7 @@ import { baseError, type Clock } from '../../base/index.ts';
 import { agentError } from '../errors.ts';
 
 /** The kinds of engine operation. Starts take priority over creates, so that tasks already in progress finish first. */
-export type WorkKind = 'stop' | 'start' | 'create' | 'remove' | 'inspect' | 'pull';
+export type WorkKind = 'stop' | 'start' | 'create' | 'remove' | 'inspect' | 'pull' | 'network';
 
 /** Maximum number of operations waiting in one pool. Further operations are rejected, and their tasks retry. */
 const MAX_WAITING = 20_000;
@@ -10,6 +10,11 @@ const MAX_WAITING = 20_000;
 const MAX_CONCURRENT_INSPECTS = 16;
 /** Pulls share the network bandwidth, and each pull already downloads layers in parallel. */
 const MAX_CONCURRENT_PULLS = 3;
+/**
+ * Tasks that join their networks together share the commands of one change, so the limit is higher than for starts. A
+ * much larger change would delay the endpoint updates that wait behind it.
+ */
+const MAX_CONCURRENT_NETWORK_JOINS = 20;
 /**
  * Ratio of concurrent stops to concurrent starts. A stop mostly waits for its process, so more stops can run in
  * parallel. With twice this ratio, Docker Engine took 20% longer to stop 50 containers (`lifecycle` benchmark). With
@@ -66,6 +71,7 @@ export class WorkQueue {
   readonly #stops: Pool;
   readonly #inspects = createPool(MAX_CONCURRENT_INSPECTS);
   readonly #pulls = createPool(MAX_CONCURRENT_PULLS);
+  readonly #networkJoins = createPool(MAX_CONCURRENT_NETWORK_JOINS);
   readonly #clock: Clock;
 
   constructor(startParallelism: number, clock: Clock) {
@@ -118,6 +124,7 @@ export class WorkQueue {
   #poolFor(kind: WorkKind): Pool {
     if (kind === 'stop') return this.#stops;
     if (kind === 'inspect') return this.#inspects;
+    if (kind === 'network') return this.#networkJoins;
     return kind === 'pull' ? this.#pulls : this.#engine;
   }
 
