@@ -58,13 +58,17 @@ export class NetworkState {
     return this.#containers.has(address);
   }
 
-  /** Replaces the container locations. Returns the namespaces of new or moved containers. */
-  setContainers(containers: ReadonlyMap<string, ContainerInterface>): readonly string[] {
+  /** Replaces the container locations. Returns the namespaces of new or moved containers, and whether any address has gone. */
+  setContainers(containers: ReadonlyMap<string, ContainerInterface>): {
+    readonly added: readonly string[];
+    readonly hasRemoved: boolean;
+  } {
     const moved = [...containers].filter(
       ([address, { namespace }]) => this.#containers.get(address)?.namespace !== namespace,
     );
+    const hasRemoved = [...this.#containers.keys()].some((address) => !containers.has(address));
     this.#containers = containers;
-    return moved.map(([, { namespace }]) => namespace);
+    return { added: moved.map(([, { namespace }]) => namespace), hasRemoved };
   }
 
   /** Reclaims the host ports of containers that an earlier daemon started and that are now running. */

@@ -85,7 +85,12 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
       if (kernel.failure !== '') throw new Error(kernel.failure);
     },
   };
-  const namespaces = { create: async (name: string) => `/run/netns/${name}`, remove: async () => undefined };
+  const createdNamespaces: string[] = [];
+  const create = async (name: string) => {
+    createdNamespaces.push(name);
+    return `/run/netns/${name}`;
+  };
+  const namespaces = { create, remove: async () => undefined };
   const log = { warn: ({ error }: Readonly<Record<string, unknown>>) => void warnings.push(String(error)) };
   const noop = async () => undefined;
   const netd = { mayBeRunning: false, configure: noop, bindPorts: async () => [], stop: noop, close: () => undefined };
@@ -124,7 +129,7 @@ function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
   const setRecords = (...records: readonly EndpointRecord[]) =>
     networks.setRecords(new Map(records.map((record) => [endpointRecordKey(record), record])), nodeId);
-  return { clock, applied, warnings, kernel, networks, setRecords, recoveredPorts, watch };
+  return { clock, applied, warnings, kernel, networks, setRecords, recoveredPorts, watch, createdNamespaces };
 }
 
 const { signal } = new AbortController();
@@ -312,6 +317,34 @@ test('changes nothing that an earlier daemon set up until the first records arri
   setRecords(network, node, task);
   await joined;
   expect(plans()).toEqual([['r-net-demo', 'r-c-1']]);
+});
+
+test("takes a container's namespace out of the plan as soon as the container is gone", async () => {
+  const { clock, setRecords, applied, networks } = setUp();
+  networks.setContainers(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
+  setRecords(network, node, task);
+  await settle();
+  expect(applied.at(-1)).toContain('r-c-1');
+  networks.setContainers(new Map());
+  clock.advance(50);
+  await settle();
+  expect(applied.at(-1)).toEqual(['r-net-demo', 'r-web1']);
+});
+
+test('creates only one namespace until a new network is set up, and then all the others', async () => {
+  const { clock, setRecords, networks, createdNamespaces } = setUp();
+  const ids = ['web1', 'web2', 'web3'] as TaskId[];
+  const tasks = ids.map((ID, index) => ({ ...task, ID, Addresses: [`10.0.1.${index + 3}/24`] }));
+  setRecords(network, ...tasks);
+  const prepared = Promise.all(ids.map((id) => networks.prepare(id, [Network], [], signal)));
+  await settle();
+  expect(createdNamespaces).toEqual(['r-web1']);
+  setRecords(network, node, ...tasks);
+  for (let pass = 0; pass < 2; pass++) {
+    clock.advance(50);
+    await settle();
+  }
+  expect((await prepared).map(({ path }) => path)).toEqual(ids.map((id) => `/run/netns/r-${id}`));
 });
 
 test('forwards the host ports of a container that an earlier daemon started once it runs', async () => {

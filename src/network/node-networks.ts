@@ -47,6 +47,8 @@ export class NodeNetworks {
   readonly #state: NetworkState;
   readonly #reconciler: NetworkReconciler;
   #hasRecords = false;
+  /** The number of tasks for which `prepare` is creating a namespace or waiting for networks. */
+  #joiningTasks = 0;
   #onPortConflicts: () => void = () => undefined;
 
   constructor(options: NodeNetworksOptions) {
@@ -118,8 +120,8 @@ export class NodeNetworks {
     await this.#state.restore();
     await this.waitForIngressRelease(requestedPorts, signal);
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
-    const path = await this.#createNamespace(taskId);
     if (networks.length === 0 || isNftMissing) {
+      const path = await this.#createNamespace(taskId);
       // A task without networks or ports can start even if another daemon manages the host's networks.
       if (networks.length + ports.length === 0 && !(await hostLock.tryAcquire())) {
         const warning = 'task has no external connectivity because another daemon manages networks on this host';
@@ -131,8 +133,23 @@ export class NodeNetworks {
       linked.catch(() => undefined);
       return { path, ports, ...defaultBridgeAttachment(address), linked };
     }
-    await this.waitForJoin(taskId, networks, signal);
+    const path = await this.#createAndJoin(taskId, networks, signal);
     return { path, ports, ...attachedNetworks(this.#state.records, taskId, networks) };
+  }
+
+  /** Creates a task's namespace, and returns its path when the task is attached to the networks. */
+  async #createAndJoin(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<string> {
+    const isFirst = this.#joiningTasks === 0;
+    this.#joiningTasks += 1;
+    try {
+      // Setting up networks can take several passes, which read and change the namespace of every task that exists.
+      if (!isFirst && !this.#reconciler.hasSetUp(networks)) await this.waitForJoin(taskId, networks, signal);
+      const path = await this.#createNamespace(taskId);
+      await this.waitForJoin(taskId, networks, signal);
+      return path;
+    } finally {
+      this.#joiningTasks -= 1;
+    }
   }
 
   /**
@@ -197,17 +214,20 @@ export class NodeNetworks {
    * Creates the veth pair for the task with this address, for an engine that creates container namespaces itself.
    * `device` names the task's end.
    */
-  async createEngineLink(address: string, device: string): Promise<Omit<EngineLink, 'stages'>> {
-    const link = engineLink(this.#state.desired(), address, device);
+  async createEngineLink(address: string, device: string): Promise<Omit<EngineLink, 'creation' | 'removal'>> {
+    const link = engineLink(this.#state.desired(), address, device, process.pid);
     if (link === undefined) throw networkError('task-address-unknown', { address });
-    await this.#options.kernel.apply(link.stages);
+    const { kernel } = this.#options;
+    // A leftover link is rare, so it is removed only after a failure. The second attempt reports any other error.
+    await kernel.apply([link.creation]).catch(() => kernel.apply([link.removal, link.creation]));
     return link;
   }
 
   /** Records the namespace that the engine created for each task address, so that those links are reconciled too. */
   setContainers(containers: ReadonlyMap<string, ContainerInterface>): void {
-    const namespaces = this.#state.setContainers(containers);
-    if (namespaces.length > 0) this.#reconciler.resync(namespaces);
+    const { added, hasRemoved } = this.#state.setContainers(containers);
+    // A namespace must leave the plan promptly, or the removal of its links would be repaired as drift.
+    if (added.length > 0 || hasRemoved) this.#reconciler.resync(added);
   }
 
   /** Removes the swarm's networks from this node. Resolves when the cleanup is complete. */

@@ -168,6 +168,13 @@ export class NetworkReconciler {
     this.#loop.trigger();
   }
 
+  /** Whether the last successful pass included all these networks. */
+  hasSetUp(ids: readonly NetworkId[]): boolean {
+    const { networks = [], nodeLocalNetworks = [] } = this.#applied ?? {};
+    const withSandbox = networks.filter(({ nodeAddresses }) => nodeAddresses.length > 0).map(({ id }) => id);
+    return new Set(ids).isSubsetOf(new Set([...withSandbox, ...nodeLocalNetworks]));
+  }
+
   /** Resolves when the task is attached to the networks. Rejects if a pass fails or `signal` aborts. */
   join(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<void> {
     const joined = this.#joins.add(taskId, networks, signal);

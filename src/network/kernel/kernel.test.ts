@@ -164,6 +164,21 @@ describe('a namespace that was not in any earlier plan', () => {
     expect(new Set(reads)).toEqual(new Set([invalidated, container]));
   });
 
+  test('is read only once if it lacks nothing but its rules', async () => {
+    const { kernel, changes, reads } = setUp(new Map([[sandbox, ['t1']]]).set(container, ['eth0']));
+    const rules: Item = {
+      kind: 'rules',
+      family: 'inet',
+      rules: { family: 'inet', sets: new Map(), chains: new Map() },
+    };
+    await kernel.reconcile(unplaced);
+    kernel.invalidate([container]);
+    reads.splice(0);
+    await kernel.reconcile(new Map(placed).set(container, [veth('eth0'), rules]));
+    expect(reads).toEqual([container]);
+    expect(changes).toEqual([expect.stringContaining('add table inet')]);
+  });
+
   test('is linked even if it appeared during another repair', async () => {
     const links = new Map<string, readonly string[]>([[sandbox, []]]);
     const { kernel, changes } = setUp(links, (text) => {

@@ -114,16 +114,18 @@ export class NetworkKernel {
       const stages = diffPlan(plan, state, this.#options.isSandbox);
       const { done, failures } = await this.#run(stages, round > 0);
       const isDone = failures.length === 0;
+      const mustVerify = stages.flat().some((batch) => this.#needsVerification(batch, applied, invalidated));
+      const isLastRound = isDone && !mustVerify && unreadable.isSubsetOf(this.#excluded);
       // Task namespaces that were created after the read are still empty.
       const appliedPlan = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
       for (const batch of stages.flat()) {
         const { program, namespace = HOST_NAMESPACE } = batch;
         // Rules can be recognized later only if the next round reads their listing.
-        const isReadNext = applied === undefined || invalidated.has(namespace);
+        const isReadNext = !isLastRound && (applied === undefined || invalidated.has(namespace));
         if (program === 'nft')
           this.#recordRules(namespace, isReadNext && done.has(batch) ? plan.get(namespace) : undefined);
       }
-      if ((stages.length === 0 && unreadable.isSubsetOf(this.#excluded)) || (isFromCache && isDone)) {
+      if (isLastRound) {
         this.#applied = appliedPlan;
         for (const namespace of this.#rules.keys()) if (!desired.has(namespace)) this.#rules.delete(namespace);
         return;
@@ -133,6 +135,20 @@ export class NetworkKernel {
       applied &&= appliedPlan;
     }
     throw networkError('network-setup-failed', { cause: failure });
+  }
+
+  /**
+   * Whether a batch's namespace must be read again afterward. That is the case for a repair, which may not have the
+   * intended effect. Adding the rules to a namespace that an engine has just created is not a repair.
+   */
+  #needsVerification(
+    { program, namespace = HOST_NAMESPACE }: Batch,
+    applied: NodePlan | undefined,
+    invalidated: ReadonlySet<string>,
+  ): boolean {
+    if (applied === undefined) return true;
+    const isNewTask = !applied.has(namespace) && !this.#options.isSandbox(namespace);
+    return invalidated.has(namespace) && !(isNewTask && program === 'nft');
   }
 
   /** Whether any sandbox exists, including one that an earlier daemon did not remove. Reads one directory. */

@@ -7,6 +7,7 @@ import {
   type Rules,
   routeQualifiers,
   type Sysctl,
+  type Veth,
   type Wireguard,
 } from './items.ts';
 import { HOST_NAMESPACE } from './names.ts';
@@ -83,6 +84,24 @@ export function createLinkCommands(link: Link, namespace: string): readonly Comm
     case 'wireguard':
       return [{ program: 'sh', line: createTunnelScript(link, namespace) }];
   }
+}
+
+/** A sandbox's end of the link to a task. */
+export type BridgePort = Veth & Required<Pick<Veth, 'master' | 'peer'>>;
+
+export function isBridgePort(link: Link): link is BridgePort {
+  return link.type === 'veth' && link.master !== undefined && link.peer !== undefined;
+}
+
+/**
+ * Returns the command that creates a bridge port, attaches it and brings it up. It runs in the port's own namespace,
+ * after the bridge has been created.
+ *
+ * @param peerAttributes Further arguments of `ip link add` for the other end, which stays down.
+ */
+export function createPortCommand({ name, mtu, master, peer }: BridgePort, peerAttributes = ''): Command {
+  const peerEnd = `peer name ${peer.name} netns ${peer.namespace} ${peerAttributes}`.trimEnd();
+  return ip(`link add ${name} mtu ${mtu} master ${master} up type veth ${peerEnd}`);
 }
 
 /** Returns the namespace in which the command that creates a link must run. */

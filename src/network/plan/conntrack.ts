@@ -63,11 +63,14 @@ const SELECT_USED_ADDRESSES = [
   'if ($i in stale) { sub(/^stale [^ ]+ /, "", stale[$i]); print stale[$i]; delete stale[$i] } }',
 ].join(' ');
 
+/** Prints the script's input, and then the flows of each address family that the input names. Each listing scans the whole table. */
+const LIST_FLOWS = `stale=$(cat); echo "$stale"; for family in ipv4 ipv6; do case $stale in *$family*) conntrack -L -f $family ;; esac; done`;
+
 /**
  * The script of a `conntrack-used` batch. It reads lines of the form `stale ADDRESS ARGUMENTS` as data, and runs conntrack
  * with the arguments of each address that has flows.
  */
-export const DELETE_USED_FLOWS_SCRIPT = `{ cat; conntrack -L -f ipv4; conntrack -L -f ipv6; } 2> /dev/null | awk '${SELECT_USED_ADDRESSES}' | xargs -r -L 1 conntrack > /dev/null`;
+export const DELETE_USED_FLOWS_SCRIPT = `{ ${LIST_FLOWS}; } 2> /dev/null | awk '${SELECT_USED_ADDRESSES}' | xargs -r -L 1 conntrack > /dev/null`;
 
 /**
  * Returns the batch that deletes flows. Each deletion scans the kernel's whole table. With several addresses, the

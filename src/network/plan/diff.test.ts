@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { demoDesiredState, demoNetwork, taskId } from '../../../test/support/network/plan.ts';
 import type { TaskId } from '../../model/index.ts';
-import { diffPlan, type NodeState } from './diff.ts';
+import { diffPlan, type NodeState, withoutLinks } from './diff.ts';
 import type { Item } from './items.ts';
 import { bridgePortName, HOST_NAMESPACE } from './names.ts';
 import { type NodePlan, planNode } from './plan.ts';
@@ -433,8 +433,23 @@ test('recreates a veth pair if one end is missing', () => {
   const lines = diffLines(lost).flat();
   expect(lines[0]).toBe(`${SANDBOX} ip: link delete ${bridgePortName(taskId)}`);
   expect(lines[1]).toBe(
-    `machine ip: link add ${bridgePortName(taskId)} netns ${SANDBOX} mtu 1450 type veth peer name eth0 netns r-web1`,
+    `${SANDBOX} ip: link add ${bridgePortName(taskId)} mtu 1450 master br0 up type veth peer name eth0 netns r-web1`,
   );
+});
+
+test.each([
+  ['IPv4', ['10.0.1.3/24'], [`${SANDBOX} wait`, 'r-web1 nft']],
+  ['IPv6', ['10.0.1.3/24', 'fd00::3/64'], [`${SANDBOX} wait`, 'r-web1 nft', 'r-web1 wait']],
+])('links a task with %s to an existing bridge, and waits only for ends that may be late', (_, addresses, lastStage) => {
+  const tasks = demoNetwork().tasks.map((task) => ({ ...task, addresses }));
+  const desired = planNode(demoDesiredState(demoNetwork({ tasks })));
+  const sandbox = withoutLinks(desired.get(SANDBOX) ?? [], ({ name }) => name !== bridgePortName(taskId));
+  const stages = diffPlan(desired, new Map([...desired, [SANDBOX, sandbox], ['r-web1', []]]), isSandbox);
+  expect(stages.map((stage) => stage.map(({ namespace, program }) => `${namespace} ${program}`))).toEqual([
+    [`${SANDBOX} ip`],
+    ['r-web1 ip'],
+    lastStage,
+  ]);
 });
 
 test("sets a link's sysctls again when it is recreated", () => {

@@ -1,11 +1,14 @@
 import {
   type Batch,
+  type BridgePort,
   batch,
   type Command,
   configureLinkCommand,
   createLinkCommands,
+  createPortCommand,
   creationNamespace,
   deleteLinksBatch,
+  isBridgePort,
   peerCommands,
   removeCommands,
   replaceCommands,
@@ -13,7 +16,7 @@ import {
 } from './commands.ts';
 import { deviceOf, type Item, keyOf, type Link, type Peer, type Rules, textOf, type Veth } from './items.ts';
 import { changedElements, memoize } from './memoize.ts';
-import { HOST_NAMESPACE } from './names.ts';
+import { HOST_NAMESPACE, isIpv4 } from './names.ts';
 import type { NodePlan } from './plan.ts';
 import { ruleLines } from './rules.ts';
 
@@ -25,6 +28,8 @@ interface Changes {
   readonly namespace: string;
   readonly removedLinks: readonly string[];
   readonly newLinks: readonly Link[];
+  /** The new links that `commands` creates. These are the ports of a bridge that already exists. */
+  readonly newPorts: readonly BridgePort[];
   readonly commands: readonly Command[];
 }
 
@@ -53,7 +58,9 @@ export function diffPlan(
   const removed = [...state.keys()].filter((name) => isSandbox(name) && !plan.has(name));
   const missing = missingSandboxes(plan, state, isSandbox);
   const changes = diffNamespaces(plan, state, isSandbox);
-  const late = lateEnds(changes);
+  const late = lateEnds(changes, plan);
+  // A task's end of a link exists only after its sandbox's batch has created the port.
+  const portPeers = new Set(changes.flatMap(({ newPorts }) => newPorts).map(({ peer }) => peer.namespace));
   const isShared = (namespace: string) => namespace === HOST_NAMESPACE || isSandbox(namespace);
   const batchFor = (program: Batch['program']) => (change: Changes) =>
     batch(
@@ -75,11 +82,14 @@ export function diffPlan(
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
       ...(isShared(change.namespace) ? [] : batchFor('sh')(change)),
-      ...batchFor('ip')(change),
+      ...(portPeers.has(change.namespace) ? [] : batchFor('ip')(change)),
       ...(change.namespace === HOST_NAMESPACE ? batchFor('nft')(change) : []),
     ]),
     // FDB entries can be added only after their device is a bridge port.
-    changes.flatMap(batchFor('bridge')),
+    changes.flatMap((change) => [
+      ...batchFor('bridge')(change),
+      ...(portPeers.has(change.namespace) ? batchFor('ip')(change) : []),
+    ]),
     // Load balancers come last. If one chose a task that is not reachable yet, the first packet would be lost and the
     // client delayed by a second.
     changes.flatMap((change) => [
@@ -149,8 +159,8 @@ export const linksOf = memoize((items: readonly Item[]): readonly Link[] =>
 const linkNames = memoize((items: readonly Item[]) => new Set(linksOf(items).map(({ name }) => name)));
 
 function createLinkBatches(changes: readonly Changes[]): readonly Batch[] {
-  const all = changes.flatMap(({ namespace, newLinks }) =>
-    newLinks.flatMap((link) =>
+  const all = changes.flatMap(({ namespace, newLinks, newPorts }) =>
+    [...new Set(newLinks).difference(new Set(newPorts))].flatMap((link) =>
       [
         ...createLinkCommands(link, namespace),
         ...(isFirstEnd(link, namespace) ? [configureLinkCommand(link)] : []),
@@ -174,9 +184,16 @@ function isFirstEnd(link: Link, namespace: string): link is Veth & { readonly pe
   return namespace === HOST_NAMESPACE && link.type === 'veth' && link.peer !== undefined;
 }
 
-function lateEnds(changes: readonly Changes[]): ReadonlySet<string> {
+/**
+ * Returns the veth ends that come up after their peers, and so need no wait. IPv6 is the exception, because it starts on
+ * a link only when the kernel has updated the link's state.
+ */
+function lateEnds(changes: readonly Changes[], plan: NodePlan): ReadonlySet<string> {
+  const hasIpv6 = (namespace: string) =>
+    (plan.get(namespace) ?? []).some((item) => item.kind === 'address' && !isIpv4(item.address));
+  const ports = changes.flatMap(({ newPorts }) => newPorts).filter(({ peer }) => !hasIpv6(peer.namespace));
   const links = changes.flatMap(({ namespace, newLinks }) => newLinks.filter((link) => isFirstEnd(link, namespace)));
-  return new Set(links.map(({ peer }) => `${peer.namespace} ${peer.name}`));
+  return new Set([...links, ...ports].map(({ peer }) => `${peer.namespace} ${peer.name}`));
 }
 
 /** Returns the other namespace that a link depends on: that of its veth peer, or that of its VXLAN socket. */
@@ -241,13 +258,24 @@ function diffNamespace({ namespace, planned, found, orphaned, isManaged }: Names
   const rules = remaining.filter((item) => item.kind === 'rules');
   const different = candidates.filter((item) => item.kind === 'rules' || texts.get(keyOf(item)) !== textOf(item));
   const extra = isManaged ? remaining.filter((item) => !plannedKeys.has(keyOf(item))) : [];
+  const newLinks = different.filter((item) => item.kind === 'link').filter((link) => !texts.has(keyOf(link)));
+  // The ports of a new bridge must exist before the bridge comes up, so they are created together with it.
+  const hasNewBridge = newLinks.some(({ type }) => type === 'bridge');
+  const newPorts = hasNewBridge ? [] : newLinks.filter(isBridgePort);
+  const portCommands = new Map<Item, Command>(newPorts.map((port) => [port, createPortCommand(port)]));
+  const commandsFor = (item: Item): readonly Command[] => {
+    if (item.kind === 'peer') return [];
+    const createPort = portCommands.get(item);
+    return createPort === undefined ? applyCommands(item, rules) : [createPort];
+  };
   return {
     namespace,
     removedLinks: stale,
-    newLinks: different.filter((item) => item.kind === 'link').filter((link) => !texts.has(keyOf(link))),
+    newLinks,
+    newPorts,
     commands: [
       ...extra.flatMap((item) => (item.kind === 'peer' ? [] : removeCommands(item))),
-      ...different.flatMap((item) => (item.kind === 'peer' ? [] : applyCommands(item, rules))),
+      ...different.flatMap(commandsFor),
       ...peerCommands(extra.filter(isPeer), different.filter(isPeer)),
     ],
   };

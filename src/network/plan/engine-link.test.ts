@@ -8,20 +8,13 @@ import { planNode } from './plan.ts';
 const desired = demoDesiredState(demoNetwork());
 
 test("creates a task's link with its end in the host namespace and returns the planned routes", () => {
-  const { stages, ...rest } = engineLink(desired, '10.0.1.3', 'rd1') ?? {};
+  const { creation, removal, ...rest } = engineLink(desired, '10.0.1.3', 'rd1', 77) ?? {};
   expect(rest).toEqual({ gateway: '10.0.1.2', routes: [{ to: '169.254.255.53/32', via: '10.0.1.2' }] });
-  expect(stages?.flat().map(({ namespace = 'machine', text }) => `${namespace}: ${text}`)).toMatchInlineSnapshot(`
-    [
-      "r-net-demo: ip link delete tweb1 2> /dev/null || true
-    ",
-      "machine: link add tweb1 netns r-net-demo mtu 1450 type veth peer name rd1
-    link set dev rd1 mtu 1450 address 02:42:0a:00:01:03
-    ",
-      "r-net-demo: link set dev tweb1 mtu 1450 master br0 up
-    ",
-    ]
-  `);
-  expect(engineLink(desired, '10.0.1.4', 'rd1')).toBeUndefined();
+  const text =
+    'link add tweb1 mtu 1450 master br0 up type veth peer name rd1 netns 77 mtu 1450 address 02:42:0a:00:01:03\n';
+  expect(creation).toEqual([{ program: 'ip', namespace: 'r-net-demo', text }]);
+  expect(removal).toEqual([{ program: 'ip', namespace: 'r-net-demo', text: 'link delete tweb1\n', isDeletion: true }]);
+  expect(engineLink(desired, '10.0.1.4', 'rd1', 77)).toBeUndefined();
 });
 
 test('gives a task without a default route only a route to the DNS server', () => {
@@ -30,7 +23,7 @@ test('gives a task without a default route only a route to the DNS server', () =
     isInternal: true,
     tasks: task ? [{ ...task, hasDefaultRoute: false, hasDnsRoute: true }] : [],
   });
-  const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1') ?? {};
+  const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1', 77) ?? {};
   expect([gateway, routes]).toEqual([undefined, [{ to: '169.254.255.53/32', via: '10.0.1.2' }]]);
 });
 

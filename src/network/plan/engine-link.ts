@@ -1,12 +1,14 @@
-import { type Batch, batch, configureLinkCommand, createLinkCommands, linkAttributes } from './commands.ts';
+import { type Batch, batch, createPortCommand, deleteLinksBatch, linkAttributes } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks, LocalTask } from './desired-state.ts';
-import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
+import { sandboxName, stripPrefixLength } from './names.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
 /** A task's link for an engine that creates container namespaces itself. The routes come from the task's plan. */
 export interface EngineLink {
-  /** The stages that create the link, with the task's end in the host namespace. */
-  readonly stages: readonly (readonly Batch[])[];
+  /** Creates the link, with the task's end in the host namespace. It fails if the task already has a link. */
+  readonly creation: readonly Batch[];
+  /** Removes the link if it exists. A container that never started leaves one behind. */
+  readonly removal: readonly Batch[];
   readonly gateway?: string;
   readonly ipv6Gateway?: string;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;
@@ -17,26 +19,32 @@ interface TaskEndpoint {
   readonly task: LocalTask;
 }
 
-/** Returns the link for the task with this address, if there is one. `device` names the task's end. */
-export function engineLink(desired: DesiredNetworks, address: string, device: string): EngineLink | undefined {
+/**
+ * Returns the link for the task with this address, if there is one.
+ *
+ * @param device The name of the task's end.
+ * @param hostPid A process in the host namespace, which has no name by which a command in a sandbox could refer to it.
+ */
+export function engineLink(
+  desired: DesiredNetworks,
+  address: string,
+  device: string,
+  hostPid: number,
+): EngineLink | undefined {
   const found = find(desired, address);
   if (found === undefined) return undefined;
   const { network, task } = found;
   const sandbox = sandboxName(desired.owner, network.id);
-  const port = { ...portItem(task, network.mtu), peer: { namespace: HOST_NAMESPACE, name: device } };
+  const port = { ...portItem(task, network.mtu), peer: { namespace: String(hostPid), name: device } };
   const items = taskItems(network, task);
-  const ends = items.flatMap((item) => (item.kind === 'link' ? `link set dev ${device} ${linkAttributes(item)}` : []));
+  const taskEnd = items.find((item) => item.kind === 'link');
   const routes = items.flatMap((item) => (item.kind === 'route' ? [item] : []));
   // The engine has no fallback routes, so it must not see a gateway that competes with a LAN's router.
   const defaults = routes.filter(({ to, isFallback }) => to === 'default' && !isFallback);
   const [gateway, ipv6Gateway] = [4, 6].map((wanted) => defaults.find(({ family }) => family === wanted)?.via);
   return {
-    stages: [
-      // Remove a leftover from a container that never started.
-      batch('sh', sandbox, [`ip link delete ${port.name} 2> /dev/null || true`]),
-      batch('ip', HOST_NAMESPACE, [...createLinkCommands(port, sandbox).map(({ line }) => line), ...ends]),
-      batch('ip', sandbox, [configureLinkCommand(port).line]),
-    ],
+    creation: batch('ip', sandbox, [createPortCommand(port, taskEnd && linkAttributes(taskEnd)).line]),
+    removal: deleteLinksBatch(sandbox, [port.name], true),
     ...(gateway !== undefined && { gateway }),
     ...(ipv6Gateway !== undefined && { ipv6Gateway }),
     routes: routes

@@ -1,4 +1,5 @@
 import { deriveMac } from '../../model/index.ts';
+import type { BridgePort } from './commands.ts';
 import {
   type DesiredNetwork,
   type DesiredNetworks,
@@ -7,7 +8,7 @@ import {
   NO_VXLAN,
   type RemoteEndpoint,
 } from './desired-state.ts';
-import type { Item, Route, Veth } from './items.ts';
+import type { Item, Route } from './items.ts';
 import { memoize } from './memoize.ts';
 import { meshItems } from './mesh.ts';
 import { bridgePortName, familyOf, isIpv4, singleAddressItem, stripPrefixLength, subnetContains } from './names.ts';
@@ -81,7 +82,7 @@ export function sandboxItems(
 const vipItems = memoize(({ vips }: DesiredService) => vips.map((vip) => singleAddressItem('br0', vip)));
 
 /** Returns the sandbox's end of a task's link. */
-export const portItem = memoize((task: LocalTask, mtu: number): Veth => {
+export const portItem = memoize((task: LocalTask, mtu: number): BridgePort => {
   const peer = { namespace: task.namespace, name: interfaceName(task) };
   return { kind: 'link', type: 'veth', name: bridgePortName(task.id), mtu, master: 'br0', peer };
 });
