@@ -30,6 +30,8 @@ export interface NetworkDriver {
    * @param namespacePath The container's network namespace, which may not exist until the container starts.
    */
   connect(endpoint: EngineEndpoint, namespacePath: string): Promise<EngineLink>;
+  /** Announces that the engine is about to take the endpoint's interface out of its container. */
+  leave(endpoint: EngineEndpoint): void;
   /** Removes the endpoint's interface after it has left the container. Succeeds even if it was never connected. */
   disconnect(endpointId: string): Promise<void>;
 }

@@ -35,6 +35,7 @@ function createPlugin(isServing = true): DriverPlugin {
         routes: [{ to: '10.9.0.0/16' }, { to: '10.8.0.1/32', via: '10.0.1.2' }],
       };
     },
+    leave: ({ addresses }: EngineEndpoint) => void calls.push(['leave', addresses]),
     disconnect: async (id: string) => void calls.push(['disconnect', id]),
   };
   const created = new DriverPlugin({ name: 'ruche', socket: join(directory, 'own.sock'), directory });
@@ -100,6 +101,7 @@ test('allocates and releases the addresses and interfaces of a container', async
     ['take', 'net1'],
     ['take', 'net1'],
     ['connect', ['10.0.1.5/24']],
+    ['leave', ['10.0.1.5/24']],
     ['disconnect', 'e1'],
     ['release', '10.0.1.5'],
   ]);

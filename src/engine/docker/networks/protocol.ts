@@ -62,6 +62,12 @@ export class DriverProtocol {
         return {};
       case '/NetworkDriver.Join':
         return this.#join(request);
+      case '/NetworkDriver.Leave': {
+        // The endpoints that an earlier daemon created are unknown.
+        const endpoint = this.#endpoints.get(EndpointID);
+        if (endpoint !== undefined) this.#driver.leave(endpoint);
+        return {};
+      }
       default:
         // The remaining requests are no-ops, because the cluster manages the networks themselves.
         return {};

@@ -10,6 +10,8 @@ export interface ContainerLinksOptions {
   readonly standalone: Pick<StandaloneContainers, 'takeAddress' | 'releaseAddress'>;
   /** Frees an address whose container has exited before the engine has reported it. */
   readonly forgetIfExited: (address: string) => Promise<void>;
+  /** Stops reconciling the namespace of the container with this address, until the engine's next event for it. */
+  readonly suspend: (address: string) => void;
   readonly run: RunWithInput;
 }
 
@@ -74,6 +76,16 @@ export class ContainerLinks implements NetworkDriver {
     const script = '[ ! -e "$0" ] || nsenter --net="$0" ip -4 route show table all';
     const routes = await this.#options.run(['sh', '-c', script, namespacePath], '');
     return routes.split('\n').some((route) => route.startsWith(`${NAME_SERVER} `));
+  }
+
+  /**
+   * The engine reports a container's exit only after it has removed the links, which would look like drift until then. A
+   * task leaves all its networks together. A standalone container may stay on its other networks.
+   */
+  leave({ addresses: [first = ''] }: EngineEndpoint): void {
+    const { networks, suspend } = this.#options;
+    const [address = ''] = first.split('/');
+    if (networks.taskByAddress(address)?.ServiceID !== NO_SERVICE) suspend(address);
   }
 
   async disconnect(endpointId: string): Promise<void> {

@@ -30,6 +30,7 @@ const NETNS_DIRECTORY = '/run/netns';
 /** A container's endpoint settings on one network, as the engine reports them. */
 interface EngineAddresses {
   readonly NetworkID: string;
+  readonly EndpointID?: string;
   readonly IPAddress?: string;
   readonly IPPrefixLen?: number;
   readonly GlobalIPv6Address?: string;
@@ -46,6 +47,8 @@ interface ContainerListItem {
 export interface SandboxedContainer extends NamedContainer {
   readonly pid: number;
   readonly sandboxes: ReadonlyMap<string, ContainerInterface>;
+  /** Identifies everything from which `sandboxes` was derived. Absent if `sandboxes` has been changed since. */
+  readonly fingerprint?: string | undefined;
 }
 
 export interface ContainerSandboxesOptions {
@@ -81,6 +84,10 @@ export class ContainerSandboxes {
   readonly #connected = new Set<string>();
   /** Whether all containers have been listed once. A partial report would release the addresses of the others. */
   #isListed = false;
+  /** The containers whose inspection is queued and has not begun. It will also cover the events that arrive until then. */
+  readonly #awaitingSync = new Set<string>();
+  /** The result of the last `networks` call. Its IDs stay valid, because a network never changes its driver. */
+  #trackedNetworks: ReadonlySet<string> = new Set();
   /** Serializes updates so that the most recent inspect result for a container wins. */
   #queue: Promise<void> = Promise.resolve();
 
@@ -129,9 +136,22 @@ export class ContainerSandboxes {
         ...container,
         names: new Map([...names].filter(isOther)),
         sandboxes: new Map([...sandboxes].filter(isOther)),
+        fingerprint: undefined,
       });
       this.#options.onChange([...this.#containers.values()]);
     }
+  }
+
+  /** Forgets the interfaces of the container with this address. The engine's next event for it restores those that remain. */
+  suspend(address: string): void {
+    const holder = this.#holderOf(address);
+    if (holder === undefined || this.#stop.signal.aborted) return;
+    this.#containers.set(holder.id, { ...holder, sandboxes: new Map(), fingerprint: undefined });
+    this.#options.onChange([...this.#containers.values()]);
+  }
+
+  #holderOf(address: string): SandboxedContainer | undefined {
+    return [...this.#containers.values()].find(({ sandboxes }) => sandboxes.has(address));
   }
 
   /**
@@ -139,7 +159,7 @@ export class ContainerSandboxes {
    * namespace instead of the engine, because the engine may be waiting for the caller.
    */
   async forgetIfExited(address: string): Promise<void> {
-    const holder = [...this.#containers.values()].find(({ sandboxes }) => sandboxes.has(address));
+    const holder = this.#holderOf(address);
     if (holder === undefined) return;
     const name = this.#namespaceName(holder.id);
     const pids = await this.#options.run(
@@ -166,10 +186,19 @@ export class ContainerSandboxes {
     for await (const event of jsonLines({ address: connection.address, what: 'GET /events' }, body)) {
       const id = this.#trackedContainerId(event);
       if (id === undefined) continue;
+      this.#enqueueSync(id);
       // Removing a stopped container may leave its networks unused, so it counts as a change.
-      const sync = () => (this.#isListed ? this.#syncContainer(id) : this.#syncAll());
-      this.#enqueue(async () => (await sync()) || event.Action === 'destroy');
+      if (event.Action === 'destroy') this.#enqueue(async () => this.#isListed);
     }
+  }
+
+  #enqueueSync(id: string): void {
+    if (this.#awaitingSync.has(id)) return;
+    this.#awaitingSync.add(id);
+    this.#enqueue(() => {
+      this.#awaitingSync.delete(id);
+      return this.#isListed ? this.#syncContainer(id) : this.#syncAll();
+    });
   }
 
   /** Forgets the containers whose processes have exited while the engine is down and cannot report it. */
@@ -245,17 +274,27 @@ export class ContainerSandboxes {
     // The Engine API defines this shape.
     const networks = (container?.NetworkSettings?.Networks ?? {}) as Readonly<Record<string, EngineAddresses>>;
     if (container?.State.Running === true) {
-      const trackedNetworks = await this.#options.networks();
-      const endpoints = Object.values(networks).filter(({ NetworkID }) => trackedNetworks.has(NetworkID));
+      const endpoints = await this.#trackedEndpoints(Object.values(networks));
       const names = dnsNamesByAddress(container, endpoints);
       const subnets = endpoints.map(({ IPAddress, IPPrefixLen }) => `${IPAddress}/${IPPrefixLen}`);
       const servers = await containerNameServers(container, subnets);
-      if (endpoints.length > 0 && (await this.#register({ id, names, ...servers }, container.State.Pid))) return true;
+      const { Pid: pid } = container.State;
+      // Each start has an event per network and one of its own. A reconnected endpoint has a new ID.
+      const fingerprint = JSON.stringify([pid, endpoints.map(({ EndpointID }) => EndpointID), [...names], servers]);
+      const isNamed = existsSync(`${NETNS_DIRECTORY}/${this.#namespaceName(id)}`);
+      if (isNamed && this.#containers.get(id)?.fingerprint === fingerprint) return false;
+      if (endpoints.length > 0 && (await this.#register({ id, names, fingerprint, ...servers }, pid))) return true;
     }
     if (!this.#containers.delete(id)) return false;
     if (container?.State.Running === true) await this.#deleteRules(this.#namespaceName(id));
     await this.#deleteNamespaceName(this.#namespaceName(id));
     return true;
+  }
+
+  async #trackedEndpoints(endpoints: readonly EngineAddresses[]): Promise<readonly EngineAddresses[]> {
+    const isTracked = ({ NetworkID }: EngineAddresses) => this.#trackedNetworks.has(NetworkID);
+    if (!endpoints.every(isTracked)) this.#trackedNetworks = await this.#options.networks();
+    return endpoints.filter(isTracked);
   }
 
   /** Stops redirecting the DNS queries of a container that has left its last cluster network. */
@@ -267,7 +306,7 @@ export class ContainerSandboxes {
 
   /** Names the container's namespace and records its addresses. Returns false if the container has exited. */
   async #register(
-    { otherNameServers, ...container }: NamedContainer & ContainerNameServers,
+    { otherNameServers, ...container }: Omit<SandboxedContainer, 'pid' | 'sandboxes'> & ContainerNameServers,
     pid: number,
   ): Promise<boolean> {
     const { id, names } = container;

@@ -61,9 +61,11 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
   const links = new ContainerLinks({
     ...{ networks, standalone, run },
     forgetIfExited: (address) => sandboxes.forgetIfExited(address),
+    suspend: (address) => sandboxes.suspend(address),
   });
   plugin.serve(links);
   const engineNetworks = new EngineNetworks({ connection, driver: owner, log });
+  let containerCount = Number.POSITIVE_INFINITY;
   const sandboxes = new ContainerSandboxes({
     ...{ engine, connection, clock, log, run, list },
     prefix: `${owner}-c-`,
@@ -72,7 +74,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     onChange: (containers) => {
       networks.setContainers(new Map(containers.flatMap(({ sandboxes }) => [...sandboxes])));
       standalone.setRunning(containers);
-      if (hasUpdate) void engineNetworks.removeUnused(isNeeded);
+      // The start of a container leaves no network unused.
+      const hasStarted = containers.length > containerCount;
+      containerCount = containers.length;
+      if (hasUpdate && !hasStarted) void engineNetworks.removeUnused(isNeeded);
     },
   });
   void sandboxes.watch();
