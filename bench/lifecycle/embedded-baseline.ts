@@ -3,6 +3,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Launcher } from '../../src/engine/embedded/host/launcher.ts';
+import { releaseInitProcess } from '../../src/engine/embedded/runtime/exec-fifo.ts';
 import { bundleHelpers } from '../../tools/bundle.ts';
 import type { Baseline } from './api-cases.ts';
 import { cleanUpBundles, MonitorCgroups } from './bundles.ts';
@@ -39,7 +40,7 @@ interface Template {
   readonly files: ReadonlyMap<string, string>;
 }
 
-interface Container {
+export interface BaselineContainer {
   readonly id: string;
   readonly bundle: string;
   readonly pid: number;
@@ -59,9 +60,9 @@ export class EmbeddedBaseline implements Baseline {
   readonly #parallelism: Parallelism;
   readonly #watcher: FSWatcher;
   /** A small helper process starts the programs, because forking this large process would add unrelated overhead. */
-  readonly #launcher: Launcher;
+  readonly launcher: Launcher;
   readonly #onExit = new Map<string, () => void>();
-  #containers: readonly Container[] = [];
+  #containers: readonly BaselineContainer[] = [];
   #links = 0;
 
   private constructor(directory: string, template: Template, groups: MonitorCgroups, parallelism: Parallelism) {
@@ -69,7 +70,7 @@ export class EmbeddedBaseline implements Baseline {
     this.#template = template;
     this.#groups = groups;
     this.#parallelism = parallelism;
-    this.#launcher = new Launcher(`launcher-of=${directory}`, { groups: async () => groups.monitorFiles });
+    this.launcher = new Launcher(`launcher-of=${directory}`, { groups: async () => groups.monitorFiles });
     this.#watcher = watch(join(directory, 'exit'), (_, name) => {
       if (name !== null) this.#onExit.get(name)?.();
     });
@@ -98,32 +99,52 @@ export class EmbeddedBaseline implements Baseline {
   async remove(): Promise<void> {
     const containers = this.#containers;
     this.#containers = [];
-    await inParallel(containers, this.#parallelism.removals, (container) => this.#removeContainer(container));
+    await inParallel(containers, this.#parallelism.removals, (container) => this.removeContainer(container));
   }
 
   async close(): Promise<void> {
     this.#watcher.close();
-    await this.#launcher.close();
+    await this.launcher.close();
     await cleanUpBundles(join(this.#directory, 'containers'), join(this.#directory, 'runc'));
     await this.#groups.remove();
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  async #createContainer(): Promise<Container> {
+  /** Starts a container in an existing network namespace. The caller must remove it with `removeContainer`. */
+  async startIn(networkNamespace: string): Promise<BaselineContainer> {
+    const container = await this.#prepareContainer(networkNamespace);
+    // The engine also avoids `runc start`, which is a second run of a large program.
+    const hasStarted = await releaseInitProcess(
+      join(this.#directory, 'runc', container.id, 'exec.fifo'),
+      container.pid,
+    );
+    if (!hasStarted) throw new Error(`baseline container ${container.id} exited before its start`);
+    return container;
+  }
+
+  async #createContainer(): Promise<BaselineContainer> {
+    const container = await this.#prepareContainer();
+    await this.#link(`bench-${container.id.slice(0, 9)}`, container.pid);
+    await this.#runc('start', container.id);
+    return container;
+  }
+
+  /** Creates a container without starting it. By default, it gets a new network namespace. */
+  async #prepareContainer(networkNamespace?: string): Promise<BaselineContainer> {
     const id = randomBytes(32).toString('hex');
     const bundle = join(this.#directory, 'containers', id);
     await mkdir(bundle);
     await Promise.all(['upper', 'work', 'merged', 'files', 'logs'].map((name) => mkdir(join(bundle, name))));
     const { files, config } = this.#template;
     const texts = [...files].map(([name, text]) => [join('files', name), text] as const);
-    const containerConfig = config.replaceAll('TEMPLATE_BUNDLE', bundle).replaceAll('TEMPLATE_ID', id);
+    const containerConfig = config
+      .replaceAll('TEMPLATE_BUNDLE', bundle)
+      .replaceAll('TEMPLATE_ID', id)
+      .replace('{"type":"network"}', JSON.stringify({ type: 'network', path: networkNamespace }));
     await Promise.all(
       [...texts, ['config.json', containerConfig] as const].map(([name, text]) => writeFile(join(bundle, name), text)),
     );
-    const pid = await this.#monitor(id, bundle);
-    await this.#link(`bench-${id.slice(0, 9)}`, pid);
-    await this.#runc('start', id);
-    return { id, bundle, pid };
+    return { id, bundle, pid: await this.#monitor(id, bundle) };
   }
 
   /** Starts the monitor, which creates the container with runc. Returns the PID of the container's init process. */
@@ -138,7 +159,7 @@ export class EmbeddedBaseline implements Baseline {
     ];
     const shell = ['/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh', options, ...monitor];
     const errorPath = join(bundle, 'monitor.err');
-    const line = await this.#launcher.supervise(
+    const line = await this.launcher.supervise(
       {
         file: 'unshare',
         args: ['--mount', '--propagation', 'slave', ...shell],
@@ -177,12 +198,12 @@ export class EmbeddedBaseline implements Baseline {
   }
 
   async #run(file: string, args: readonly string[], lines: readonly string[] = []): Promise<void> {
-    const { code, stderr } = await this.#launcher.run(file, args, START_TIMEOUT_MS, { input: lines.join('\n') });
+    const { code, stderr } = await this.launcher.run(file, args, START_TIMEOUT_MS, { input: lines.join('\n') });
     if (code !== 0)
       throw new Error(`baseline command ${file} ${args.join(' ')} failed with exit code ${code}: ${stderr.trim()}`);
   }
 
-  async #removeContainer({ id, bundle, pid }: Container): Promise<void> {
+  async removeContainer({ id, bundle, pid }: BaselineContainer): Promise<void> {
     const exited = new Promise<void>((resolve, reject) => {
       const onTimeout = () => reject(new Error(`baseline container ${id} did not exit within ${EXIT_TIMEOUT_MS} ms`));
       const timer = setTimeout(onTimeout, EXIT_TIMEOUT_MS);

@@ -23,13 +23,13 @@ const SUBNET_SIZE = 18;
 /** A single-node swarm with the embedded engine and the busybox image, in its own network namespace. */
 export class SweepNode {
   readonly client: Client;
-  readonly #socket: string;
+  readonly daemon: Pick<Daemon, 'socket' | 'directory' | 'bundles'>;
   readonly #readCpuMs: () => number;
   readonly #signal: AbortSignal;
 
-  private constructor(socket: string, readCpuMs: () => number, signal: AbortSignal) {
-    this.client = new Client(socket, signal);
-    this.#socket = socket;
+  private constructor(daemon: Daemon, readCpuMs: () => number, signal: AbortSignal) {
+    this.client = new Client(daemon.socket, signal);
+    this.daemon = daemon;
     this.#readCpuMs = readCpuMs;
     this.#signal = signal;
   }
@@ -47,7 +47,7 @@ export class SweepNode {
     });
     cleanup.defer(() => daemon.dispose());
     const engineGroup = ownerName(join(daemon.directory, 'state'));
-    const node = new SweepNode(daemon.socket, () => meter.read(engineGroup), signal);
+    const node = new SweepNode(daemon, () => meter.read(engineGroup), signal);
     cleanup.defer(() => node.client.close());
     await node.client.call('POST', '/swarm/init', {
       ListenAddr: '0.0.0.0:2377',
@@ -94,7 +94,7 @@ export class SweepNode {
   /** Opens a streaming request, such as logs or events. The caller must destroy the response. */
   stream(path: string): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      get({ socketPath: this.#socket, path: `/v1.41${path}`, agent: false }, (response) => {
+      get({ socketPath: this.daemon.socket, path: `/v1.41${path}`, agent: false }, (response) => {
         if (response.statusCode === 200) return resolve(response);
         response.destroy();
         reject(new Error(`GET ${path}: ${response.statusCode}`));
@@ -106,7 +106,7 @@ export class SweepNode {
   async #leave(): Promise<void> {
     // Status 503 means that the node is still leaving.
     if ((await this.client.status('POST', '/swarm/leave?force=1')) === 200) return;
-    const client = new Client(this.#socket);
+    const client = new Client(this.daemon.socket);
     const hasLeft = async () =>
       (await client.call<{ Swarm: { LocalNodeState: string } }>('GET', '/info')).Swarm.LocalNodeState === 'inactive';
     await client.waitFor('the node has left the swarm', hasLeft).finally(() => client.close());

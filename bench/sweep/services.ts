@@ -2,7 +2,7 @@ import type { Json } from '../lifecycle/client.ts';
 import { image, stopSignal } from '../lifecycle/workload.ts';
 import type { SweepNode } from './node.ts';
 
-const UPDATE_PARALLELISM = 10;
+export const UPDATE_PARALLELISM = 10;
 const UPDATE_MONITOR_NS = 1_000_000;
 
 export interface Service {
