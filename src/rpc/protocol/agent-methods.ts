@@ -82,9 +82,9 @@ export const agentSession = streamMethod({
 
 /**
  * The receive window of an agent that shares its process with many others. One event loop iteration may read a full
- * window for each of them, and no heartbeat is sent until it ends.
+ * window for each of them, and no heartbeat is sent until it ends. A much smaller window would slow down a complete set.
  */
-const SHARED_PROCESS_WINDOW_BYTES = 32 * 1024;
+const SHARED_PROCESS_WINDOW_BYTES = 64 * 1024;
 
 /** Returns `agentSession` for a process that runs many agents, which share one decoder for endpoint records. */
 export function agentSessionWith(recordDecoder: RecordDecoder): typeof agentSession {

@@ -59,3 +59,22 @@ test('does not make an expedited session wait for the next broadcast', async () 
   await settle();
   expect(sent.messages).toBe(100 + 1);
 });
+
+test('pauses longer while changes keep arriving, and briefly again after a break', async () => {
+  const { clock, sent, removeEndpoints } = setUp(100);
+  /** Makes a change during a pause, and returns how long it waits for its broadcast. */
+  const nextPauseMs = async () => {
+    const [messages, startedAt] = [sent.messages, clock.now()];
+    await removeEndpoints(1);
+    while (sent.messages === messages && clock.now() < startedAt + 2_000) {
+      clock.advance(100);
+      await settle();
+    }
+    return clock.now() - startedAt;
+  };
+  const pauses: number[] = [];
+  while (pauses.length < 7) pauses.push(await nextPauseMs());
+  expect(pauses).toEqual([0, 200, 200, 200, 200, 600, 600]);
+  clock.advance(600);
+  expect([await nextPauseMs(), await nextPauseMs()]).toEqual([0, 200]);
+});

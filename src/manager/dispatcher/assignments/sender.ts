@@ -14,6 +14,12 @@ const SESSIONS_PER_TURN = 32;
  * Without the pause, a rolling update would keep a manager busy with tiny messages and their acknowledgments.
  */
 const BROADCAST_PAUSE_MS_PER_MESSAGE = 2;
+/**
+ * Once this many broadcasts have followed each other without a break, the pause is longer. A message and its
+ * acknowledgment cost about 0.3 ms, so a long rollout would otherwise spend a seventh of a core on them.
+ */
+const SUSTAINED_BROADCASTS = 4;
+const SUSTAINED_PAUSE_MS_PER_MESSAGE = 6;
 /** A manager with at most this many sessions does not pause. */
 const MAX_UNPACED_SESSIONS = 32;
 /** The longest pause, in milliseconds. It is well below the time that an endpoint drain waits for a node. */
@@ -48,6 +54,8 @@ export class AssignmentSender {
   #isFlushing = false;
   #isBroadcasting = false;
   #cancelPause: Cancel | undefined;
+  /** The number of consecutive pauses at whose end another broadcast was due. */
+  #busyPauses = 0;
 
   constructor(options: AssignmentSenderOptions) {
     this.#options = options;
@@ -105,6 +113,7 @@ export class AssignmentSender {
     this.#fullSyncLimiter.clear();
     this.#dirty.clear();
     this.#stale.clear();
+    this.#busyPauses = 0;
     this.#cancelPause?.();
     this.#cancelPause = undefined;
   }
@@ -124,10 +133,15 @@ export class AssignmentSender {
       this.#scheduleIfPending(session);
       if (++sent % SESSIONS_PER_TURN === 0) await nextTurn();
     }
-    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_MS_PER_MESSAGE * sent);
+    // The pending changes went out with the nodes' own tasks, so no pause follows.
+    if (sent === 0) this.#busyPauses = 0;
+    const isSustained = this.#busyPauses >= SUSTAINED_BROADCASTS;
+    const msPerMessage = isSustained ? SUSTAINED_PAUSE_MS_PER_MESSAGE : BROADCAST_PAUSE_MS_PER_MESSAGE;
+    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, msPerMessage * sent);
     if (sessions.size > MAX_UNPACED_SESSIONS && pauseMs > 0)
       this.#cancelPause = clock.after(pauseMs, () => {
         this.#cancelPause = undefined;
+        this.#busyPauses = this.#stale.size === 0 ? 0 : this.#busyPauses + 1;
         this.#broadcastSoon();
       });
     this.#isBroadcasting = false;
