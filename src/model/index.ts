@@ -184,7 +184,7 @@ export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
-export { labelPrivileges } from './labels/check.ts';
+export { checkLabelIsKnown, labelPrivileges } from './labels/check.ts';
 export {
   acceptContainerLabels,
   classifyContainerLabels,

@@ -81,6 +81,17 @@ describe('an operator', () => {
     expect((await api.send(granted, 'POST', '/services/create', body)).denial).toBeUndefined();
   });
 
+  test.each([
+    ['ruche.drain.order', label('ruche.drain.oder', 'start-first')],
+    ['ruche.container.privileged', spec({ Labels: { 'ruche.container.priviliged': 'true' } })],
+  ])('gets the error for an unknown label if it misspells %s', async (correct, body) => {
+    const before = await api.root('GET', '/services');
+    const message = expect.stringMatching(new RegExp(`unknown label .*; did you mean "${correct}"`));
+    for (const path of ['/services/create', await updatePath('/services/shop_web')])
+      expect(await api.send(operator, 'POST', path, body)).toMatchObject({ status: 400, body: { message } });
+    expect(await api.root('GET', '/services')).toEqual(before);
+  });
+
   test("deploys a service with the stack's own volume and network", async () => {
     const { TaskTemplate } = volume('shop_data');
     const body = {

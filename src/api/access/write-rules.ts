@@ -3,6 +3,7 @@
 import { formatList } from '../../base/index.ts';
 import {
   canonicalServiceSpec,
+  checkLabelIsKnown,
   execCreateSchema,
   type Meta,
   networkCreateSchema,
@@ -60,6 +61,9 @@ export function check(
       throw denied(`${what} sets ${requirement.field}, which requires the admin role`);
     if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
   }
+  // No privilege helps with a misspelled label, so the request fails with the error that an administrator would get.
+  for (const privilege of missing)
+    if (privilege.startsWith('label:')) checkLabelIsKnown(privilege.slice('label:'.length));
   if (missing.size > 0)
     throw denied(
       `${what} requires privileges that you lack (${formatList([...missing])}); an administrator can add them with: ruche user grant --allow`,

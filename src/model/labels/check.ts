@@ -23,14 +23,20 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
         });
     } else if (isReservedLabel(label)) {
       if (rule !== undefined) throw modelError('label-wrong-scope', { label, found: scope, expected: rule.scope });
-      throw modelError('label-unknown', { label, nearest: nearestLabel(label, scope) });
+      throw modelError('label-unknown', { label, nearest: nearestLabel(label, [scope]) });
     }
   }
 }
 
-function nearestLabel(label: string, scope: LabelScope): string | undefined {
+/** Throws `label-unknown` if a label of a service or its containers has the prefix `ruche.` but is not defined. */
+export function checkLabelIsKnown(label: string): void {
+  if (isReservedLabel(label) && findLabel(label) === undefined)
+    throw modelError('label-unknown', { label, nearest: nearestLabel(label, ['service', 'container']) });
+}
+
+function nearestLabel(label: string, scopes: readonly LabelScope[]): string | undefined {
   const candidates = Object.entries(labelRegistry)
-    .filter(([name, rule]) => rule.scope === scope && isReservedLabel(name))
+    .filter(([name, rule]) => scopes.includes(rule.scope) && isReservedLabel(name))
     .map(([name]) => name);
   return nearestName(label.slice(0, MAX_COMPARED_LENGTH), candidates);
 }
