@@ -10,7 +10,7 @@ export interface NetworkPath {
 }
 
 /** Starts a long-running program in a network namespace. */
-export function spawnInNamespace(namespace: string, program: string, ...args: readonly string[]): ChildProcess {
+function spawnInNamespace(namespace: string, program: string, ...args: readonly string[]): ChildProcess {
   return spawn('nsenter', [`--net=/run/netns/${namespace}`, program, ...args], { stdio: 'ignore' });
 }
 

@@ -4,7 +4,7 @@ export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { lastItems, mergeSorted } from './async/sorted-batches.ts';
-export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
+export { withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { type WaitOutcome, waitUntil } from './async/wait.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';
 export { type Cancel, type Clock, type Instant, type Stopwatch, type Timers, wallTime } from './clock.ts';
@@ -29,8 +29,9 @@ export {
   serializeError,
   unreachable,
 } from './errors.ts';
-export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
+export { formatBytes, formatList, formatMs, formatShellArgument, plural } from './format.ts';
 export { IdMap } from './id-map.ts';
+export { jsonLineChunks } from './json-lines.ts';
 export { withServiceNames } from './log-fields.ts';
 export { maskPasswords } from './passwords.ts';
 export type { Random } from './random.ts';

@@ -135,7 +135,7 @@ function rejection(reason: PeerRejectionReason, nodeId: NodeId | undefined, text
 }
 
 /** Checks a certificate's validity period. The message includes the local time, because the clock may be wrong. */
-export function checkValidityPeriod(
+function checkValidityPeriod(
   { validFrom, validUntil }: Pick<CertificateInfo, 'validFrom' | 'validUntil'>,
   now: Instant,
 ): { readonly reason: 'expired' | 'not-yet-valid'; readonly text: string } | undefined {

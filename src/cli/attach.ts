@@ -3,9 +3,6 @@ import type { Duplex } from 'node:stream';
 import { callApi, type DaemonAddress, demultiplex } from '../client/index.ts';
 import { errorCode } from '../os/index.ts';
 
-/** The status that a shell reports for a program that SIGPIPE has killed. */
-export const BROKEN_PIPE_STATUS = 141;
-
 export interface AttachOptions {
   readonly hasTerminal: boolean;
   readonly hasInput: boolean;

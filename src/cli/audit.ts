@@ -1,15 +1,14 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { AuditRecord, AuditReport } from '../api/index.ts';
 import { fetchApi } from '../client/index.ts';
-import { nanosToMs, parseDuration } from '../model/index.ts';
-import { errorCode } from '../os/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { alignColumns, printable } from './output.ts';
+import { PROBLEM_STATUS } from './exit-status.ts';
+import { parseTime } from './options.ts';
+import { alignColumns, allowBrokenPipe, printNote } from './output.ts';
 
 const filters = ['since', 'until', 'user', 'action', 'object', 'result', 'node', 'limit'] as const;
 type AuditFlags = ConnectionOptions & Partial<Record<(typeof filters)[number], string>> & { readonly json?: true };
 
-const EXIT_INCOMPLETE = 2;
 const HEADER = ['TIME', 'NODE', 'WHO', 'FROM', 'ACTION', 'OBJECT', 'RESULT', 'DETAILS'];
 
 /** Registers `ruche audit`. */
@@ -38,16 +37,12 @@ async function showAudit(flags: AuditFlags): Promise<void> {
   const lines = flags.json
     ? Records.map((record) => JSON.stringify(record))
     : alignColumns([HEADER, ...Records.map(toRow)]);
-  // A reader such as `head` can close the pipe early.
-  process.stdout.on('error', (error) => {
-    if (errorCode(error) !== 'EPIPE') throw error;
-  });
+  allowBrokenPipe();
   process.stdout.write(lines.map((line) => `${line}\n`).join(''));
-  const note = (text: string) => process.stderr.write(`${printable(text)}\n`);
   if (Records.length === Number(flags.limit))
-    note(`For older records, raise --limit or add: --until ${Records[0]?.Time}`);
-  for (const missing of Missing) note(`ruche: the records of ${missing.Node} are missing (${missing.Error})`);
-  if (Missing.length > 0) process.exitCode = EXIT_INCOMPLETE;
+    printNote(`For older records, raise --limit or add: --until ${Records[0]?.Time}`);
+  for (const missing of Missing) printNote(`ruche: the records of ${missing.Node} are missing (${missing.Error})`);
+  if (Missing.length > 0) process.exitCode = PROBLEM_STATUS;
 }
 
 function toRow(record: AuditRecord): string[] {
@@ -82,14 +77,4 @@ function toRow(record: AuditRecord): string[] {
     `${Result}${Result === 'failure' ? ` (${Status})` : ''}${Count > 1 ? ` x${Count}` : ''}`,
     [...details, Reason ?? ''].join(' '),
   ];
-}
-
-/** Converts a date, or a duration before now, to RFC 3339. */
-export function parseTime(text: string): string {
-  const age = parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
-  const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  const instant = age === undefined ? date : Date.now() - nanosToMs(age);
-  if (Number.isNaN(instant))
-    throw new InvalidArgumentError('Use a duration such as 2h, or a time such as 2030-01-31T08:00Z.');
-  return new Date(instant).toISOString();
 }

@@ -78,7 +78,7 @@ export function registerCluster(program: Command): void {
     .description('Drain a node and take it out of the cluster')
     .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
     .option('--move-to <node>', 'First move the services that have local volumes to this node, with their data')
-    .option('-y, --yes', 'Do not ask for the confirmation of a move')
+    .option('-y, --yes', 'Do not prompt before a move')
     .action(remove);
 }
 

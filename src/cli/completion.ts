@@ -1,10 +1,5 @@
 import { Argument, type Command, type Option } from 'commander';
-import { fetchApi, withoutFailover } from '../client/index.ts';
-import type { Service } from '../model/index.ts';
-import { type ConnectionOptions, resolveDaemon } from './connection.ts';
-
-/** How long the shell waits for the names of services, in milliseconds. */
-const LOOKUP_TIMEOUT_MS = 2_000;
+import { serviceNames } from './service-names.ts';
 
 /** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
 export const completionScripts: Readonly<Record<string, string>> = {
@@ -76,13 +71,4 @@ function parseWords(program: Command, words: readonly string[]) {
     else position++;
   }
   return { command, position, values, pending };
-}
-
-async function serviceNames(options: ConnectionOptions): Promise<string[]> {
-  // A shell cannot wait for a failover, and it would hide the notice about it.
-  const daemon = withoutFailover(await resolveDaemon(options));
-  const services = await fetchApi<Service[]>(daemon, '/services', {
-    timeoutMs: LOOKUP_TIMEOUT_MS,
-  });
-  return services.flatMap(({ Spec }) => Spec.Name ?? []);
 }

@@ -6,11 +6,10 @@ import { formatMs, messageOf } from '../base/index.ts';
 import { type DaemonAddress, demultiplex, fetchApi, streamTransport } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { alignColumns, paint, printable } from './output.ts';
+import { detachOnInterrupt } from './interrupt.ts';
+import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
-import { detachOnInterrupt } from './stack/wait.ts';
 
-const print = (...lines: readonly string[]) => void process.stdout.write(`${lines.join('\n')}\n`);
 const report = (line: string) => void process.stderr.write(`${line}\n`);
 const runsPath = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}/runs`;
 
@@ -26,7 +25,7 @@ export function registerCron(program: Command): void {
       const answer = await (service === undefined
         ? fetchApi<ScheduledJobInfo[]>(daemon, '/ruche/v1/cron', { since: '0.3' })
         : fetchApi<ScheduledJobInfo>(daemon, runsPath(service)));
-      if (options.json) print(JSON.stringify(answer, undefined, 2));
+      if (options.json) printJson(answer);
       else print(...(Array.isArray(answer) ? formatJobs(answer) : formatRuns(answer)));
     });
 

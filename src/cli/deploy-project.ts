@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import type { Plan } from '../api/index.ts';
-import { formatBytes, formatList } from '../base/index.ts';
+import { formatBytes, formatList, plural } from '../base/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import {
   formatDiagnostic,
@@ -12,7 +12,7 @@ import {
   type StackService,
   translateProject,
 } from '../stack/index.ts';
-import { alignColumns, paint, plural } from './output.ts';
+import { alignColumns, paint } from './output.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';
 

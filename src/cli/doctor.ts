@@ -4,6 +4,7 @@ import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, type Finding, formatFindings } from '../diagnostics/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
+import { printResult } from './output.ts';
 
 /** Registers `ruche doctor`, which exits with status 1 if the host lacks a prerequisite. */
 export function registerDoctor(program: Command): void {
@@ -14,7 +15,7 @@ export function registerDoctor(program: Command): void {
     .option('--json', 'Print the results as JSON')
     .action(async (options: { config?: string; json?: true }) => {
       const findings = await checkHost(await readConfiguration(options.config));
-      process.stdout.write(`${options.json ? JSON.stringify(findings, undefined, 2) : formatFindings(findings)}\n`);
+      printResult(options, findings, formatFindings(findings));
       if (findings.some((finding) => finding.state === 'missing')) process.exitCode = 1;
     });
 }
@@ -37,7 +38,7 @@ export function registerNetwork(program: Command): void {
       const networks = await checkNetworks();
       const hasNetworks = networks.some(({ name, state }) => name === 'networks' && state === 'ok');
       const findings = [...(hasNetworks ? [] : membershipFindings(info)), ...networks, engineRestartFinding(info)];
-      process.stdout.write(`${options.json ? JSON.stringify(findings, undefined, 2) : formatFindings(findings)}\n`);
+      printResult(options, findings, formatFindings(findings));
       if (findings.some(({ state }) => state === 'missing')) process.exitCode = 1;
     });
 }

@@ -125,10 +125,6 @@ export const cliError = defineErrors({
       `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint show`,
   },
   'login-browser-timeout': { kind: 'unavailable', message: () => 'the browser did not return in time; log in again' },
-  'rebalance-cancel-with-dry-run': {
-    kind: 'invalid',
-    message: () => '--cancel cannot be combined with --dry-run or --json',
-  },
   'watch-failed': {
     kind: 'unavailable',
     message: ({ operation, cause }: { operation: string; cause: unknown }) =>
@@ -164,7 +160,7 @@ export const cliError = defineErrors({
   'upload-not-accepted': {
     kind: 'unavailable',
     message: ({ name }: { name: string }) =>
-      `the manager still lacks layers of ${name} that were sent; if a load balancer is in between, make it keep a client on one manager`,
+      `the manager is still missing layers of ${name} that were sent; if a load balancer is in between, make it keep a client on one manager`,
   },
   'passwords-differ': { kind: 'invalid', message: () => 'the passwords differ' },
   'output-file-exists': {
@@ -251,11 +247,6 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ name }: { name: string }) => `${JSON.stringify(name)} is not a valid service name or task ID`,
   },
-  'explain-target-unknown': {
-    kind: 'notFound',
-    message: ({ name }: { name: string }) =>
-      `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
-  },
   'join-role-required': { kind: 'invalid', message: () => '--quiet needs a role: ruche join-token --quiet worker' },
   'token-flag-required': {
     kind: 'invalid',
@@ -276,7 +267,7 @@ export const cliError = defineErrors({
     message: ({ name, cause }: { name: string; cause: unknown }) =>
       `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
   },
-  'stack-change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
+  'change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
   'stack-revision-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `"${text}" is not a revision; "ruche stack history" lists their numbers`,
@@ -330,7 +321,7 @@ export const cliError = defineErrors({
   'target-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `no service or task is named "${name}"; to list the services, run: docker service ls`,
+      `no service or task is named ${JSON.stringify(name)}; to list the services, run: docker service ls`,
   },
   'target-has-no-task': {
     kind: 'conflict',

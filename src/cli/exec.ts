@@ -1,42 +1,26 @@
 import type { Command } from 'commander';
 import { RucheError } from '../base/index.ts';
 import { callApi, fetchApi, responseError, upgradeApi } from '../client/index.ts';
-import { BROKEN_PIPE_STATUS, connectStandardStreams } from './attach.ts';
+import { connectStandardStreams } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { collect } from './options.ts';
+import { BROKEN_PIPE_STATUS } from './exit-status.ts';
+import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { pickContainer } from './tasks.ts';
 
-interface ExecFlags extends ConnectionOptions {
-  readonly interactive?: boolean;
-  readonly tty?: boolean;
-  readonly user?: string;
-  readonly workdir?: string;
-  readonly env?: readonly string[];
-}
+type ExecFlags = ConnectionOptions & ProcessFlags;
 
 /** Registers `ruche exec`, which exits with the status of the command that it runs. */
 export function registerExec(program: Command): void {
-  withConnection(program.command('exec <service-or-task> [command...]'))
+  withProcessOptions(withConnection(program.command('exec <service-or-task> [command...]')))
     .description('Run a command (default: sh) in a running task of a service, on any node')
-    .option('-i, --interactive', 'Pass standard input to the command (the default)')
-    .option('-n, --no-interactive', 'Do not read standard input')
-    .option('-t, --tty', 'Allocate a terminal (the default if input and output are terminals)')
-    .option('-T, --no-tty', 'Do not allocate a terminal')
-    .option('-u, --user <user>', 'User name or ID (format: <user>[:<group>])')
-    .option('-w, --workdir <directory>', 'Working directory inside the container')
-    .option(
-      '-e, --env <name=value>',
-      'Environment variable; a name alone passes its current value (repeatable)',
-      collect,
-    )
-    .passThroughOptions()
     .action(execute);
 }
 
 async function execute(name: string, words: readonly string[], flags: ExecFlags): Promise<void> {
-  const { stdin, stdout, stderr } = process;
-  const { interactive = true, tty = Boolean(stdin.isTTY && stdout.isTTY), env = [] } = flags;
+  const { stdout, stderr } = process;
+  const { interactive, tty } = streamsOf(flags);
+  const { env = [] } = flags;
   const command = words[0] === '--' ? words.slice(1) : words;
   if (command[0]?.startsWith('-')) throw cliError('exec-option-misplaced', { option: command[0] });
   const daemon = await resolveDaemon(flags);

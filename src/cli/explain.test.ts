@@ -26,7 +26,7 @@ test('falls back to a task lookup and escapes the name', async () => {
     paths.push(url);
     response.writeHead(404).end(JSON.stringify({ message: `${paths.length}` }));
   });
-  await expect(result).rejects.toThrow('no service or task matches "a/../b?c"');
+  await expect(result).rejects.toThrow('no service or task is named "a/../b?c"');
   expect(paths).toEqual(['services', 'tasks'].map((kind) => `/ruche/v1/${kind}/a%2F..%2Fb%3Fc/explanation`));
 });
 

@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
 import type { Explanation, NodePlacement, Problem } from '../api/index.ts';
+import { plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { paint, plural, printable } from './output.ts';
+import { paint, printable, printResult } from './output.ts';
 
 export type FullExplanation = Explanation & { readonly Nodes: readonly NodePlacement[] };
 
@@ -30,10 +31,7 @@ export function registerExplain(program: Command): void {
     .option('--json', 'Print the explanation as JSON')
     .action(async (name: string, options: ConnectionOptions & { json?: true; all?: true }) => {
       const explanation = await fetchExplanation(await resolveDaemon(options), name);
-      const text = options.json
-        ? JSON.stringify(explanation, undefined, 2)
-        : formatExplanation(explanation, options.all);
-      process.stdout.write(`${text}\n`);
+      printResult(options, explanation, formatExplanation(explanation, options.all));
     });
 }
 
@@ -57,7 +55,7 @@ export async function fetchExplanation(daemon: DaemonAddress, name: string): Pro
     // The casts follow the documented response formats.
     return { ...(explanation.body as Explanation), Nodes: placement.body as NodePlacement[] };
   }
-  throw cliError('explain-target-unknown', { name });
+  throw cliError('target-unknown', { name });
 }
 
 export function formatExplanation(explanation: FullExplanation, showsAll = false): string {

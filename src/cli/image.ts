@@ -4,7 +4,7 @@ import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { CatalogImage } from '../api/index.ts';
-import { formatBytes, formatList } from '../base/index.ts';
+import { formatBytes, formatList, plural } from '../base/index.ts';
 import { fetchApi, uploadTo } from '../client/index.ts';
 import {
   packImages,
@@ -18,7 +18,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { uploadImage } from './image-upload.ts';
 import { collect } from './options.ts';
-import { alignColumns, plural, printable } from './output.ts';
+import { alignColumns, printable, printJson } from './output.ts';
 
 const PATH = '/ruche/v1/images';
 
@@ -54,7 +54,7 @@ export function registerImage(program: Command): void {
     .action(upload);
   withConnection(image.command('ls'))
     .description('List the uploaded images, the built images that services need, and their copies')
-    .option('--json', 'Print JSON')
+    .option('--json', 'Print the result as JSON')
     .action(list);
   withConnection(image.command('rm <name>'))
     .description('Remove an uploaded name. Services keep the images that they need')
@@ -138,7 +138,7 @@ function failureLines(images: readonly CatalogImage[]): string[] {
 
 async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
   const images = await fetchApi<CatalogImage[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
-  if (flags.json) return void process.stdout.write(`${JSON.stringify(images, undefined, 2)}\n`);
+  if (flags.json) return printJson(images);
   const rows = images.map((image) => [
     image.Name,
     image.Stack ?? '',

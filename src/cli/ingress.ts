@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { CertificateStatus, IngressStatus } from '../api/index.ts';
-import { formatList } from '../base/index.ts';
+import { formatList, plural } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import {
   type Cluster,
@@ -15,7 +15,8 @@ import {
 } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { alignColumns, paint, plural, printable } from './output.ts';
+import { PROBLEM_STATUS } from './exit-status.ts';
+import { alignColumns, paint, printable, printResult } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
@@ -26,9 +27,6 @@ const RETRY_TIMEOUT_MS = 10_000;
 /** The leader gives up an order after three minutes, and others may be ahead of it. */
 const RENEWAL_TIMEOUT_MS = 300_000;
 const RENEWAL_POLL_MS = 1_000;
-
-/** The exit code of `ruche status` for a degraded cluster. */
-const DEGRADED = 2;
 
 /** An option that is absent keeps its setting. `false` comes from a `--no-` option, and restores the default. */
 interface EnableFlags {
@@ -82,8 +80,8 @@ export function registerIngress(program: Command): void {
     .option('--json', 'Print the status as JSON')
     .action(async (flags: ConnectionOptions & { json?: true }) => {
       const status = await readStatus(await resolveDaemon(flags));
-      process.stdout.write(`${flags.json ? JSON.stringify(status, undefined, 2) : formatIngressStatus(status)}\n`);
-      if (!isHealthy(status)) process.exitCode = DEGRADED;
+      printResult(flags, status, formatIngressStatus(status));
+      if (!isHealthy(status)) process.exitCode = PROBLEM_STATUS;
     });
   withConnection(ingress.command('renew'))
     .summary('Get a new certificate for a host name now')
@@ -250,7 +248,7 @@ function routeProblem({ Tasks, Service, Certificate }: IngressStatus['Routes'][n
   return Certificate?.State === 'valid' ? undefined : Certificate?.State;
 }
 
-export function formatIngressStatus(status: IngressStatus): string {
+function formatIngressStatus(status: IngressStatus): string {
   const { Enabled, HTTPPort, HTTPSPort, NodeLabel, TrustedProxies, ProxyProtocol, Problem, Nodes, Routes } = status;
   const section = (title: string, summary: string, rows: readonly (readonly string[])[]) =>
     [`${paint('bold', `${title}:`)} ${summary}`, ...alignColumns(rows).map((row) => `  ${row}`)].join('\n');

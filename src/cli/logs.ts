@@ -6,19 +6,18 @@ import type { FoundLine, LogMessage } from '../api/index.ts';
 import { RucheError, sanitizeText } from '../base/index.ts';
 import { clientError, type DaemonAddress, formatAddress, linesOf, streamTransport } from '../client/index.ts';
 import { fixedTimestamp, parseTimestamp } from '../model/index.ts';
-import { errorCode } from '../os/index.ts';
-import { parseTime } from './audit.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { PROBLEM_STATUS } from './exit-status.ts';
 import { LogCursor } from './log-cursor.ts';
-import { paint, printable } from './output.ts';
+import { parseTime } from './options.ts';
+import { allowBrokenPipe, paint, printNote } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 const queryOptions = ['since', 'until', 'grep', 'ignoreCase', 'previous', 'task', 'tail', 'follow'] as const;
 type LogsFlags = ConnectionOptions &
   Partial<Record<(typeof queryOptions)[number], string | true>> & { readonly json?: true; readonly raw?: true };
 
-const EXIT_INCOMPLETE = 2;
 /** The command gives up after this many responses in a row that break before they deliver anything new. */
 const MAX_FRUITLESS_RESPONSES = 5;
 const SHORT_ID_CHARACTERS = 8;
@@ -60,11 +59,7 @@ async function showLogs(services: readonly string[], flags: LogsFlags): Promise<
   for (const name of queryOptions) if (flags[name] !== undefined) query.set(name, String(flags[name]));
   const daemon = await resolveDaemon(flags);
   let chunks = await openSearch(daemon, query);
-  // A reader such as `head` can close the pipe early.
-  process.stdout.on('error', (error) => {
-    if (errorCode(error) !== 'EPIPE') throw error;
-    process.exit();
-  });
+  allowBrokenPipe(() => process.exit());
   const cursor = new LogCursor(query);
   const printer = new LogPrinter(flags, cursor);
   for (let fruitlessResponses = 0; ; ) {
@@ -110,15 +105,15 @@ class LogPrinter {
             result.hasNewLines = true;
             continue;
           }
-          await print(output);
+          await write(output);
           output = '';
           warnings.push(...this.#describe(message));
-          if (message.Type === 'missing') process.exitCode = EXIT_INCOMPLETE;
+          if (message.Type === 'missing') process.exitCode = PROBLEM_STATUS;
           if (message.Type === 'end') result.hasEnded = true;
           // Warnings come after the existing lines, which would scroll them out of sight.
           if (result.hasEnded) for (const text of warnings.splice(0)) note(text);
         }
-        await print(output);
+        await write(output);
       }
     } catch (error) {
       result.failure = error;
@@ -157,10 +152,10 @@ function lineFormatter({ json, raw }: LogsFlags): (line: FoundLine) => string {
   };
 }
 
-async function print(text: string): Promise<void> {
+async function write(text: string): Promise<void> {
   if (text !== '' && !process.stdout.write(text)) await once(process.stdout, 'drain');
 }
 
 function note(text: string): void {
-  process.stderr.write(`ruche: ${printable(text)}\n`);
+  printNote(`ruche: ${text}`);
 }

@@ -1,13 +1,14 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
-import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
 import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { collect } from './options.ts';
+import { collect, parseWholeNumber } from './options.ts';
+import { printResult } from './output.ts';
 
 interface CommonFlags extends ConnectionOptions {
   readonly json?: true;
@@ -32,9 +33,9 @@ export function registerMembership(program: Command): void {
   const command = (usage: string, description: string) =>
     withConnection(program.command(usage).description(description).option('--json', 'Print the result as JSON'));
   withNodeOptions(command('init', 'Create a swarm with this node as its first manager'))
-    .option('--data-path-port <port>', 'UDP port for container traffic (default: 4789)', parseCount)
+    .option('--data-path-port <port>', 'UDP port for container traffic (default: 4789)', parseWholeNumber)
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
-    .option('--default-addr-pool-mask-length <bits>', 'Prefix length of the subnets from the pools', parseCount)
+    .option('--default-addr-pool-mask-length <bits>', 'Prefix length of the subnets from the pools', parseWholeNumber)
     .option('--force-new-cluster', 'Recover from quorum loss by making this node the only manager')
     .action(init);
   withNodeOptions(command('join <managers...>', 'Join a swarm through the first manager address that responds'))
@@ -49,7 +50,7 @@ export function registerMembership(program: Command): void {
     .option('-f, --force', 'Leave even if this node is a manager')
     .action(async (flags: CommonFlags & { force?: true }) => {
       await change(await resolveNode(flags), 'Leaving the swarm', `/swarm/leave?force=${flags.force === true}`, {});
-      print(flags, { LocalNodeState: 'inactive' }, 'This node left the swarm.');
+      printResult(flags, { LocalNodeState: 'inactive' }, 'This node left the swarm.');
     });
 }
 
@@ -59,7 +60,7 @@ async function printJoinToken(role: string | undefined, flags: CommonFlags & { r
   const roles = (['Worker', 'Manager'] as const).filter((each) => role === undefined || each.toLowerCase() === role);
   const texts = roles.map((each) => (flags.quiet ? details.JoinTokens[each] : joinCommand(details, each)));
   const JoinTokens = Object.fromEntries(roles.map((each) => [each, details.JoinTokens[each]]));
-  print(flags, { ...details, JoinTokens }, texts.join('\n\n'));
+  printResult(flags, { ...details, JoinTokens }, texts.join('\n\n'));
 }
 
 /** These commands change the node that they reach, so they must not move to another manager. */
@@ -96,7 +97,7 @@ async function init(flags: InitFlags): Promise<void> {
   });
   const details = await joinDetails(daemon);
   const created = `Swarm initialized. This node (${details.NodeID}) is now a manager.`;
-  print(
+  printResult(
     flags,
     details,
     `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, run: ruche join-token manager`,
@@ -112,7 +113,7 @@ async function join(managers: string[], flags: NodeFlags & { token?: string; tok
   await change(daemon, 'Joining the swarm', '/swarm/join', request);
   const { NodeID, ControlAvailable } = await swarmInfo(daemon);
   const Role = ControlAvailable ? 'manager' : 'worker';
-  print(flags, { NodeID, Role }, `This node joined the swarm as a ${Role}.`);
+  printResult(flags, { NodeID, Role }, `This node joined the swarm as a ${Role}.`);
 }
 
 /** Sends a request and shows the elapsed time on a terminal. The daemon limits how long these operations take. */
@@ -148,13 +149,4 @@ async function joinDetails(daemon: DaemonAddress): Promise<JoinDetails> {
 function joinCommand({ Address, JoinTokens }: JoinDetails, role: 'Worker' | 'Manager'): string {
   const command = `ruche join --token ${JoinTokens[role]} ${formatShellArgument(Address)}`;
   return `To add a ${role.toLowerCase()}, run this command on its host:\n\n  ${command}`;
-}
-
-function print({ json }: CommonFlags, result: object, message: string): void {
-  process.stdout.write(`${json ? JSON.stringify(result, undefined, 2) : message}\n`);
-}
-
-function parseCount(value: string): number {
-  if (!/^\d+$/.test(value)) throw new InvalidArgumentError('Use a whole number.');
-  return Number(value);
 }

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { plural } from '../base/index.ts';
 import { type DaemonAddress, dockerAddress } from '../client/index.ts';
 import { systemEnvironment } from '../daemon/index.ts';
 import {
@@ -14,12 +15,12 @@ import {
   writeExport,
 } from '../migrate/index.ts';
 import { STACK_LABEL } from '../model/index.ts';
-import { prompt } from './access/prompt.ts';
 import { readPassphrase, requireReadable } from './backup.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
-import { paint, plural, printable } from './output.ts';
+import { paint, printable, printJson } from './output.ts';
+import { prompt } from './prompt.ts';
 
 interface ExportFlags extends ConnectionOptions {
   readonly passphraseFile: string;
@@ -51,19 +52,19 @@ export function registerMigrate(program: Command): void {
       .option('-H, --host <address>', 'Swarm manager to read (default: the daemon of the docker CLI)')
       .option('--context <name>', 'Docker context to use');
   onSwarm('check')
-    .description('Report what would differ in Ruche; the exit status is 1 if something cannot be imported')
+    .description('Report what would differ in Ruche. Exits with 1 if something cannot be imported')
     .option('--json', 'Print the findings as JSON')
     .action(async (flags: ConnectionOptions & { json?: true }) => {
       const inventory = await readInventory(dockerDaemon(flags));
       const findings = checkInventory(inventory);
-      if (flags.json) process.stdout.write(`${JSON.stringify(findings, null, 2)}\n`);
+      if (flags.json) printJson(findings);
       else report(inventory);
       if (findings.some(({ level }) => level === 'error')) process.exitCode = 1;
     });
   onSwarm('export <file>')
     .description('Write the services, networks, configs, secrets and node labels of a Swarm to an encrypted file')
     .requiredOption(...passphraseOption)
-    .option('-y, --yes', 'Do not ask before starting the temporary service that reads the secrets')
+    .option('-y, --yes', 'Do not prompt before starting the temporary service that reads the secrets')
     .option('--no-secrets', 'Do not read the values of the secrets')
     .option('--image <name>', 'Image of the temporary service, which needs "sleep" and "cat"', 'busybox')
     .option('--via <address>', 'Docker Engine of the node that runs the temporary service (default: the manager)')

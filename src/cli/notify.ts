@@ -1,13 +1,14 @@
 import { type Command, Option } from 'commander';
 import type { DestinationInfo, DestinationRequest, DestinationTest } from '../api/index.ts';
+import { plural } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
 import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
-import { apiCommand, type CommonFlags, parseSeconds, print } from './access/flags.ts';
-import { prompt, readSecret } from './access/prompt.ts';
+import { apiCommand, type CommonFlags } from './access/flags.ts';
 import { resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
-import { collect } from './options.ts';
-import { alignColumns, plural } from './output.ts';
+import { collect, parseSeconds } from './options.ts';
+import { alignColumns, formatUtcTime, printResult } from './output.ts';
+import { prompt, readSecret } from './prompt.ts';
 
 const PATH = '/ruche/v1/destinations';
 
@@ -23,9 +24,9 @@ interface AddFlags extends CommonFlags {
 export function registerNotify(program: Command): void {
   const notify = program.command('notify').description('Send problems and failed deployments to webhooks');
   apiCommand(notify, 'add <name> [url]', 'Add a destination for notifications or heartbeats (default URL: prompt)')
-    .option('--url-file <file>', 'Read the URL from a file, or from the standard input for -')
+    .option('--url-file <file>', 'File with the URL, or - for stdin')
     .addOption(
-      new Option('--format <format>', "What to send (default: by the URL's host, or else json)").choices(
+      new Option('--format <format>', "Format of the messages (default: by the URL's host, or else json)").choices(
         destinationFormats,
       ),
     )
@@ -68,7 +69,7 @@ async function add(name: string, url: string | undefined, flags: AddFlags): Prom
     added.Format === 'heartbeat'
       ? `The leader now requests ${added.MaskedURL} every ${added.IntervalSeconds} s.`
       : `Notifications now go to ${added.MaskedURL} in the format ${added.Format}.`;
-  print(flags, added, outcome, `To try it, run: ruche notify test ${name}`);
+  printResult(flags, added, outcome, `To try it, run: ruche notify test ${name}`);
 }
 
 async function list(flags: CommonFlags): Promise<void> {
@@ -82,10 +83,10 @@ async function list(flags: CommonFlags): Promise<void> {
     DeliveredAt === undefined ? '-' : formatTime(DeliveredAt),
   ]);
   const table = alignColumns([['NAME', 'FORMAT', 'URL', 'STACKS', 'STATE', 'LAST MESSAGE'], ...rows]);
-  print(flags, destinations, ...table, ...destinations.flatMap(describeFailure));
+  printResult(flags, destinations, ...table, ...destinations.flatMap(describeFailure));
 }
 
-const formatTime = (time: string) => `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`;
+const formatTime = (time: string) => `${formatUtcTime(time)} UTC`;
 
 function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): string[] {
   if (Failure === undefined) return [];
@@ -100,10 +101,10 @@ function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): stri
 async function sendTest(name: string, flags: CommonFlags): Promise<void> {
   const path = `${PATH}/${checkName(name)}/test`;
   const result = await fetchApi<DestinationTest>(await resolveDaemon(flags), path, { body: {} });
-  print(flags, result, `${name} accepted a test from ${result.Node}.`);
+  printResult(flags, result, `${name} accepted a test from ${result.Node}.`);
 }
 
 async function remove(name: string, flags: CommonFlags): Promise<void> {
   const path = `${PATH}/${checkName(name)}`;
-  print(flags, await fetchApi(await resolveDaemon(flags), path, { method: 'DELETE' }), `Removed ${name}.`);
+  printResult(flags, await fetchApi(await resolveDaemon(flags), path, { method: 'DELETE' }), `Removed ${name}.`);
 }

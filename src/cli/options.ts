@@ -1,4 +1,35 @@
+import { InvalidArgumentError } from 'commander';
+import { nanosToMs, parseDuration } from '../model/index.ts';
+import { cliError } from './errors.ts';
+
 /** Collects the values of a repeatable option. */
 export function collect(value: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, value];
+}
+
+/** Converts the duration in an option to whole seconds. */
+export function parseSeconds(option: string, value: string): number {
+  const nanoseconds = parseDurationWithDays(value);
+  if (nanoseconds === undefined) throw cliError('duration-flag-invalid', { option, value });
+  return Math.ceil(nanoseconds / 1e9);
+}
+
+/** Converts a date, or a duration before now, to RFC 3339. */
+export function parseTime(text: string): string {
+  const age = parseDurationWithDays(text);
+  const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  const instant = age === undefined ? date : Date.now() - nanosToMs(age);
+  if (Number.isNaN(instant))
+    throw new InvalidArgumentError('Use a duration such as 2h, or a time such as 2030-01-31T08:00Z.');
+  return new Date(instant).toISOString();
+}
+
+export function parseWholeNumber(text: string): number {
+  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('Use a whole number.');
+  return Number(text);
+}
+
+/** Parses a duration into nanoseconds. Unlike Go, it also accepts a leading number of days, as in `7d` or `1d12h`. */
+function parseDurationWithDays(text: string): number | undefined {
+  return parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
 }

@@ -1,4 +1,5 @@
 import { stripVTControlCharacters, styleText } from 'node:util';
+import { errorCode } from '../os/index.ts';
 
 export type Style = 'bold' | 'dim' | 'inverse' | 'red' | 'green' | 'yellow';
 
@@ -17,10 +18,6 @@ export function printableLines(text: string): string {
   return text.split(/\r*\n/).map(printable).join('\n');
 }
 
-export function plural(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}
-
 /** Aligns the cells of rows in columns. Returns one printable line per row. */
 export function alignColumns(rows: readonly (readonly string[])[]): string[] {
   const cells = rows.map((row) => row.map(printable));
@@ -32,4 +29,46 @@ export function alignColumns(rows: readonly (readonly string[])[]): string[] {
       .join('  ')
       .trimEnd(),
   );
+}
+
+/** Prints lines that may be styled. The caller must have made all text from the cluster printable. */
+export function print(...lines: readonly string[]): void {
+  process.stdout.write(lines.map((line) => `${line}\n`).join(''));
+}
+
+/** Prints lines without styles or other control characters. */
+export function printPlain(...lines: readonly string[]): void {
+  print(...lines.map(printable));
+}
+
+export function printTable(header: readonly string[], rows: readonly (readonly string[])[]): void {
+  print(alignColumns([header, ...rows]).join('\n'));
+}
+
+/** Prints a line to the standard error, without styles or other control characters. */
+export function printNote(text: string): void {
+  process.stderr.write(`${printable(text)}\n`);
+}
+
+export function printJson(document: unknown): void {
+  print(JSON.stringify(document, undefined, 2));
+}
+
+/** Prints the result of a command: as JSON with `--json`, or else as `lines`. */
+export function printResult({ json }: { readonly json?: boolean }, result: unknown, ...lines: readonly string[]): void {
+  if (json) printJson(result);
+  else print(lines.join('\n'));
+}
+
+/** Lets a reader such as `head` close the standard output early. That is then no error, and it calls `onClosed`. */
+export function allowBrokenPipe(onClosed?: () => void): void {
+  process.stdout.on('error', (error) => {
+    if (errorCode(error) !== 'EPIPE') throw error;
+    onClosed?.();
+  });
+}
+
+/** Formats an RFC 3339 time in UTC as `2030-01-31 08:00:00`, and a missing one as a dash. */
+export function formatUtcTime(time: string | undefined): string {
+  return time?.slice(0, 19).replace('T', ' ') ?? '-';
 }

@@ -1,13 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { RebalancePlan, RebalanceStatus } from '../api/index.ts';
-import { formatList, messageOf } from '../base/index.ts';
+import { formatList, messageOf, plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
-import { prompt } from './access/prompt.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { cliError } from './errors.ts';
-import { alignColumns, paint, plural, printable } from './output.ts';
+import { alignColumns, paint, print, printable, printResult } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
+import { confirm } from './prompt.ts';
 
 interface RebalanceOptions extends ConnectionOptions {
   readonly dryRun?: true;
@@ -17,19 +16,16 @@ interface RebalanceOptions extends ConnectionOptions {
   readonly json?: true;
 }
 
-const print = (line: string) => process.stdout.write(`${line}\n`);
-
 export function registerRebalance(program: Command): void {
   withConnection(program.command('rebalance'))
     .description('Move running tasks to restore their spread, for example after a node has returned')
     .argument('[service...]', 'The services to move. The default is all that you operate')
-    .option('--dry-run', 'Show the moves without making them')
-    .option('--json', 'Like --dry-run, but print the moves as JSON')
-    .option('-y, --yes', 'Do not ask for confirmation')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .addOption(new Option('--json', 'Print the plan as JSON, and change nothing').conflicts(['yes', 'detach']))
+    .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Do not wait until the tasks have moved')
-    .option('--cancel', 'Cancel the remaining moves of a rebalancing')
+    .addOption(new Option('--cancel', 'Cancel the remaining moves of a rebalancing').conflicts(['dryRun', 'json']))
     .action(async (services: readonly string[], options: RebalanceOptions) => {
-      if (options.cancel && (options.dryRun || options.json)) throw cliError('rebalance-cancel-with-dry-run');
       const daemon = await resolveDaemon(options);
       const hasSucceeded = options.cancel ? await cancel(daemon, services) : await rebalance(daemon, services, options);
       if (!hasSucceeded) process.exitCode = 1;
@@ -42,10 +38,13 @@ async function rebalance(daemon: DaemonAddress, names: readonly string[], option
   await listRebalancings(daemon);
   const query = new URLSearchParams(names.map((name): [string, string] => ['service', name]));
   const plan = await fetchApi<RebalancePlan>(daemon, `/ruche/v1/rebalance/plan?${query}`, { timeoutMs: 0 });
-  print(options.json ? JSON.stringify(plan, undefined, 2) : formatPlan(plan));
+  printResult(options, plan, formatPlan(plan));
   const coversRequest = names.length === 0 || plan.Skipped.length === 0;
   if (options.dryRun || options.json || plan.Services.length === 0) return coversRequest;
-  if (!options.yes && !/^y(es)?$/i.test((await prompt('\nMove these tasks? [y/N] ', '--yes')).trim())) return false;
+  if (!options.yes) {
+    process.stderr.write('\n');
+    await confirm('Move these tasks?');
+  }
 
   const started: RebalancePlan['Services'] = [];
   for (const service of plan.Services) {

@@ -2,10 +2,10 @@ import { type Command, Option } from 'commander';
 import type { RegistryLoginInfo, RegistryLoginRequest } from '../api/index.ts';
 import { fetchApi } from '../client/index.ts';
 import { parseRegistryHost } from '../model/index.ts';
-import { prompt, readSecret } from './access/prompt.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { alignColumns, printable } from './output.ts';
+import { print, printable, printJson, printTable } from './output.ts';
+import { prompt, readSecret } from './prompt.ts';
 
 const PATH = '/ruche/v1/registries';
 
@@ -15,6 +15,7 @@ interface StackFlags extends ConnectionOptions {
 
 interface LoginFlags extends StackFlags {
   readonly username?: string;
+  readonly passwordFile?: string;
   readonly passwordStdin?: boolean;
   readonly helper?: string;
   readonly verify: boolean;
@@ -25,19 +26,24 @@ export function registerRegistry(program: Command): void {
   withConnection(registry.command('login [registry]'))
     .description('Store credentials for a registry in the cluster (default: Docker Hub)')
     .option('-u, --username <name>', 'User name (default: prompt)')
-    .option('--password-stdin', 'Read the password or token from the standard input (default: prompt)')
+    .option('--password-file <file>', 'File with the password or token, or - for stdin (default: prompt)')
+    .addOption(
+      new Option('--password-stdin', 'Read the password or token from stdin, as docker login does').conflicts(
+        'passwordFile',
+      ),
+    )
     .addOption(
       new Option(
         '--helper <name>',
         'Get and refresh the credentials with docker-credential-NAME on the managers',
-      ).conflicts(['username', 'passwordStdin']),
+      ).conflicts(['username', 'passwordFile', 'passwordStdin']),
     )
     .option('--stack <name>', 'Use the credentials only for this stack')
     .option('--no-verify', 'Store the credentials without trying them, if the managers cannot reach the registry')
     .action(login);
   withConnection(registry.command('ls'))
     .description('List the stored logins')
-    .option('--json', 'Print JSON')
+    .option('--json', 'Print the result as JSON')
     .action(list);
   withConnection(registry.command('logout [registry]'))
     .description('Remove the credentials for a registry (default: Docker Hub)')
@@ -59,17 +65,16 @@ async function login(address: string | undefined, flags: LoginFlags): Promise<vo
   process.stdout.write(`Stored the credentials of ${describeScope(Stack)} for ${Registry}.\n`);
 }
 
-async function readAccount({ username, passwordStdin }: LoginFlags): Promise<{ Username: string; Password: string }> {
-  const Username = username ?? (await prompt('Username: ', '--username'));
-  const Password = passwordStdin
-    ? await readSecret('-')
-    : await prompt('Password: ', '--password-stdin', { isHidden: true });
-  return { Username, Password };
+async function readAccount(flags: LoginFlags): Promise<{ Username: string; Password: string }> {
+  const Username = flags.username ?? (await prompt('Username: ', '--username'));
+  const file = flags.passwordStdin ? '-' : flags.passwordFile;
+  if (file !== undefined) return { Username, Password: await readSecret(file) };
+  return { Username, Password: await prompt('Password: ', '--password-file or --password-stdin', { isHidden: true }) };
 }
 
 async function list(flags: ConnectionOptions & { readonly json?: boolean }): Promise<void> {
   const logins = await fetchApi<RegistryLoginInfo[]>(await resolveDaemon(flags), PATH, { since: '0.3' });
-  if (flags.json) return void process.stdout.write(`${JSON.stringify(logins, undefined, 2)}\n`);
+  if (flags.json) return printJson(logins);
   const rows = logins.map(({ Registry, Stack = '(all)', Username, Helper = '' }) => [
     Registry,
     Stack,
@@ -77,8 +82,8 @@ async function list(flags: ConnectionOptions & { readonly json?: boolean }): Pro
     Helper,
   ]);
   const problems = logins.flatMap(({ Registry, Problem }) => (Problem ? printable(`${Registry}: ${Problem}`) : []));
-  const lines = [...alignColumns([['REGISTRY', 'STACK', 'USERNAME', 'HELPER'], ...rows]), ...problems];
-  process.stdout.write(`${lines.join('\n')}\n`);
+  printTable(['REGISTRY', 'STACK', 'USERNAME', 'HELPER'], rows);
+  print(...problems);
 }
 
 async function logout(address: string | undefined, flags: StackFlags): Promise<void> {

@@ -4,17 +4,16 @@ import type { RolloutStatus, WorkloadUsage } from '../api/index.ts';
 import { formatBytes, formatMs } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { alignColumns, paint, printable } from './output.ts';
+import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 
 type Version = RolloutStatus['Current'];
 type Decision = 'promote' | 'abort';
 
-const print = (line: string) => process.stdout.write(`${line}\n`);
 const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(service)}`;
 
 export function registerRollout(program: Command): void {
-  const rollout = program.command('rollout').description('Judge, promote or abort the canary of an update');
+  const rollout = program.command('rollout').description('Inspect, promote or abort the canary of an update');
   withConnection(rollout.command('status'))
     .description('Show the new and the previous version of a service side by side')
     .argument('<service>')
@@ -22,7 +21,7 @@ export function registerRollout(program: Command): void {
     .action(async (service: string, options: ConnectionOptions & { readonly json?: true }) => {
       const daemon = await resolveDaemon(options);
       const status = await fetchApi<RolloutStatus>(daemon, `${pathOf(service)}/rollout`);
-      if (options.json) return void print(JSON.stringify(status, undefined, 2));
+      if (options.json) return printJson(status);
       print(
         formatRollout(status, await fetchApi<WorkloadUsage>(daemon, `${pathOf(status.ServiceID)}/usage?window=60`)),
       );

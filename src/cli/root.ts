@@ -1,6 +1,7 @@
 import { Command } from 'commander';
-import { messageOf } from '../base/index.ts';
+import type { ConnectionOptions } from './connection.ts';
 import { printableLines } from './output.ts';
+import { messageWithSuggestion } from './service-names.ts';
 import { version } from './version.ts';
 
 /** Returns the `ruche` command without subcommands. */
@@ -14,9 +15,17 @@ export function createRoot(): Command {
 
 /** Runs the command line of this process. An error is printed and ends the process with status 1. */
 export function runProgram(program: Command): void {
-  program.parseAsync().catch((error: unknown) => {
-    process.exitCode = 1;
-    // Exit explicitly, because handles left open by a failed start would keep the process alive.
-    process.stderr.write(`ruche: ${printableLines(messageOf(error))}\n`, () => process.exit());
+  let options: ConnectionOptions = {};
+  program.hook('preAction', (_program, command) => {
+    options = command.opts();
   });
+  program.parseAsync().catch((error: unknown) => exitWithError(error, options, 1));
+}
+
+/** Prints the error of a command, and ends this process with `status`. */
+export async function exitWithError(error: unknown, options: ConnectionOptions, status: number): Promise<void> {
+  process.exitCode = status;
+  const message = await messageWithSuggestion(error, options);
+  // Exit explicitly, because handles left open by a failed start would keep the process alive.
+  process.stderr.write(`ruche: ${printableLines(message)}\n`, () => process.exit());
 }

@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { RunRequestBody, RunStatus } from '../api/index.ts';
 import { formatMs, messageOf, RucheError } from '../base/index.ts';
 import {
@@ -13,12 +13,15 @@ import {
   upgradeApi,
 } from '../client/index.ts';
 import { RUN_LEASE_MS } from '../model/index.ts';
-import { BROKEN_PIPE_STATUS, connectStandardStreams, resizeTerminal } from './attach.ts';
+import { connectStandardStreams, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { collect } from './options.ts';
+import { BROKEN_PIPE_STATUS } from './exit-status.ts';
+import { parseWholeNumber } from './options.ts';
 import { printable } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
+import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
+import { exitWithError } from './root.ts';
 
 /** As with `docker run`, this status means that the command has no result. */
 const NO_RESULT_STATUS = 125;
@@ -31,12 +34,7 @@ const MAX_PENDING_MS = 10_000;
 const QUIET_MS = 2_000;
 const REMOVAL_TIMEOUT_MS = 5_000;
 
-interface RunFlags extends ConnectionOptions {
-  readonly interactive?: boolean;
-  readonly tty?: boolean;
-  readonly user?: string;
-  readonly workdir?: string;
-  readonly env?: readonly string[];
+interface RunFlags extends ConnectionOptions, ProcessFlags {
   readonly entrypoint?: string;
   readonly node?: string;
   readonly slot?: number;
@@ -44,34 +42,14 @@ interface RunFlags extends ConnectionOptions {
 
 /** Registers `ruche run`, which exits with the status of the command that it runs. */
 export function registerRun(program: Command): void {
-  withConnection(program.command('run <service> [command...]'))
+  withProcessOptions(withConnection(program.command('run <service> [command...]')))
     .description("Run a command once in a new task with a service's image, environment, secrets, mounts and networks")
-    .option('-i, --interactive', 'Pass standard input to the command (the default)')
-    .option('-n, --no-interactive', 'Do not read standard input')
-    .option('-t, --tty', 'Allocate a terminal (the default if input and output are terminals)')
-    .option('-T, --no-tty', 'Do not allocate a terminal')
-    .option('-u, --user <user>', 'User name or ID (format: <user>[:<group>])')
-    .option('-w, --workdir <directory>', 'Working directory inside the container')
-    .option(
-      '-e, --env <name=value>',
-      'Environment variable; a name alone passes its current value (repeatable)',
-      collect,
-    )
     .option('--entrypoint <program>', 'Replace the entrypoint; an empty value removes it')
     .option('--node <node>', 'Node to run on (default: the one with the volumes, or else any)')
-    .option('--slot <number>', 'Replica whose volumes to use (default: the first)', parseSlot)
-    .passThroughOptions()
+    .option('--slot <number>', 'Replica whose volumes to use (default: the first)', parseWholeNumber)
     .action((name: string, words: readonly string[], flags: RunFlags) =>
-      runOnce(name, words, flags).catch((error: unknown) => {
-        process.exitCode = NO_RESULT_STATUS;
-        process.stderr.write(`ruche: ${printable(messageOf(error))}\n`, () => process.exit());
-      }),
+      runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, flags, NO_RESULT_STATUS)),
     );
-}
-
-function parseSlot(text: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
-  return Number(text);
 }
 
 async function runOnce(name: string, words: readonly string[], flags: RunFlags): Promise<void> {
@@ -93,8 +71,8 @@ async function runOnce(name: string, words: readonly string[], flags: RunFlags):
 }
 
 function requestOf(words: readonly string[], flags: RunFlags): RunRequestBody {
-  const { stdin, stdout, env } = process;
-  const { interactive = true, tty = Boolean(stdin.isTTY && stdout.isTTY) } = flags;
+  const { stdin, env } = process;
+  const { interactive, tty } = streamsOf(flags);
   if (words[0] !== '--' && words[0]?.startsWith('-')) throw cliError('run-option-misplaced', { option: words[0] });
   // A terminal has no end of input, so the command would wait forever.
   if (tty && interactive && !stdin.isTTY) throw cliError('run-input-not-terminal');

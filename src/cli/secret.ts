@@ -7,16 +7,14 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { paint, printable } from './output.ts';
+import { detachOnInterrupt } from './interrupt.ts';
+import { paint, print, printable } from './output.ts';
 import { retryDuringOutage } from './polling.ts';
 import { followRollout } from './rollout.ts';
-import { detachOnInterrupt } from './stack/wait.ts';
 
 interface RotateFlags extends ConnectionOptions {
   readonly detach?: true;
 }
-
-const print = (line: string) => process.stdout.write(`${line}\n`);
 
 /** Registers `ruche secret rotate` and `ruche config rotate`. */
 export function registerRotation(program: Command): void {

@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 import type { ClusterStatus } from '../api/index.ts';
+import { plural } from '../base/index.ts';
 import { callApi, responseError } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { alignColumns, paint, plural } from './output.ts';
+import { alignColumns, paint, printResult } from './output.ts';
 
 /** Exit code 1 means that the status could not be read. */
 const HEALTH = {
@@ -26,14 +27,12 @@ export function registerStatus(program: Command): void {
       const response = await callApi(await resolveDaemon(options), '/ruche/v1/status');
       if (!response.ok) throw responseError(response);
       const status = response.body as ClusterStatus;
-      process.stdout.write(
-        `${options.json ? JSON.stringify(status, undefined, 2) : formatStatus(status, options.all)}\n`,
-      );
+      printResult(options, status, formatStatus(status, options.all));
       process.exitCode = HEALTH[status.Health].exitCode;
     });
 }
 
-export function formatStatus(
+function formatStatus(
   { Health, Quorum, Nodes, Services, Rollouts, Warnings }: ClusterStatus,
   showsAll = false,
 ): string {

@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
 import type { Resilience, Risk, ServiceForecast, WhatIf } from '../api/index.ts';
-import { formatList } from '../base/index.ts';
+import { formatList, plural } from '../base/index.ts';
 import { callApi, responseError } from '../client/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { PROBLEM_STATUS } from './exit-status.ts';
 import { collect } from './options.ts';
-import { alignColumns, paint, plural, printable } from './output.ts';
+import { alignColumns, paint, printable, printResult } from './output.ts';
 
 interface WhatIfOptions extends ConnectionOptions {
   readonly lose?: readonly string[];
@@ -20,12 +21,12 @@ const NOTE_AFTER_MS = 3_000;
 export function registerWhatIf(program: Command): void {
   withConnection(program.command('what-if'))
     .description(
-      'Predict the effect of a failure, a drain or scaling. Without options, try the loss of each node. Exits with 1 if the quorum, a service or data is lost',
+      'Predict the effect of a failure, a drain or scaling. Without options, try the loss of each node. Exits with 2 if the quorum, a service or data is lost',
     )
-    .option('--lose <node>', 'Assume that this node fails', collect)
-    .option('--lose-label <key=value>', 'Assume that all nodes with this label fail', collect)
-    .option('--drain <node>', 'Assume that this node is drained', collect)
-    .option('--scale <service=count>', 'Assume that this service is scaled', collect)
+    .option('--lose <node>', 'Assume that this node fails (repeatable)', collect)
+    .option('--lose-label <key=value>', 'Assume that all nodes with this label fail (repeatable)', collect)
+    .option('--drain <node>', 'Assume that this node is drained (repeatable)', collect)
+    .option('--scale <service=count>', 'Assume that this service is scaled (repeatable)', collect)
     .option('--json', 'Print the result as JSON')
     .action(async (options: WhatIfOptions) => {
       const query = scenarioQuery(options);
@@ -41,8 +42,8 @@ export function registerWhatIf(program: Command): void {
       const result = response.body as Resilience | WhatIf;
       const report = 'NodesTried' in result ? formatResilience(result) : formatWhatIf(result);
       const text = report + formatCaveat(result.Unconverged);
-      process.stdout.write(`${options.json ? JSON.stringify(result, undefined, 2) : text}\n`);
-      process.exitCode = result.Survives ? 0 : 1;
+      printResult(options, result, text);
+      if (!result.Survives) process.exitCode = PROBLEM_STATUS;
     });
 }
 

@@ -159,7 +159,6 @@ export {
   cancelDeployment,
   candidateOfRequest,
   candidateOfRevision,
-  compareStack,
   contentOf,
   dataLeftBehind,
   decideRotation,

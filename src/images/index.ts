@@ -36,14 +36,7 @@ export type { PullOptions, PullProgress } from './pull-options.ts';
 export { familiarName, parseReference, withDefaultTag } from './reference.ts';
 export { selectRegistryAuth } from './registry/credentials.ts';
 export { proxyFromEnvironment } from './registry/settings.ts';
-export {
-  describeImage,
-  type ImageSizes,
-  type ImageSource,
-  loadableImage,
-  platformOf,
-  readContents,
-} from './replicas/image-source.ts';
+export { describeImage, type ImageSource, loadableImage, platformOf, readContents } from './replicas/image-source.ts';
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';

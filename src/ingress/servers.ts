@@ -9,7 +9,7 @@ import { parseBusyServers, parseServerStates } from './runtime-api.ts';
  * How long a stopping task waits for its requests in progress, in milliseconds. An acknowledgment can wait for two such
  * periods in a row, and managers wait 10 seconds for it. Longer requests and streams get the task's stop grace period.
  */
-export const REQUEST_DRAIN_MS = 4_000;
+const REQUEST_DRAIN_MS = 4_000;
 
 /** The servers of one HAProxy worker, which are changed through the runtime API. */
 export class WorkerServers {

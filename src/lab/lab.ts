@@ -225,7 +225,7 @@ function isOff(lab: Lab, host: Host): boolean {
  * Clears the state that a real host loses in a reboot: mounted secrets, links and firewall rules. The host stays marked
  * as off until this completes.
  */
-export async function resetVolatileState(lab: Lab, host: Host): Promise<void> {
+async function resetVolatileState(lab: Lab, host: Host): Promise<void> {
   const { docker, run, off } = hostPaths(lab, host);
   // Kill anything that `lab exec` started while the host was off. It would otherwise be orphaned in the deleted network
   // namespace.

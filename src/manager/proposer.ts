@@ -35,7 +35,7 @@ const PROPOSAL_KINDS: readonly ProposalKind[] = ['request', 'control', 'status']
 export const MAX_QUEUE_TRANSACTIONS = 10_000;
 
 /** The maximum number of bytes in one queue, which equals 20 entries of the maximum size. */
-export const MAX_QUEUE_BYTES = 32_000_000;
+const MAX_QUEUE_BYTES = 32_000_000;
 
 /**
  * The maximum size of a client's transaction. It leaves headroom for the fields that the leader later adds to a

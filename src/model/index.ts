@@ -37,7 +37,6 @@ export {
   DEFAULT_RETENTION,
   isRestoreFinished,
   type RepositoryCredentials,
-  type RestorePhase,
   type Retention,
   type SavedSnapshot,
   type SnapshotKind,
@@ -177,7 +176,7 @@ export {
 } from './ingress/settings.ts';
 export type { ApiObject } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';
-export { findTypeMismatch, type SchemaViolation } from './json/conform.ts';
+export { findTypeMismatch } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export type { Integer } from './json/schema.ts';
 export { encodeJson, type Json, parseJson } from './json/syntax.ts';
@@ -192,7 +191,7 @@ export {
   enabledLabels,
   publishAddressesOf,
 } from './labels/container.ts';
-export { labelGroups, labelInGroup, labelValue } from './labels/lookup.ts';
+export { labelInGroup, labelValue } from './labels/lookup.ts';
 export {
   CDI_KIND,
   CDI_NAME,
@@ -203,7 +202,7 @@ export {
 } from './labels/option-types.ts';
 export type { ProbeTarget } from './labels/probe-labels.ts';
 export { labelRegistry } from './labels/registry.ts';
-export type { LabelRule, LabelScope } from './labels/rule.ts';
+export type { LabelRule } from './labels/rule.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
 export {
@@ -241,7 +240,6 @@ export {
   isTunnelPublicKey,
   type Network,
   type NetworkAttachment,
-  type NetworkInternal,
   type NetworkSettings,
   type NetworkSpec,
   networkCreateSchema,
@@ -348,14 +346,7 @@ export {
   type Notification,
   type NotificationEvent,
 } from './notification/destination.ts';
-export {
-  type CronSchedule,
-  cronType,
-  isTimeZone,
-  nextOccurrence,
-  parseCron,
-  previousOccurrence,
-} from './schedule/cron.ts';
+export { type CronSchedule, cronType, nextOccurrence, parseCron, previousOccurrence } from './schedule/cron.ts';
 export {
   activeRuns,
   type CronRun,
@@ -418,7 +409,6 @@ export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feas
 export type { PullCredentials } from './service/image.ts';
 export {
   buildKey,
-  type ClusterImage,
   type ImageOrigin,
   type ImagePin,
   imageReferenceOf,
@@ -544,7 +534,6 @@ export {
   isReady,
   MAX_PROBE_MESSAGE,
   type Probe,
-  probeKinds,
   probeProblem,
   probesOf,
   readySince,
@@ -607,12 +596,7 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
-export {
-  canonicalVolumeSpec,
-  clusterVolumeSpecSchema,
-  type Volume,
-  volumeCreateSchema,
-} from './volume/volume.ts';
+export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';
 export { isMoveFinished, MOVE_PHASES, type VolumeMove } from './volume/volume-move.ts';

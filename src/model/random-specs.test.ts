@@ -11,9 +11,7 @@ import {
   canonicalSecretSpec,
   canonicalServiceSpec,
   canonicalSwarmSpec,
-  canonicalVolumeSpec,
   checkInitRequest,
-  clusterVolumeSpecSchema,
   configSpecSchema,
   decodeJson,
   encodeJson,
@@ -84,7 +82,6 @@ const specKinds: ReadonlyArray<readonly [string, TSchema, (value: never) => unkn
   ['config', configSpecSchema, canonicalConfigSpec],
   ['network', networkCreateSchema, canonicalNetworkSpec],
   ['swarm', swarmSpecSchema, canonicalSwarmSpec],
-  ['volume', clusterVolumeSpecSchema, canonicalVolumeSpec],
 ];
 
 describe.each(specKinds)('a %s spec', (_kind, schema, canonical) => {

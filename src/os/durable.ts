@@ -1,4 +1,4 @@
-import { open, rename } from 'node:fs/promises';
+import { open, rename, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 
 /**
@@ -17,6 +17,16 @@ export async function replaceFile(path: string, content: Uint8Array | string | I
   }
   await rename(tempPath, path);
   await syncDirectory(dirname(path));
+}
+
+/**
+ * Like `replaceFile`, but without syncs, for content that may be lost. Readers and a restarted daemon see either the old
+ * or the new file. After a power failure, the file may be empty.
+ */
+export async function replaceFileWithoutSync(path: string, content: string): Promise<void> {
+  const tempPath = `${path}.new`;
+  await writeFile(tempPath, content, { mode: 0o600 });
+  await rename(tempPath, path);
 }
 
 /** Syncs a directory, so that file creations, renames and deletions in it are durable. */

@@ -5,7 +5,7 @@
  */
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
-export { replaceFile, syncDirectory } from './durable.ts';
+export { replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
 export {
   type ChildProcess,

@@ -41,7 +41,7 @@ interface SwarmDetails {
 }
 
 /** Two managers tolerate no failure, so a second one is added only together with a third. */
-export function defaultManagerCount(machines: number): number {
+function defaultManagerCount(machines: number): number {
   if (machines < 3) return 1;
   return machines < 20 ? 3 : 5;
 }

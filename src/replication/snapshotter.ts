@@ -7,7 +7,7 @@ import type { StateMachine } from './replicated-log.ts';
 import type { ManagerLog } from './runtime.ts';
 
 /** Entries of this total size trigger an early snapshot. A restart replays this much in about a second. */
-export const SNAPSHOT_BYTES = 64 * 1024 * 1024;
+const SNAPSHOT_BYTES = 64 * 1024 * 1024;
 
 /** After a snapshot fails on a full disk, it is retried after the snapshot interval divided by this number. */
 const RETRY_INTERVAL_DIVISOR = 10;

@@ -5,25 +5,9 @@
  * - The package is pure and treats its input as untrusted. Files and variables are arguments, and its work is bounded.
  */
 
-export {
-  formatDiagnostic,
-  type Location,
-  type Note,
-  type Problem,
-  type ProblemCause,
-  problemsOf,
-} from './diagnostics.ts';
+export { formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
-export { loadProject, type Project, type ProjectRequest } from './load/project.ts';
-export type { ComposeModel } from './load/schema.ts';
+export { loadProject, type ProjectRequest } from './load/project.ts';
 export { stackRequestOf } from './translate/request.ts';
-export type {
-  Stack,
-  StackBuild,
-  StackDependency,
-  StackNetwork,
-  StackPayload,
-  StackService,
-  StackVolume,
-} from './translate/stack.ts';
+export type { Stack, StackBuild, StackPayload, StackService, StackVolume } from './translate/stack.ts';
 export { translateProject } from './translate/translate.ts';

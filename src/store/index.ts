@@ -42,4 +42,4 @@ export { TaskIndex } from './indexes/task-index.ts';
 export { Store } from './store.ts';
 export { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
 export type { View } from './view.ts';
-export { Watch, type WatchOptions } from './watch.ts';
+export { Watch } from './watch.ts';

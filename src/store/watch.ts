@@ -5,7 +5,7 @@ import type { Commit } from './change.ts';
  * The maximum number of changes buffered for one watcher, which retain about 50 MB. A watcher that falls further behind
  * must list again.
  */
-export const MAX_WATCH_BACKLOG = 50_000;
+const MAX_WATCH_BACKLOG = 50_000;
 
 /** The commits since the watcher's last read, in log order. */
 export type WatchBatch =

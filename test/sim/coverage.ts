@@ -34,7 +34,7 @@ const faults: readonly FaultKind[] = [
  * Counters that a batch of runs of the default plan must reach. A counter at zero means that the behavior was not
  * tested.
  */
-export const expectedCoverage: readonly string[] = [
+const expectedCoverage: readonly string[] = [
   ...faults.map((kind) => `fault ${kind}`),
   ...[
     'create',

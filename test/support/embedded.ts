@@ -67,7 +67,7 @@ const applets = [
  * Creates a root file system with busybox, two users and a few groups. It has two layers, and the upper one hides a
  * file in the lower one.
  */
-export function createBusyboxLayers(directory: string): string[] {
+function createBusyboxLayers(directory: string): string[] {
   const [upper, lower] = [join(directory, 'upper-layer'), join(directory, 'lower-layer')];
   for (const path of ['bin', 'etc', 'tmp', 'root', 'data/sub', 'home/app'])
     mkdirSync(join(lower, path), { recursive: true });
@@ -86,7 +86,7 @@ export function createBusyboxLayers(directory: string): string[] {
 }
 
 /** An image source that serves images from existing layer directories. */
-export class DirectoryImages implements ImageSource {
+class DirectoryImages implements ImageSource {
   readonly #images = new Map<string, ResolvedImage>();
   readonly retainedImages = new Map<string, string>();
 

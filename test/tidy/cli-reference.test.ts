@@ -1,5 +1,6 @@
-import type { Command, Option } from 'commander';
+import { Command, type Option } from 'commander';
 import { expect, test } from 'vitest';
+import { withConnection } from '../../src/cli/connection.ts';
 import { examples } from '../../src/cli/examples.ts';
 import { createProgram } from '../../src/cli/program.ts';
 
@@ -9,8 +10,35 @@ const INTRODUCTION = `# The \`ruche\` command
 
 \`ruche\` runs the daemon and provides the tools that Docker does not have. Use the \`docker\` CLI to manage nodes, services
 and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.
-\`ruche backup FILE\` is short for \`ruche backup create FILE\`. Commands that call the API
-[select a daemon](../guides/tasks.md#connect-from-another-machine) as the docker CLI does.`;
+\`ruche backup FILE\` is short for \`ruche backup create FILE\`.`;
+
+const CONVENTIONS = `## Conventions
+
+- \`--json\` prints the result as JSON on the standard output.
+- \`--dry-run\` prints the plan of a change, and changes nothing.
+- \`--yes\` skips a prompt. \`--force\` overrides a safety check.
+- \`--detach\` returns as soon as the cluster has started an operation.
+- Durations use Go's syntax, such as \`30s\` or \`1h30m\`, and can start with days, such as \`7d\`. \`--since\` and \`--until\` take a
+  duration before now, or a time such as \`2030-01-31T08:00Z\`.
+- \`list\` and \`remove\` work wherever \`ls\` and \`rm\` do.
+- The name of a service includes its stack, as in \`shop_web\`.
+
+| Exit status | Meaning |
+|---|---|
+| 0 | The command has succeeded. |
+| 1 | The command has failed, or you have declined its plan. |
+| 2 | The command has printed its report, which shows a problem or may be incomplete. |
+
+The description of a command names any other meaning. \`ruche run\`, \`ruche exec\` and \`ruche cron run\` exit with the status of
+the remote command. \`ruche run\` exits with 125 if that command has no result.
+
+## Connection options
+
+Commands that call the API [select a daemon](../guides/tasks.md#connect-from-another-machine) as the docker CLI does. They
+accept one of these options:`;
+
+const connectionOptions = withConnection(new Command()).options;
+const isConnectionOption = ({ helpGroupHeading }: Option) => helpGroupHeading === 'Connection options:';
 
 test('docs/reference/cli.md matches the command definitions', async () => {
   const commands = leafCommands(createProgram());
@@ -18,7 +46,7 @@ test('docs/reference/cli.md matches the command definitions', async () => {
     `**${topic}**`,
     table(['Command', 'Description'], members.map(indexRow)),
   ]);
-  const blocks = [INTRODUCTION, ...index, ...commands.flatMap(section)];
+  const blocks = [INTRODUCTION, ...index, CONVENTIONS, optionTable(connectionOptions), ...commands.flatMap(section)];
   await expect(`${blocks.join('\n\n')}\n`).toMatchFileSnapshot('../../docs/reference/cli.md');
 });
 
@@ -53,14 +81,20 @@ function fullName(command: Command): string {
 function section(command: Command): string[] {
   const name = fullName(command);
   const hasOptions = command.options.length > 0;
+  const ownOptions = command.options.filter((option) => !isConnectionOption(option));
   const usage = hasOptions ? command.usage() : command.usage().replace('[options]', '');
   return [
     `## ${name}`,
     `${toMarkdown(command.description())}.`,
     ['```text', `${name} ${usage}`.trim(), '```'].join('\n'),
-    ...(hasOptions ? [table(['Option', 'Description'], command.options.map(optionRow))] : []),
+    ...(ownOptions.length > 0 ? [optionTable(ownOptions)] : []),
+    ...(command.options.some(isConnectionOption) ? ['It accepts the [connection options](#connection-options).'] : []),
     ...(examples[name] ? [['```sh', ...examples[name], '```'].join('\n')] : []),
   ];
+}
+
+function optionTable(options: readonly Option[]): string {
+  return table(['Option', 'Description'], options.map(optionRow));
 }
 
 function optionRow({ flags, description, defaultValue, mandatory }: Option): string[] {

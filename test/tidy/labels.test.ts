@@ -24,9 +24,13 @@ function row([name, rule]: readonly [string, LabelRule]): string {
   return `| ${cells.join(' | ')} |`;
 }
 
+/** Returns `http` for `ruche.http.host`. The labels of one topic keep the order of the registry. */
+const topicOf = (name: string) => name.split(/[.-]/)[1] ?? '';
+
 function table(scope: string): string {
   const rows = Object.entries<LabelRule>(labelRegistry)
     .filter(([, rule]) => rule.scope === scope)
+    .sort(([a], [b]) => topicOf(a).localeCompare(topicOf(b)))
     .map(row);
   if (rows.length === 0) return `This version defines no ${scope} labels.`;
   return ['| Label | Value | Default | Privilege | Since | Description |', '|---|---|---|---|---|---|', ...rows].join(

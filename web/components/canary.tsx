@@ -18,7 +18,7 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
     const samples = usage?.Tasks.filter((task) => row.RunningTaskIDs.includes(task.ID)) ?? [];
     return samples.length === 0 ? '–' : format(sum(samples, ({ Sample }) => Sample[field]) / samples.length);
   };
-  // A dialog that is open while the service changes is closed by its key, so that nobody decides on an unseen version.
+  // A dialog that is open while the service changes is closed by its key, so that a user never decides on an unseen version.
   const decide = (decision: string) => () => post(`${path}/rollout/${decision}?version=${data.Version}`);
   const isPaused = data.Rollout?.State === 'paused';
   const actions = (

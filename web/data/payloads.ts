@@ -3,7 +3,7 @@ import type { Service, ServiceSpec } from './types.ts';
 
 export type PayloadKind = 'secret' | 'config';
 
-export const maxKibibytes = { secret: 500, config: 1_000 };
+const maxKibibytes = { secret: 500, config: 1_000 };
 
 /** Returns the references of a spec to a secret or config. */
 export function referencesTo(id: string, spec: ServiceSpec | undefined) {

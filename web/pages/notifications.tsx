@@ -48,7 +48,7 @@ function Destinations({ destinations }: { destinations: DestinationInfo[] }) {
       <Card title={count(destinations.length, 'destination')}>
         <Table
           rows={destinations.map((destination) => ({ ...destination, ID: destination.Name }))}
-          empty="Add a webhook to hear about problems, and a heartbeat so that a monitor notices if the whole cluster is down."
+          empty="Add a webhook to be notified of problems, and a heartbeat so that a monitor notices if the whole cluster is down."
           columns={{
             Name: ({ Name }) => <strong>{Name}</strong>,
             State: ({ State }) => <Badge {...states[State]} />,

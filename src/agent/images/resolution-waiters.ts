@@ -3,7 +3,7 @@ import type { TaskTemplate } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 
 /** A task reports that it waits for its image after this many milliseconds. A shorter wait is normal. */
-export const WAIT_NOTICE_MS = 1_000;
+const WAIT_NOTICE_MS = 1_000;
 
 /** Holds the steps of tasks whose image tag the leader is still resolving, until their template has the outcome. */
 export class ResolutionWaiters {

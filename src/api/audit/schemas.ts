@@ -15,7 +15,7 @@ const recordSchema = Type.Object(
     Action: text('A resource and a verb, such as service.update, or login or logout.'),
     Request: text('The method and the path pattern.'),
     Object: optional('The name of the object.'),
-    ObjectID: optional('The ID of the object, which tells it from others that have had the same name.'),
+    ObjectID: optional('The ID of the object, which distinguishes it from others that have had the same name.'),
     Details: Type.Optional(Type.Record(Type.String(), Type.String())),
     Result: Type.Unsafe<(typeof auditResults)[number]>({ type: 'string', enum: auditResults }),
     Status: Type.Integer({ description: 'The HTTP status.' }),

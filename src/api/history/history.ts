@@ -252,7 +252,7 @@ export class History {
   }
 
   async #readLog(task: Task): ReturnType<typeof readFailureLog> {
-    if (this.#pendingLogReads >= MAX_PENDING_LOG_READS) return { Error: 'too many tasks failed at once' };
+    if (this.#pendingLogReads >= MAX_PENDING_LOG_READS) return { Error: 'too many tasks failed at the same time' };
     const { signal } = this.#stopping;
     this.#pendingLogReads++;
     try {

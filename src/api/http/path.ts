@@ -1,7 +1,7 @@
 import { apiError } from '../errors.ts';
 
 /** The supported API versions, regardless of the engine. They match the range of Docker CLI 28. */
-export const MIN_API_MINOR = 24;
+const MIN_API_MINOR = 24;
 export const MAX_API_MINOR = 51;
 export const MIN_API_VERSION = `1.${MIN_API_MINOR}`;
 export const MAX_API_VERSION = `1.${MAX_API_MINOR}`;

@@ -1,3 +1,4 @@
+import { jsonLineChunks } from '../../base/index.ts';
 import type { LogScan, TaskLogs } from '../../engine/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -17,8 +18,6 @@ const CONTENT_TYPE = 'application/x-ndjson';
 const MAX_SEARCHES_PER_USER = 6;
 /** Enough for the largest list of logs. */
 const MAX_NODE_REQUEST_BYTES = 2 * 1024 ** 2;
-/** Messages are written in chunks of about this many characters. */
-const CHUNK_CHARACTERS = 64 * 1024;
 
 export function logSearchOperation(ports: ApiPorts): Operation {
   const searchesByUser = new Map<string, number>();
@@ -70,16 +69,7 @@ async function* respond(search: LogSearch): AsyncGenerator<string> {
 }
 
 async function* encode(batches: AsyncIterable<readonly LogMessage[]>): AsyncGenerator<string> {
-  for await (const messages of batches) {
-    let chunk = '';
-    for (const message of messages) {
-      chunk += `${JSON.stringify(message)}\n`;
-      if (chunk.length < CHUNK_CHARACTERS) continue;
-      yield chunk;
-      chunk = '';
-    }
-    if (chunk !== '') yield chunk;
-  }
+  for await (const messages of batches) yield* jsonLineChunks(messages);
 }
 
 /** The routes through which managers search this node's logs. For every other caller, they do not exist. */

@@ -38,7 +38,7 @@ function withoutSecrets<Problem extends ClusterProblem>(problem: Problem): Probl
 }
 
 /** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. */
-export function failedDeployments(view: View): Failure[] {
+function failedDeployments(view: View): Failure[] {
   const revisions = [...view.list('stack')].flatMap(failedRevisions);
   const updates = [...view.list('service')].flatMap((service) => failedUpdate(view, service) ?? []);
   return [...revisions, ...updates].sort((a, b) => Date.parse(b.At) - Date.parse(a.At));

@@ -19,7 +19,7 @@ const MAX_EXECS = 10_000;
 const PEER_TIMEOUT_MS = 5_000;
 const RECORD_PATH = '/ruche/execs';
 
-export const isExecId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
+const isExecId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
 
 interface Entry {
   /** It is absent if this manager has only run the process, on behalf of another one. */

@@ -168,7 +168,7 @@ function visibleUses(view: View, permissions: Permissions | undefined): Uses {
 }
 
 /** Lists the uploaded names, and the other images that services need, as far as the permissions cover their stacks. */
-export function catalogImages(view: View, permissions?: Permissions): CatalogImage[] {
+function catalogImages(view: View, permissions?: Permissions): CatalogImage[] {
   const uses = visibleUses(view, permissions);
   const images = [...view.list('imageUpload')]
     .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))

@@ -25,7 +25,9 @@ import type { Operation } from './openapi.ts';
 import { type RolloutStatus, rolloutStatusSchema } from './schemas.ts';
 import { summarizeService } from './summaries.ts';
 
-const query = { version: "The service's version. It ensures that the decision applies to the canary that was judged." };
+const query = {
+  version: "The service's version. It ensures that the decision applies to the canary that was reviewed.",
+};
 
 export function rolloutOperations({ swarm }: ApiPorts): readonly Operation[] {
   const respond = async (exchange: Exchange) => {

@@ -5,21 +5,19 @@ import { fetchApi, fingerprintOf } from '../../client/index.ts';
 import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { collect } from '../options.ts';
-import { alignColumns } from '../output.ts';
+import { collect, parseSeconds } from '../options.ts';
+import { alignColumns, printResult } from '../output.ts';
+import { readSecret } from '../prompt.ts';
 import {
   addGrants,
   apiCommand,
   type CommonFlags,
   formatGrants,
   type GrantFlags,
-  parseSeconds,
-  print,
   removeGrants,
   withGrantOptions,
   withRevokeOptions,
 } from './flags.ts';
-import { readSecret } from './prompt.ts';
 
 const ENDPOINT = '/ruche/v1/endpoint';
 
@@ -135,7 +133,7 @@ function show(flags: CommonFlags, info: EndpointInfo): void {
     ...GroupGrants.map(({ Group, Grants }) => [`Group ${Group}:`, formatGrants(Grants)]),
   ];
   const trust = CACertificate === undefined ? '' : ` --fingerprint ${fingerprintOf(CACertificate)}`;
-  print(
+  printResult(
     flags,
     info,
     ...alignColumns(rows),

@@ -10,8 +10,8 @@ import {
 import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
+import { readSecret } from '../prompt.ts';
 import { saveLogin } from './login.ts';
-import { readSecret } from './prompt.ts';
 
 const ENDPOINT = '/ruche/v1/endpoint';
 const USERS = '/ruche/v1/users';

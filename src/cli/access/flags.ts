@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { type Grant, parseDuration, type Role, roles } from '../../model/index.ts';
+import { type Grant, type Role, roles } from '../../model/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect } from '../options.ts';
@@ -17,18 +17,6 @@ export interface GrantFlags extends CommonFlags {
 /** Adds a subcommand that calls the API and can print JSON. */
 export function apiCommand(parent: Command, usage: string, description: string): Command {
   return withConnection(parent.command(usage).description(description).option('--json', 'Print the result as JSON'));
-}
-
-export function print({ json }: CommonFlags, result: unknown, ...lines: readonly string[]): void {
-  process.stdout.write(`${json ? JSON.stringify(result, undefined, 2) : lines.join('\n')}\n`);
-}
-
-/** Converts the duration in an option to whole seconds. Unlike Go, it also accepts days. */
-export function parseSeconds(option: string, value: string): number {
-  if (/^\d+d$/.test(value)) return Number.parseInt(value, 10) * 86_400;
-  const nanoseconds = parseDuration(value);
-  if (nanoseconds === undefined) throw cliError('duration-flag-invalid', { option, value });
-  return Math.ceil(nanoseconds / 1e9);
 }
 
 export function withGrantOptions(command: Command): Command {

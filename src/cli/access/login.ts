@@ -15,9 +15,9 @@ import {
 } from '../../client/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { printable } from '../output.ts';
-import { apiCommand, type CommonFlags, formatGrants, print } from './flags.ts';
-import { prompt, readSecret } from './prompt.ts';
+import { printable, printResult } from '../output.ts';
+import { prompt, readSecret } from '../prompt.ts';
+import { apiCommand, type CommonFlags, formatGrants } from './flags.ts';
 
 const LOGIN = '/ruche/v1/login';
 const SESSION = '/ruche/v1/session';
@@ -52,12 +52,12 @@ export function registerLogin(program: Command): void {
     .action(login);
   apiCommand(program, 'whoami', 'Print your user and grants').action(async (flags: CommonFlags) => {
     const session = await fetchApi<SessionInfo>(await resolveDaemon(flags), SESSION);
-    print(flags, session, describeSession(session));
+    printResult(flags, session, describeSession(session));
   });
   apiCommand(program, 'logout', 'Revoke the certificate of a docker context').action(async (flags: CommonFlags) => {
     const daemon = await resolveDaemon(flags);
     if (typeof daemon !== 'string' && daemon.token !== undefined) throw cliError('logout-with-token');
-    print(flags, await fetchApi(daemon, SESSION, { method: 'DELETE' }), 'You are logged out.');
+    printResult(flags, await fetchApi(daemon, SESSION, { method: 'DELETE' }), 'You are logged out.');
   });
 }
 

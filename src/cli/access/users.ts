@@ -4,8 +4,9 @@ import { fetchApi } from '../../client/index.ts';
 import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { collect } from '../options.ts';
-import { alignColumns, printable } from '../output.ts';
+import { collect, parseSeconds } from '../options.ts';
+import { alignColumns, printable, printResult } from '../output.ts';
+import { prompt, readNewPassword } from '../prompt.ts';
 import {
   addGrants,
   apiCommand,
@@ -13,13 +14,10 @@ import {
   describeLostPrivileges,
   formatGrants,
   type GrantFlags,
-  parseSeconds,
-  print,
   removeGrants,
   withGrantOptions,
   withRevokeOptions,
 } from './flags.ts';
-import { prompt, readNewPassword } from './prompt.ts';
 
 const USERS = '/ruche/v1/users';
 const CREDENTIALS = '/ruche/v1/credentials';
@@ -99,7 +97,7 @@ export function registerToken(program: Command): void {
         ExpiresAt,
         Scope ? formatScope(Scope) : '-',
       ]);
-      print(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));
+      printResult(flags, found, ...alignColumns([['ID', 'USER', 'TYPE', 'NAME', 'EXPIRES', 'LIMITS'], ...rows]));
     },
   );
   apiCommand(token, 'rm <id>', 'Revoke a credential and end its connections').action(removeFrom(CREDENTIALS));
@@ -113,13 +111,13 @@ async function createToken(Name: string, flags: TokenFlags): Promise<void> {
   const Scope = isNarrowed ? { Stack, ReadOnly, Allow } : undefined;
   const body = { Name, User: flags.user, TTLSeconds: parseSeconds('--ttl', flags.ttl), Scope };
   const created = await fetchApi<Required<CredentialInfo>>(await resolveDaemon(flags), CREDENTIALS, { body });
-  print(flags, created, created.Token);
+  printResult(flags, created, created.Token);
 }
 
 function removeFrom(collection: string) {
   return async (id: string, flags: CommonFlags) => {
     await fetchApi(await resolveDaemon(flags), `${collection}/${encodeURIComponent(id)}`, { method: 'DELETE' });
-    print(flags, { Removed: id }, id);
+    printResult(flags, { Removed: id }, id);
   };
 }
 
@@ -131,7 +129,7 @@ async function setPassword(name: string | undefined, flags: PasswordFlags): Prom
   const Password = await readNewPassword(flags.passwordFile);
   if (name !== undefined) return updateUser(name, flags, () => ({ Password }));
   await fetchApi(await resolveDaemon(flags), '/ruche/v1/session/password', { body: { CurrentPassword, Password } });
-  print(flags, {}, 'Your password has changed, and your other logins have ended.');
+  printResult(flags, {}, 'Your password has changed, and your other logins have ended.');
 }
 
 async function updateUser(name: string, flags: CommonFlags, change: (user: UserInfo) => object): Promise<void> {
@@ -147,5 +145,5 @@ function printUsers(flags: CommonFlags, result: UserInfo | UserInfo[]): void {
   const rows = [result]
     .flat()
     .map(({ Name, Login, Disabled, Grants }) => [Name, Disabled ? 'disabled' : Login, formatGrants(Grants)]);
-  print(flags, result, ...alignColumns([['NAME', 'LOGIN', 'GRANTS'], ...rows]));
+  printResult(flags, result, ...alignColumns([['NAME', 'LOGIN', 'GRANTS'], ...rows]));
 }

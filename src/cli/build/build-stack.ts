@@ -7,14 +7,14 @@
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import type { CatalogImage } from '../../api/index.ts';
-import { formatBytes, formatList } from '../../base/index.ts';
+import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
 import { imageReferenceOf, normalImageTag } from '../../model/index.ts';
 import { type Stack, type StackService, stackRequestOf } from '../../stack/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
-import { plural, printable } from '../output.ts';
+import { printable } from '../output.ts';
 import { stackPath } from '../stack/wait.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';

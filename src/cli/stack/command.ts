@@ -11,10 +11,10 @@ import { fetchApi } from '../../client/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { alignColumns, printable } from '../output.ts';
+import { alignColumns, printable, printJson, printResult } from '../output.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
-import { describeResult, followDeployment, printJson, reportResult, stackPath, watchDeployment } from './wait.ts';
+import { describeResult, followDeployment, reportResult, stackPath, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
 
@@ -26,7 +26,7 @@ export function registerStack(program: Command): void {
     .option('--json', 'Print the list as JSON')
     .action(async (options: JsonOptions) => {
       const stacks = await fetchApi<StackSummary[]>(await resolveDaemon(options), '/ruche/v1/stacks', { since: '0.3' });
-      print(options, stacks, formatStacks(stacks));
+      printResult(options, stacks, ...formatStacks(stacks));
     });
 
   withConnection(stack.command('history'))
@@ -35,7 +35,7 @@ export function registerStack(program: Command): void {
     .option('--json', 'Print the history as JSON')
     .action(async (name: string, options: JsonOptions) => {
       const info = await fetchApi<StackInfo>(await resolveDaemon(options), stackPath(name));
-      print(options, info, formatHistory(info));
+      printResult(options, info, ...formatHistory(info));
     });
 
   withConnection(withSubmitOptions(stack.command('rollback')))
@@ -56,7 +56,7 @@ export function registerStack(program: Command): void {
     .action(async (name: string, options: JsonOptions) => {
       const status = await watchDeployment(await resolveDaemon(options), name, undefined, options);
       reportResult(name, status, options);
-      printJson(options, status);
+      if (options.json) printJson(status);
     });
 
   withConnection(stack.command('cancel'))
@@ -80,10 +80,6 @@ export function registerStack(program: Command): void {
     .action(async (name: string, flags: ConnectionOptions & RemoveFlags) => {
       await removeStack(await resolveDaemon(flags), name, flags);
     });
-}
-
-function print({ json }: JsonOptions, document: unknown, lines: readonly string[]): void {
-  process.stdout.write(`${json ? JSON.stringify(document, undefined, 2) : lines.join('\n')}\n`);
 }
 
 function formatStacks(stacks: readonly StackSummary[]): string[] {

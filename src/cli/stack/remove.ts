@@ -5,7 +5,7 @@ import { type Node, nameOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
-import { confirm } from './submit.ts';
+import { confirm } from '../prompt.ts';
 import { describeResult, followDeployment, stackPath } from './wait.ts';
 
 /** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */

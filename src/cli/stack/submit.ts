@@ -2,21 +2,14 @@ import type { Command } from 'commander';
 import { type Plan, planRisks } from '../../api/index.ts';
 import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { parseDuration } from '../../model/index.ts';
-import { prompt } from '../access/prompt.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { printable } from '../output.ts';
+import { detachOnInterrupt } from '../interrupt.ts';
+import { parseSeconds } from '../options.ts';
+import { printable, printJson } from '../output.ts';
+import { confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
-import {
-  detachOnInterrupt,
-  INTERRUPTED,
-  printJson,
-  reportResult,
-  screenOf,
-  stackPath,
-  watchDeployment,
-} from './wait.ts';
+import { reportResult, screenOf, stackPath, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 for its forecast. */
 const REQUEST_TIMEOUT_MS = 90_000;
@@ -52,7 +45,7 @@ export function withSubmitOptions(command: Command): Command {
 
 export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: number } {
   if (timeout === undefined) return {};
-  const seconds = Math.ceil((parseDuration(timeout) ?? 0) / 1e9);
+  const seconds = parseSeconds('--timeout', timeout);
   if (seconds <= 0) throw cliError('duration-flag-invalid', { option: '--timeout', value: timeout });
   return { TimeoutSeconds: seconds };
 }
@@ -64,39 +57,27 @@ export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSecond
 export async function planAndApply(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(`${lines.join('\n')}\n`);
+  const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const plan = await send(daemon, request, { 'dry-run': 'true', 'show-values': String(flags.showValues === true) });
   print(...formatPlan(plan, request.notesFor?.(plan)));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
-  if (flags.dryRun || !hasWork) return printJson(flags, plan);
+  if (flags.dryRun || !hasWork) return finish(plan);
 
   if (!flags.yes) await confirmPlan(plan);
   await apply(daemon, request, plan);
   if (plan.Unchanged) {
     print(`The labels are updated. Revision ${plan.Revision} is still running.`);
-    return printJson(flags, plan);
+    return finish(plan);
   }
   print('', `Deploying revision ${plan.Revision} of ${name}.`);
   if (flags.detach) {
     print(`To follow it, run: ruche stack wait ${name}`);
-    return printJson(flags, plan);
+    return finish(plan);
   }
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
   reportResult(name, status, flags);
-  printJson(flags, { ...plan, Deployment: status });
-}
-
-export async function confirm(question: string): Promise<void> {
-  if (!process.stdin.isTTY) process.stderr.write(`${question}\n`);
-  const answer = await prompt(`${question} [y/N] `, '--yes').catch(exitIfInterrupted);
-  if (!/^y(es)?$/i.test(answer.trim())) throw cliError('stack-change-declined');
-}
-
-/** At a prompt, Ctrl-C and Ctrl-D reject the question instead of sending a signal. */
-function exitIfInterrupted(error: unknown): never {
-  if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
-  process.stderr.write('\nNothing was changed.\n');
-  process.exit(INTERRUPTED);
+  finish({ ...plan, Deployment: status });
 }
 
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */

@@ -5,15 +5,13 @@ import { callApi, type DaemonAddress, responseError } from '../../client/index.t
 import { isInProgress } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
+import { detachOnInterrupt } from '../interrupt.ts';
 import { paint, printable } from '../output.ts';
 import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
 
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
 const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
-
-/** The exit status of a process that SIGINT has ended. */
-export const INTERRUPTED = 130;
 
 export const stackPath = (name: string): string => `/ruche/v1/stacks/${encodeURIComponent(name)}`;
 
@@ -23,21 +21,6 @@ interface OutputFlags {
 
 /** Returns where the text for people goes. With `--json`, the standard output has only the document. */
 export const screenOf = ({ json }: OutputFlags): Screen => (json ? process.stderr : process.stdout);
-
-export function printJson({ json }: OutputFlags, document: object): void {
-  if (json) process.stdout.write(`${JSON.stringify(document, undefined, 2)}\n`);
-}
-
-/** Makes Ctrl-C print a message and end this process. Returns the function that undoes this. */
-export function detachOnInterrupt(finish: () => string): () => void {
-  const detach = () => {
-    const message = finish();
-    process.stderr.write(`\n${message}\n`);
-    process.exit(INTERRUPTED);
-  };
-  process.once('SIGINT', detach);
-  return () => void process.off('SIGINT', detach);
-}
 
 /** Like `followDeployment`, but the deployment must exist. */
 export async function watchDeployment(...args: Parameters<typeof followDeployment>): Promise<DeploymentStatus> {

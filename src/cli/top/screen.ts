@@ -1,4 +1,5 @@
-import { alignColumns, plural, type Style } from '../output.ts';
+import { plural } from '../../base/index.ts';
+import { alignColumns, type Style } from '../output.ts';
 import type { ClusterState } from './cluster.ts';
 import type { LogView } from './logs.ts';
 import { headings, matches, nameOf, type Row, type TableView } from './table.ts';

@@ -4,14 +4,15 @@ import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { printable } from '../output.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import { formatUtcTime, printable, printJson, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
-import { printJson } from '../stack/wait.ts';
 import { usageError, volumeCliError } from './errors.ts';
-import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter, shortId } from './output.ts';
+import { progressPrinter, shortId } from './output.ts';
 
 interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
+  readonly detach?: true;
   readonly cancel?: true;
   readonly json?: true;
 }
@@ -24,26 +25,31 @@ const pathOf = (service: string) => `/ruche/v1/services/${encodeURIComponent(ser
 export async function backUp(service: string | undefined, flags: BackupFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   if (service === undefined) {
-    if (flags.files || flags.cancel) throw usageError('name the service to back up');
+    if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
     return await listBackups(daemon, flags);
   }
   const cancel = async () => {
     await fetchApi(daemon, `${pathOf(service)}/cancel`, { body: {} });
     return `The backup of ${service} is canceled.`;
   };
-  if (flags.cancel) return print(await cancel());
+  if (flags.cancel) return printPlain(await cancel());
 
   const started = await fetchApi<BackupStatus>(daemon, pathOf(service), {
     body: { CopiesFiles: flags.files === true },
   });
+  // A backup that has already ended is reported as usual, because it may have failed.
+  if (flags.detach && started.PendingRequest !== undefined) {
+    const advice = `Started a backup of ${service}. To see its state, run: ruche volume backup`;
+    return printResult(flags, started, printable(advice));
+  }
   const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
-  if (flags.json) printJson(flags, status);
+  if (flags.json) printJson(status);
   if (status.State === 'failed')
     throw volumeCliError('volume-backup-failed', { service, reason: printable(status.Problem ?? '') });
   if (flags.json) return;
   for (const { ID, Kind, Volumes, Hostname, SizeBytes } of status.Snapshots) {
     const what = Kind === 'dump' ? "the command's output" : describeVolumes(Volumes);
-    print(`Saved ${what} from ${Hostname} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
+    printPlain(`Saved ${what} from ${Hostname} as snapshot ${shortId(ID)} (${formatBytes(SizeBytes)}).`);
   }
 }
 
@@ -72,14 +78,14 @@ async function follow(daemon: DaemonAddress, started: BackupStatus): Promise<Bac
 
 async function listBackups(daemon: DaemonAddress, flags: BackupFlags): Promise<void> {
   const statuses = await fetchApi<BackupStatus[]>(daemon, '/ruche/v1/backups', { since: '0.3' });
-  if (flags.json) return printJson(flags, statuses);
+  if (flags.json) return printJson(statuses);
   const rows = statuses.map(({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt }) => [
     ServiceID === undefined ? '(cluster state)' : Name,
     Schedule,
     PendingRequest === undefined ? State : 'requested',
-    formatTime(SucceededAt),
-    formatTime(NextAt),
+    formatUtcTime(SucceededAt),
+    formatUtcTime(NextAt),
   ]);
   printTable(['SERVICE', 'SCHEDULE', 'STATE', 'LAST SUCCESS (UTC)', 'NEXT (UTC)'], rows);
-  print(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
+  printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
 }

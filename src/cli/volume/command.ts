@@ -11,20 +11,24 @@ export function registerVolume(program: Command): void {
   withConnection(volume.command('ls'))
     .description('List the volumes of all nodes, with their size, services and last backup')
     .option('--no-size', 'Do not measure the volumes, which visits every file')
-    .option('--json', 'Print JSON')
+    .option('--json', 'Print the result as JSON')
     .action(listVolumes);
   withConnection(volume.command('move [service] [node]'))
     .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes, or list the recent moves')
-    .option('--dry-run', 'Only show what the move would do')
-    .option('-y, --yes', 'Do not ask before replacing a volume on the node or stopping other replicas')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt before replacing a volume on the node or stopping other replicas')
+    .addOption(
+      new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel', 'json']),
+    )
     .addOption(new Option('--cancel <move>', 'Cancel the move with this ID').conflicts(['dryRun', 'yes', 'json']))
     .option('--json', 'Print the list as JSON')
     .action(move);
   withConnection(volume.command('backup [service]'))
     .description('Back up a service now, or show the state of all backups')
     .option('--files', 'Copy the files, even if the service has a backup command')
-    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts('files'))
-    .option('--json', 'Print JSON')
+    .addOption(new Option('-d, --detach', 'Return as soon as the backup has started').conflicts('cancel'))
+    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'json']))
+    .option('--json', 'Print the result as JSON')
     .action(backUp);
   withConnection(volume.command('restore [volume-or-service]'))
     .description('List snapshots, restore them to volumes, or save one to a file')
@@ -33,7 +37,7 @@ export function registerVolume(program: Command): void {
       'Snapshot to restore, or "latest". Repeat it to restore several volumes together',
       collect,
     )
-    .option('--node <name>', 'Node to restore to; the service follows its data (default: where the volume is)')
+    .option('--node <node>', 'Node to restore to; the service follows its data (default: where the volume is)')
     .option('--as <name>', 'Restore to a volume with another name')
     .addOption(
       new Option('-o, --output <file>', 'Save the dump or the tar archive to a file').conflicts([
@@ -42,8 +46,8 @@ export function registerVolume(program: Command): void {
         'dryRun',
       ]),
     )
-    .option('--dry-run', 'Only show what the restore would do')
-    .option('-y, --yes', 'Do not ask before replacing data')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt before replacing data')
     .addOption(
       new Option('--cancel <restore>', 'Cancel the restore with this ID').conflicts([
         'snapshot',

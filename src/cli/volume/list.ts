@@ -2,10 +2,8 @@ import type { ClusterVolumes } from '../../api/index.ts';
 import { formatBytes } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { printable } from '../output.ts';
-import { printJson } from '../stack/wait.ts';
+import { formatUtcTime, printable, printJson, printTable } from '../output.ts';
 import { volumeCliError } from './errors.ts';
-import { formatTime, printTable } from './output.ts';
 
 /** Prints what the nodes have reported. It then fails if a node is missing, so that a script never takes a part for the whole. */
 export async function listVolumes(flags: ConnectionOptions & { readonly size: boolean; readonly json?: true }) {
@@ -16,9 +14,9 @@ export async function listVolumes(flags: ConnectionOptions & { readonly size: bo
     Hostname,
     SizeBytes === undefined ? '-' : formatBytes(SizeBytes),
     Services.join(', ') || '-',
-    LastBackup === undefined ? '-' : `${formatTime(LastBackup.Time)} (${LastBackup.Kind})`,
+    LastBackup === undefined ? '-' : `${formatUtcTime(LastBackup.Time)} (${LastBackup.Kind})`,
   ]);
-  if (flags.json) printJson(flags, listing);
+  if (flags.json) printJson(listing);
   else printTable(['NAME', 'NODE', 'SIZE', 'USED BY', 'LAST BACKUP (UTC)'], rows);
   const lines = listing.Missing.map(({ Hostname, Reason }) => printable(`${Hostname}: ${Reason}`));
   if (lines.length > 0) throw volumeCliError('volume-list-incomplete', { lines });

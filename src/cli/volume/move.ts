@@ -4,17 +4,18 @@ import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
-import { printable } from '../output.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import { formatUtcTime, printable, printJson, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
-import { confirm } from '../stack/submit.ts';
-import { printJson } from '../stack/wait.ts';
+import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from './errors.ts';
-import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter } from './output.ts';
+import { progressPrinter } from './output.ts';
 
 const MOVES = '/ruche/v1/moves';
 
 interface MoveOptions {
   readonly dryRun?: true;
+  readonly detach?: true;
   readonly yes?: true | undefined;
 }
 
@@ -26,10 +27,10 @@ interface MoveFlags extends ConnectionOptions, MoveOptions {
 export async function move(name: string | undefined, node: string | undefined, flags: MoveFlags): Promise<void> {
   if (name !== undefined && (flags.cancel ?? flags.json) !== undefined)
     throw usageError('--cancel and --json take no service');
-  if (node === undefined && (name ?? flags.dryRun ?? flags.yes) !== undefined)
+  if (node === undefined && (name ?? flags.dryRun ?? flags.yes ?? flags.detach) !== undefined)
     throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
   const daemon = await resolveDaemon(flags);
-  if (flags.cancel !== undefined) return print(await cancel(daemon, flags.cancel));
+  if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel));
   if (name === undefined || node === undefined) return await listMoves(daemon, flags);
   // The name of a service has no dot.
   const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
@@ -44,23 +45,24 @@ export async function move(name: string | undefined, node: string | undefined, f
 export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, options: MoveOptions): Promise<void> {
   const submit = (body: MoveRequest) => fetchApi<MovePlanInfo>(daemon, MOVES, { body, timeoutMs: 0 });
   const plan = await submit({ ...request, DryRun: true });
-  print(...describePlan(plan));
+  printPlain(...describePlan(plan));
   if (options.dryRun) return;
   if (plan.NeedsConfirmation && !options.yes) await confirm('Move?');
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
+  if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume move`);
   const result = await cancelOnInterrupt(
     () => cancel(daemon, ID),
     () => follow(daemon, ID),
   );
   if (result.Phase === 'failed') throw volumeCliError('volume-move-failed', { reason: printable(result.Error ?? '') });
   const seconds = ((result.StoppedMs ?? 0) / 1000).toFixed(1);
-  print(`Moved ${formatList(plan.Replicas)} to ${result.Target}. The stop lasted ${seconds} seconds.`);
+  printPlain(`Moved ${formatList(plan.Replicas)} to ${result.Target}. The stop lasted ${seconds} seconds.`);
   if (result.KeptVolumes.length > 0)
-    print(`The data that ${result.Target} had before is now in ${describeVolumes(result.KeptVolumes)}.`);
+    printPlain(`The data that ${result.Target} had before is now in ${describeVolumes(result.KeptVolumes)}.`);
   // The stopped containers of earlier tasks keep a volume from being removed.
   const filters = result.Volumes.map((volume) => `--filter volume=${volume}`).join(' ');
-  print(
+  printPlain(
     `${result.Source} keeps the old copy. To remove it, run there:`,
     `  docker ps --all --quiet ${filters} | xargs --no-run-if-empty docker rm`,
     `  docker volume rm ${result.Volumes.join(' ')}`,
@@ -106,12 +108,12 @@ async function cancel(daemon: DaemonAddress, id: string): Promise<string> {
 
 async function listMoves(daemon: DaemonAddress, flags: MoveFlags): Promise<void> {
   const moves = await fetchApi<MoveInfo[]>(daemon, MOVES, { since: '0.3' });
-  if (flags.json) return printJson(flags, moves);
+  if (flags.json) return printJson(moves);
   printTable(
     ['ID', 'STARTED (UTC)', 'REPLICA', 'FROM', 'TO', 'PHASE', 'ERROR'],
     moves.map((one) => [
       one.ID,
-      formatTime(one.CreatedAt),
+      formatUtcTime(one.CreatedAt),
       one.Replica,
       one.Source,
       one.Target,

@@ -1,12 +1,12 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { RepositoryInfo, RepositoryRequest } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
-import { readSecret } from '../access/prompt.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
-import { printJson } from '../stack/wait.ts';
+import { parseWholeNumber } from '../options.ts';
+import { formatUtcTime, printJson, printPlain } from '../output.ts';
+import { readSecret } from '../prompt.ts';
 import { usageError } from './errors.ts';
-import { formatTime, print } from './output.ts';
 
 const PATH = '/ruche/v1/backup-repository';
 const PERIODS = Object.keys(DEFAULT_RETENTION) as ReadonlyArray<keyof Retention>;
@@ -16,7 +16,7 @@ type SetFlags = ConnectionOptions & { readonly [Period in keyof Retention as `ke
   readonly accessKeyId?: string;
   readonly secretKeyFile?: string;
   readonly region?: string;
-  readonly cacert?: string;
+  readonly caFile?: string;
   readonly sshKey?: string;
   readonly knownHosts?: string;
   readonly clusterSchedule?: string;
@@ -35,46 +35,38 @@ export function registerRepository(backup: Command): void {
     .option('--access-key-id <id>', 'S3: access key ID')
     .option('--secret-key-file <file>', 'S3: file with the secret access key, or - for stdin')
     .option('--region <name>', 'S3: region')
-    .option('--cacert <file>', "S3: root certificates for the server (default: the system's)")
+    .option('--ca-file <file>', "S3: root certificates for the server (default: the system's)")
     .option('--ssh-key <file>', 'SFTP: private key without a passphrase')
     .option('--known-hosts <file>', "SFTP: the server's host keys, as ssh-keyscan prints them")
     .option('--cluster-schedule <cron>', 'Also back up the cluster state at these times, or "" to stop that');
   for (const period of PERIODS) {
     const which = period === 'Last' ? 'newest' : period.toLowerCase();
     const description = `Number of ${which} snapshots to keep for each volume and node (default: ${DEFAULT_RETENTION[period]})`;
-    set.option(`--keep-${period.toLowerCase()} <count>`, description, parseCount);
+    set.option(`--keep-${period.toLowerCase()} <count>`, description, parseWholeNumber);
   }
   set.action(setRepository);
   withConnection(repository.command('show'))
     .description('Show the location and the retention')
-    .option('--json', 'Print JSON')
+    .option('--json', 'Print the result as JSON')
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
       const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { since: '0.3' });
-      if (flags.json) return printJson(flags, info);
-      const maintenance = `Last pruned and checked (UTC): ${formatTime(info.MaintainedAt)}`;
+      if (flags.json) return printJson(info);
+      const maintenance = `Last pruned and checked (UTC): ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
-      print(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
+      printPlain(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
     });
   withConnection(repository.command('rm'))
     .description('Forget the repository and its credentials. Its snapshots remain')
     .action(async (flags: ConnectionOptions) => {
       await fetchApi(await resolveDaemon(flags), PATH, { method: 'DELETE', since: '0.3' });
-      print('The cluster has no backup repository now. The snapshots were not deleted.');
+      printPlain('The cluster has no backup repository now. The snapshots were not deleted.');
     });
-}
-
-function parseCount(text: string): number {
-  if (!/^\d{1,5}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
-  return Number(text);
 }
 
 async function setRepository(Location: string, flags: SetFlags): Promise<void> {
   const { passwordFile, clusterSchedule } = flags;
-  if (
-    [passwordFile, flags.secretKeyFile, flags.sshKey, flags.knownHosts, flags.cacert].filter((file) => file === '-')
-      .length > 1
-  )
-    throw usageError('only one option can read the standard input');
+  const files = [passwordFile, flags.secretKeyFile, flags.sshKey, flags.knownHosts, flags.caFile];
+  if (files.filter((file) => file === '-').length > 1) throw usageError('only one option can read the standard input');
   const body: RepositoryRequest = {
     Location,
     // restic trims a password file too, so the same file opens the repository without Ruche.
@@ -85,24 +77,27 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
     ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
   };
   const info = await fetchApi<RepositoryInfo>(await resolveDaemon(flags), PATH, { body, since: '0.3', timeoutMs: 0 });
-  print(`${info.IsNew ? 'Created a new' : 'Opened the'} repository at ${info.Location}.`, ...describeSettings(info));
-  if (info.IsNew) print('Keep its password outside the cluster. Nothing can be restored without it.');
+  printPlain(
+    `${info.IsNew ? 'Created a new' : 'Opened the'} repository at ${info.Location}.`,
+    ...describeSettings(info),
+  );
+  if (info.IsNew) printPlain('Keep its password outside the cluster. Nothing can be restored without it.');
   if (Location.startsWith('/'))
-    print('Any manager can become the leader, so each must mount the same storage on this directory.');
+    printPlain('Any manager can become the leader, so each must mount the same storage on this directory.');
 }
 
 async function readS3({
   accessKeyId,
   secretKeyFile,
   region,
-  cacert,
+  caFile,
 }: SetFlags): Promise<Pick<RepositoryRequest, 'S3'>> {
-  if ((accessKeyId ?? secretKeyFile ?? region ?? cacert) === undefined) return {};
+  if ((accessKeyId ?? secretKeyFile ?? region ?? caFile) === undefined) return {};
   if (accessKeyId === undefined || secretKeyFile === undefined)
     throw usageError('the options for S3 need both --access-key-id and --secret-key-file');
   const optional = {
     ...(region !== undefined && { Region: region }),
-    ...(cacert !== undefined && { CACert: await readSecret(cacert) }),
+    ...(caFile !== undefined && { CACert: await readSecret(caFile) }),
   };
   return { S3: { AccessKeyID: accessKeyId, SecretAccessKey: (await readSecret(secretKeyFile)).trim(), ...optional } };
 }

@@ -6,12 +6,12 @@ import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts'
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { printable } from '../output.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import { formatUtcTime, printable, printJson, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
-import { confirm } from '../stack/submit.ts';
-import { printJson } from '../stack/wait.ts';
+import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from './errors.ts';
-import { cancelOnInterrupt, formatTime, print, printTable, progressPrinter, shortId } from './output.ts';
+import { progressPrinter, shortId } from './output.ts';
 
 const RESTORES = '/ruche/v1/restores';
 
@@ -28,18 +28,16 @@ interface RestoreFlags extends ConnectionOptions {
 
 export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  if (flags.cancel !== undefined) return print(await cancel(daemon, flags.cancel, flags.yes === true));
-  if (
-    flags.snapshot === undefined &&
-    (flags.node ?? flags.as ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined
-  )
+  if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel, flags.yes === true));
+  const hasRestoreOption = (flags.node ?? flags.as ?? flags.output ?? flags.dryRun ?? flags.yes) !== undefined;
+  if (hasRestoreOption && flags.snapshot === undefined)
     throw usageError('choose what to restore with --snapshot; without any option, this command lists the snapshots');
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
   const all = await fetchApi<BackupSnapshot[]>(daemon, '/ruche/v1/snapshots', { since: '0.3', timeoutMs: 0 });
   const matching = all.filter(({ Volume, Service }) => name === undefined || Volume === name || Service === name);
-  if (flags.snapshot === undefined) return flags.json ? printJson(flags, matching) : printSnapshots(matching);
+  if (flags.snapshot === undefined) return flags.json ? printJson(matching) : printSnapshots(matching);
   const snapshots = flags.snapshot.flatMap((id) => selectSnapshots(matching, id, name));
   if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
 
@@ -47,7 +45,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
   process.stderr.write(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
   await downloadTo(flags.output, daemon, `/ruche/v1/snapshots/${snapshot.ID}/export`, {});
-  print(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
+  printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
 /**
@@ -91,7 +89,7 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
   const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
   const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID }) => [
     shortId(ID),
-    formatTime(Time),
+    formatUtcTime(Time),
     Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
     Volume ?? (Kind === 'dump' ? '(dump)' : '(cluster state)'),
     Hostname || '-',
@@ -105,7 +103,7 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
 }
 
 function describeSnapshot({ ID, Time, Hostname, SizeBytes }: BackupSnapshot): string {
-  const details = [`${formatTime(Time)} UTC`, ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
+  const details = [`${formatUtcTime(Time)} UTC`, ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
   return `snapshot ${shortId(ID)} (${details.join(', ')})`;
 }
 
@@ -119,7 +117,7 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
     return fetchApi<RestorePlanInfo>(daemon, RESTORES, { body, timeoutMs: 0 });
   };
   const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
-  print(...describePlan(plan, snapshots));
+  printPlain(...describePlan(plan, snapshots));
   if (flags.dryRun) return;
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
@@ -130,10 +128,12 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
   );
   if (result.Phase === 'failed')
     throw volumeCliError('volume-restore-failed', { reason: printable(result.Error ?? '') });
-  print(`Restored ${describeVolumes(result.Volumes)} on ${result.Hostname}.`);
+  printPlain(`Restored ${describeVolumes(result.Volumes)} on ${result.Hostname}.`);
   if (result.KeptVolumes.length > 0)
-    print(`The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you remove it there.`);
-  if (Services.length > 0) print(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
+    printPlain(
+      `The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you remove it there.`,
+    );
+  if (Services.length > 0) printPlain(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
 }
 
 function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {

@@ -8,7 +8,7 @@ import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
-export const MAINTENANCE_INTERVAL_MS = 24 * HOUR_MS;
+const MAINTENANCE_INTERVAL_MS = 24 * HOUR_MS;
 /** It includes the wait for other backups. */
 const BACKUP_TIMEOUT_MS = 12 * HOUR_MS;
 /** These limits keep a record small. They do not limit what is saved. */

@@ -8,7 +8,7 @@ import { storedError } from './errors.ts';
 import { restoreFailure, restoreUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
-export const RESTORE_HISTORY_MS = 24 * HOUR_MS;
+const RESTORE_HISTORY_MS = 24 * HOUR_MS;
 /** Staging is repeated after a lost connection, but each attempt reads the snapshots again. */
 const MAX_STAGING_ATTEMPTS = 3;
 

@@ -20,7 +20,7 @@ import { backupError } from './errors.ts';
 import { backupStateOf, findRepository, requireRepository } from './state.ts';
 
 /** The limit for one stack, so that its operators cannot keep others from restoring. */
-export const MAX_ACTIVE_RESTORES = 4;
+const MAX_ACTIVE_RESTORES = 4;
 
 /**
  * Returns the transaction that sets the repository, or that removes it if `settings` is undefined.

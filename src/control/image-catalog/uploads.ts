@@ -10,7 +10,7 @@ import { neededImages } from './uses.ts';
 export const UNUSED_UPLOAD_RETENTION_MS = 7 * 24 * 3_600_000;
 
 /** Limits what one operator can add to the cluster state. */
-export const MAX_UPLOADS_PER_STACK = 1_000;
+const MAX_UPLOADS_PER_STACK = 1_000;
 
 /** Returns the upload that a reference names for a service of `stack`. The stack's own name hides the cluster's. */
 export function findUpload(view: View, stack: string | undefined, reference: string): ImageUpload | undefined {

@@ -16,9 +16,9 @@ import { deliveryProblemKey, destinationKeys, MAX_DESTINATIONS } from './destina
 
 export const CHECK_INTERVAL_MS = 5_000;
 /** A problem must have lasted this long before its start is sent, and must have been gone this long before its end is. */
-export const HOLD_MS = 30_000;
+const HOLD_MS = 30_000;
 /** The longest time for which a change that could be sent waits for the rest of its burst. */
-export const MAX_GROUP_WAIT_MS = 90_000;
+const MAX_GROUP_WAIT_MS = 90_000;
 /** After a longer pause, such as another manager's term as the leader, what happened in between is unknown. */
 const MAX_PAUSE_MS = 60_000;
 

@@ -227,7 +227,7 @@ function mayReplace(view: View, service: Service, key: SlotKey): boolean {
 }
 
 /** Returns the tasks that may have terminated on their own or lost their readiness while the cluster had no leader. */
-export function possiblyMissedFailures(tasks: readonly Task[]): readonly Task[] {
+function possiblyMissedFailures(tasks: readonly Task[]): readonly Task[] {
   return tasks.filter(({ DesiredState, Status: { State }, Internal }) => {
     const hasEnded = isTerminal(State) && State !== 'shutdown';
     return DesiredState !== 'remove' && (hasEnded || Internal.FirstUnreadyAt !== undefined);

@@ -22,7 +22,7 @@ const REQUIRED_FEATURES: ReadonlyArray<readonly [option: string, family: string,
   ['NFT_LIMIT', 'inet', `${FILTER} limit rate 1/second;`],
 ];
 
-export const NO_TPROXY_IMPACT =
+const NO_TPROXY_IMPACT =
   'when one client opens hundreds of connections per second through several nodes, a few are delayed by one second';
 
 const ISOLATED_NFT = ['unshare', '--net', 'nft'];

@@ -84,7 +84,7 @@ function sendAndReceive(
 }
 
 /** Builds an ICMP echo request of `bytes` bytes: type 8, code 0, checksum, identifier, sequence number and padding. */
-export function echoRequest(bytes: number): Buffer {
+function echoRequest(bytes: number): Buffer {
   const message = Buffer.alloc(bytes + (bytes % 2));
   message.writeUInt8(8);
   message.writeUInt16BE(process.pid & 0xffff, 4);

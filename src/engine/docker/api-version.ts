@@ -4,7 +4,7 @@ import { engineError } from '../errors.ts';
 export const MAX_API_MINOR = 51;
 
 /** The API of Docker 19.03. Older engines lack `HEAD /_ping`, and no distribution supports them anymore. */
-export const MIN_ENGINE_MINOR = 40;
+const MIN_ENGINE_MINOR = 40;
 
 /** The minor numbers of the API versions for one engine. All versions have the form `1.<minor>`. */
 export interface ApiVersions {

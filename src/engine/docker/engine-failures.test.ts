@@ -314,7 +314,7 @@ test('containers that hang while starting do not block a list, and are inspected
   let hangs = true;
   stub = await StubEngine.start({
     handle: ({ path }, response) => {
-      if (path.startsWith('/containers/json')) sendJson(response, 200, [...stuck, { Id: id }]);
+      if (path.startsWith('/containers/json')) sendJson(response, 200, [...stuck, { ...stuck[0], Id: id }]);
       else if (!(hangs && path.includes('stuck'))) sendJson(response, 200, container);
     },
   });

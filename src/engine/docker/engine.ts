@@ -500,7 +500,7 @@ export interface Deadlines {
   readonly loadMs: number;
 }
 
-export const defaultDeadlines: Deadlines = {
+const defaultDeadlines: Deadlines = {
   queryMs: 30_000,
   listInspectMs: 5_000,
   createMs: 120_000,

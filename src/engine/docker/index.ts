@@ -6,7 +6,7 @@
  * - Error messages from the engine reach users unchanged. An engine that is already in swarm mode is rejected.
  * - All requests go through `connection.ts`. The API proxy uses it too, with its own connection pool.
  */
-export { type EngineAddress, parseEngineAddress } from './address.ts';
+export { parseEngineAddress } from './address.ts';
 export { type ApiVersions, formatApiVersion } from './api-version.ts';
 export { withBindSources } from './bind-sources.ts';
 export { EngineConnection, encodePathSegment, type RawRequest, readText } from './connection.ts';

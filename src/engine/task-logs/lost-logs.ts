@@ -1,6 +1,7 @@
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import type { Instant } from '../../base/index.ts';
 import { fixedTimestampOf } from '../../model/index.ts';
+import { replaceFileWithoutSync } from '../../os/index.ts';
 import { ignoreMissing } from '../embedded/host/path-exists.ts';
 import type { LogLoss, TaskLog } from '../interface/task-logs.ts';
 import { leastValuable, signedStack } from './fair-share.ts';
@@ -65,8 +66,7 @@ export class LostLogs {
     this.#hasChanged = false;
     try {
       if (this.#records.size === 0) return await rm(this.#path, { force: true });
-      await writeFile(`${this.#path}.new`, JSON.stringify([...this.#records.values()]), { mode: 0o600 });
-      await rename(`${this.#path}.new`, this.#path);
+      await replaceFileWithoutSync(this.#path, JSON.stringify([...this.#records.values()]));
     } catch (error) {
       this.#hasChanged = true;
       throw error;

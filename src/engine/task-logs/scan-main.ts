@@ -1,13 +1,12 @@
 /** The helper process that runs one scan. The daemon kills it if a pattern keeps it from showing signs of life. */
 import { writeFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
+import { jsonLineChunks } from '../../base/index.ts';
 import { serveTask } from '../../os/index.ts';
 import { runScan, type ScanJob } from './scan.ts';
 
 const KEEPALIVE_MS = 1_000;
 const OOM_KILL_FIRST = '1000';
-/** Output is sent in chunks of about this many characters. Each chunk consists of whole lines. */
-const CHUNK_CHARACTERS = 64 * 1024;
 
 serveTask<ScanJob, never>(async (job, channel) => {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
@@ -16,13 +15,6 @@ serveTask<ScanJob, never>(async (job, channel) => {
   const send = (text: string) => channel.sendData(Buffer.from(text));
   setInterval(() => send('\n'), KEEPALIVE_MS);
   await runScan(job, (messages) => {
-    let chunk = '';
-    for (const message of messages) {
-      chunk += `${JSON.stringify(message)}\n`;
-      if (chunk.length < CHUNK_CHARACTERS) continue;
-      send(chunk);
-      chunk = '';
-    }
-    if (chunk !== '') send(chunk);
+    for (const chunk of jsonLineChunks(messages)) send(chunk);
   });
 });

@@ -1,3 +1,4 @@
+import { parseSize as parseByteSize } from '../../model/index.ts';
 import { labError } from '../errors.ts';
 
 /** The first field of a lab's record. Readers accept only this version. */
@@ -129,12 +130,9 @@ export function decodeLab(text: string): Lab {
   return lab as Lab; // `encodeLab` wrote the record, and the fields used in resource names were checked above.
 }
 
-const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
-
 /** Parses a size such as `4g` or `512m` into bytes, as the Docker CLI does. */
 export function parseSize(text: string): number {
-  const [, number = '', unit = ''] = /^([0-9]+(?:\.[0-9]+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text) ?? [];
-  const bytes = Math.round(Number(number || Number.NaN) * (UNITS[unit.toLowerCase()] ?? Number.NaN));
-  if (!Number.isSafeInteger(bytes)) throw labError('lab-size-invalid', { text });
+  const bytes = parseByteSize(text);
+  if (bytes === undefined || bytes < 0) throw labError('lab-size-invalid', { text });
   return bytes;
 }

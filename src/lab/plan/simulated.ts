@@ -3,7 +3,7 @@ import type { Lab, LabSpec } from './lab.ts';
 import { labDirectory } from './names.ts';
 
 /** A manager accepts 12,000 agents, and 10,000 joins in a row from one address. */
-export const MAX_SIMULATED_WORKERS = 10_000;
+const MAX_SIMULATED_WORKERS = 10_000;
 
 /** One event loop keeps up with the heartbeats and assignments of this many workers. */
 const MAX_WORKERS_PER_POOL = 1_250;

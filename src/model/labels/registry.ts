@@ -116,7 +116,8 @@ export const labelRegistry = {
     type: timeZoneType,
     level: LEVEL_0_3,
     privilege: 'none',
-    description: 'Sets the time zone of ruche.cron.schedule. The default is UTC.',
+    defaultText: 'UTC',
+    description: 'Sets the time zone of ruche.cron.schedule.',
   },
   'ruche.drain.order': {
     scope: 'service',

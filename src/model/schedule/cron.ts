@@ -69,7 +69,7 @@ export function parseCron(text: string, timeZone?: string): ParsedCron {
 }
 
 /** Reports whether a name, such as `Europe/Paris`, is in the time zone database of Node.js. */
-export function isTimeZone(name: string): boolean {
+function isTimeZone(name: string): boolean {
   if (name === UTC) return true;
   if (!TIME_ZONE.test(name)) return false;
   try {

@@ -11,7 +11,7 @@ import { type CronSchedule, nextOccurrence, parseCron } from './cron.ts';
 const SCHEDULE_LABEL = 'ruche.cron.schedule';
 
 /** The leader reads all tasks of a run whenever one of them changes. */
-export const MAX_SCHEDULED_COMPLETIONS = 1_000;
+const MAX_SCHEDULED_COMPLETIONS = 1_000;
 
 /**
  * A run is `canceled` by a user or by the run that replaces it. The last two states have no tasks: `skipped` stands for

@@ -25,7 +25,9 @@ export function checkExclusiveSpec(spec: ServiceSpec): void {
   if (serviceModeKind(spec) !== 'replicated')
     throw reject('only a replicated service has tasks that move to another node');
   if ([updatePolicy(spec), rollbackPolicy(spec), drainPolicy(spec)].some(({ order }) => order === 'start-first'))
-    throw reject('start-first runs two tasks at once; set the order of updates, rollbacks and drains to stop-first');
+    throw reject(
+      'start-first runs two tasks at the same time; set the order of updates, rollbacks and drains to stop-first',
+    );
   if (labelValue(spec, 'ruche.unreachable.timeout') > 0)
     throw reject('its node stops the task anyway, so ruche.unreachable.timeout would only delay the replacement');
 }

@@ -48,7 +48,7 @@ export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number = NEW
 }
 
 /** Runs SwarmKit's control API checks on a canonical spec, and then rejects specs that could never work. */
-export function checkServiceSpec(spec: ServiceSpec): void {
+function checkServiceSpec(spec: ServiceSpec): void {
   checkDnsName(spec.Name);
   checkTask(spec.TaskTemplate ?? {});
   checkMode(spec.Mode ?? {});

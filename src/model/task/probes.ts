@@ -5,7 +5,7 @@ import type { ContainerSpec } from '../service/container-spec.ts';
 import { isTerminal } from './states.ts';
 import { observedAt, type ProbeKind, type ProbeStatus, type Task, type TaskInternal, type TaskStatus } from './task.ts';
 
-export const probeKinds: readonly ProbeKind[] = ['Readiness', 'Liveness'];
+const probeKinds: readonly ProbeKind[] = ['Readiness', 'Liveness'];
 
 /** The limit on `ProbeStatus.Message`, in characters. */
 export const MAX_PROBE_MESSAGE = 300;

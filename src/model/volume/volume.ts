@@ -2,7 +2,6 @@ import type { Static } from 'typebox';
 import { LEVEL_0_2 } from '../cluster/feature-level.ts';
 import type { NodeId, VolumeId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
-import { canonical } from '../json/canonical.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
@@ -68,7 +67,3 @@ export const volumeKind: Kind<Volume> = {
     Scope: 'global',
   }),
 };
-
-export function canonicalVolumeSpec(spec: ClusterVolumeSpec, apiMinor?: number): ClusterVolumeSpec {
-  return canonical(clusterVolumeSpecSchema, spec, apiMinor);
-}

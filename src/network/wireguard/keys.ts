@@ -1,8 +1,8 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { rename, rm, stat, writeFile } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import type { Clock, Instant } from '../../base/index.ts';
 import type { TunnelKey } from '../../model/index.ts';
-import { readIfExists } from '../../os/index.ts';
+import { readIfExists, replaceFileWithoutSync } from '../../os/index.ts';
 import type { RunWithInput } from '../kernel/kernel.ts';
 import type { LocalTunnel } from '../plan/desired-state.ts';
 
@@ -108,8 +108,7 @@ export class TunnelKeys {
     const Slot = this.#keys[0]?.Slot === 0 ? 1 : 0;
     const { publicKey, privateKey } = generateKeyPairSync('x25519');
     const file = keyFilePath(this.#options, Slot);
-    await writeFile(`${file}.new`, `${base64(privateKey.export({ format: 'jwk' }).d)}\n`, { mode: 0o600 });
-    await rename(`${file}.new`, file);
+    await replaceFileWithoutSync(file, `${base64(privateKey.export({ format: 'jwk' }).d)}\n`);
     this.#keys = [...this.#keys, { Slot, PublicKey: encodePublicKey(publicKey), createdAt: this.#options.clock.now() }];
   }
 

@@ -7,7 +7,7 @@ import { type DiskThresholds, type DiskUsage, findShortage } from './thresholds.
 export const CHECK_INTERVAL_MS = 2_000;
 
 /** While the pressure lasts, space is reclaimed this often, because images become unused over time. */
-export const RECLAIM_INTERVAL_MS = 30_000;
+const RECLAIM_INTERVAL_MS = 30_000;
 
 export interface DiskMonitorOptions {
   /** The directories whose file systems are checked. */

@@ -16,7 +16,7 @@ export interface DiskThresholds {
 const ENOUGH_INODES = 50_000;
 
 /** Pressure ends only at this multiple of the threshold, so that a node near the threshold does not flap. */
-export const RECOVERY_FACTOR = 1.5;
+const RECOVERY_FACTOR = 1.5;
 
 /**
  * Returns what a file system is short of, if anything. The free amount must be below both the percentage and the

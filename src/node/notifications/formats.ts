@@ -2,7 +2,7 @@
  * Turns a notification into the body and the headers of a request. The messages of events are untrusted, so each format
  * puts them where its receiver interprets no markup and no mention, and never into a header.
  */
-import { sanitizeLine, unreachable } from '../../base/index.ts';
+import { plural, sanitizeLine, unreachable } from '../../base/index.ts';
 import type { Delivery } from '../../manager/index.ts';
 import type { Notification, NotificationEvent } from '../../model/index.ts';
 
@@ -70,8 +70,6 @@ function postJson(document: object): WebhookRequest {
 function escapeForSlack(line: string): string {
   return line.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 }
-
-const plural = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 function summarize({ Events, OmittedEvents }: Notification): string {
   const byType = Map.groupBy(Events, ({ Type }) => Type);

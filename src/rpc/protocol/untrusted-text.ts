@@ -6,7 +6,7 @@ import { sanitizeLine, sanitizeText } from '../../base/index.ts';
 import { isRecord } from './schema.ts';
 
 /** Limits human-readable text such as error messages. Agents truncate theirs to far less. */
-export const MAX_TEXT_CHARACTERS = 16_384;
+const MAX_TEXT_CHARACTERS = 16_384;
 
 /** The longest DNS name. */
 const MAX_HOSTNAME_CHARACTERS = 253;

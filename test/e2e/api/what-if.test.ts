@@ -27,7 +27,7 @@ test('predicts that a group moves as one, which it then does', { timeout: 300_00
   await cluster.waitForTaskNodes('cache', allOn('node2', 1));
 
   const weak = await ruche('what-if');
-  expect(weak.status).toBe(1);
+  expect(weak.status).toBe(2);
   expect(weak.stdout).toContain('2 of 3 nodes are single points of failure.');
   expect(weak.stdout).toContain('If node1 fails:\n  the managers lose their quorum');
   expect(weak.stdout).toContain('If node2 fails:\n  app goes down: no suitable node');

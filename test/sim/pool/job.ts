@@ -3,7 +3,7 @@ import { clusterPlan, generateScenario, type Plan, type Scenario, withMaxSizes }
 import { type RunResult, runScenario } from '../run.ts';
 
 /** Number of seeds to try before an injected bug counts as undetected. */
-export const MAX_BUG_SEEDS = 100;
+const MAX_BUG_SEEDS = 100;
 
 /** A unit of work for a worker thread: run one seed, or run seeds with an injected bug until one detects it. */
 export type Job =

@@ -116,7 +116,7 @@ function changeNode(view: View, name: string, change: (spec: Node['Spec']) => Pa
   };
 }
 
-export function getServiceByName(view: View, name: string): Service {
+function getServiceByName(view: View, name: string): Service {
   const [service] = view.byName('service', name);
   if (service === undefined) throw controlError('object-not-found', { object: 'service', id: name });
   return service;

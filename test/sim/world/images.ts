@@ -6,7 +6,7 @@ import { randomBetween, randomStream, withProbability } from '../virtual/index.t
 /** Determines how a container behaves. The image tag is only a version and does not affect behavior. */
 export type ImageKind = 'steady' | 'stubborn' | 'checked' | 'flaky' | 'short' | 'batch' | 'broken' | 'missing';
 
-export const imageKinds: readonly ImageKind[] = [
+const imageKinds: readonly ImageKind[] = [
   'steady',
   'stubborn',
   'checked',

@@ -68,7 +68,7 @@ export function increment(from: number, to: number, change: Partial<Assignments>
 /**
  * A fake manager that accepts sessions and records messages. It acknowledges statuses unless `acknowledges` is false.
  */
-export class ScriptedManager {
+class ScriptedManager {
   readonly received: AgentMessage[] = [];
   /** All reported statuses, in the order received. */
   readonly statuses: Array<{ readonly taskId: TaskId; readonly status: TaskStatus }> = [];

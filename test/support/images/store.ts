@@ -11,7 +11,7 @@ import { ManualClock } from '../base/manual-clock.ts';
 import { buildArchive, type Member } from './archive.ts';
 
 /** A clock whose timers fire immediately. It records each requested delay in `waits`. */
-export class InstantClock implements Clock {
+class InstantClock implements Clock {
   readonly waits: number[] = [];
   readonly #inner = new ManualClock(Date.UTC(2026, 0, 1));
 

@@ -1,9 +1,9 @@
 import type { NetworkId, ServiceId, TaskId } from '../../../src/model/index.ts';
 import type { DesiredNetwork, DesiredNetworks } from '../../../src/network/plan/desired-state.ts';
 
-export const demoId = 'demo' as NetworkId;
+const demoId = 'demo' as NetworkId;
 export const taskId = 'web1' as TaskId;
-export const webId = 'web' as ServiceId;
+const webId = 'web' as ServiceId;
 
 /** Returns a two-node network with one task on each node, as the first node sees it. */
 export function demoNetwork(overrides: Partial<DesiredNetwork> = {}): DesiredNetwork {

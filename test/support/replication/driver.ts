@@ -41,7 +41,7 @@ export class TestNetwork {
 }
 
 /** Opens a WAL with small segments on a simulated disk. */
-export function openWal(disk: SimulatedDisk, random: Random, onFatal: (error: Error) => void = () => undefined) {
+function openWal(disk: SimulatedDisk, random: Random, onFatal: (error: Error) => void = () => undefined) {
   const randomBytes = (length: number) => random.bytes(length);
   return openLog({ disk, dataKey: new Uint8Array(32), segmentBytes: 4096, randomBytes, onFatal });
 }

@@ -11,7 +11,7 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import { MemoryNetwork } from './memory-network.ts';
 
 /** Creates an authorizer that behaves like a manager whose store has these nodes. */
-export function authorizerFor(roles: Readonly<Record<string, NodeRole>>): Authorizer {
+function authorizerFor(roles: Readonly<Record<string, NodeRole>>): Authorizer {
   return ({ nodeId, isTrusted, problem }) => {
     if (problem === 'CERT_HAS_EXPIRED' && roles[nodeId] !== undefined) return 'expired';
     return isTrusted

@@ -8,7 +8,7 @@ import type { Network, PeerLink, Remote } from '../../../src/rpc/transport/peers
  * Creates both ends of an in-memory link. Writes arrive asynchronously and in order, and a close arrives after earlier
  * writes.
  */
-export function memoryLinks(schedule: Schedule = nextMicrotask): readonly [Link, Link] {
+function memoryLinks(schedule: Schedule = nextMicrotask): readonly [Link, Link] {
   const one = new MemoryLink(schedule);
   const other = new MemoryLink(schedule);
   one.connectTo(other);

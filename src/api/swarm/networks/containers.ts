@@ -29,7 +29,7 @@ export function containersOn(view: View, network: Network, nodeId: NodeId): ApiO
 }
 
 /** Returns the `Containers` entry for the node's load balancer endpoint. */
-export function nodeEndpointEntry(
+function nodeEndpointEntry(
   { Name, Ingress }: Pick<Network['Spec'], 'Name' | 'Ingress'>,
   addresses: readonly string[],
 ): ApiObject {

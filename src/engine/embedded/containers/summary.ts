@@ -13,7 +13,7 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
 /** Formats a duration in seconds as Docker does, for example `About a minute`. */
-export function humanDuration(seconds: number): string {
+function humanDuration(seconds: number): string {
   if (seconds < 1) return 'Less than a second';
   if (seconds < 2) return '1 second';
   if (seconds < MINUTE) return `${Math.floor(seconds)} seconds`;
@@ -50,7 +50,7 @@ function formatCommand(args: readonly string[]): string {
 }
 
 /** Returns one item of the `GET /containers/json` response. */
-export function toContainerSummary(container: Container, now: Instant): Readonly<Record<string, unknown>> {
+function toContainerSummary(container: Container, now: Instant): Readonly<Record<string, unknown>> {
   const { record } = container;
   return {
     Id: record.id,

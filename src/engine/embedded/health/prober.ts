@@ -15,7 +15,7 @@ import {
 import { saveHealth } from './saved-health.ts';
 
 /** Runs the health check of one running container periodically, one probe at a time. */
-export class HealthProber {
+class HealthProber {
   readonly #context: EngineContext;
   readonly #execs: ExecTable;
   readonly #container: Container;

@@ -1,6 +1,5 @@
-import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readIfExists } from '../../../os/index.ts';
+import { readIfExists, replaceFileWithoutSync } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { Health } from './health.ts';
 
@@ -26,8 +25,7 @@ export async function saveHealth(container: Container, health: Health): Promise<
   if (startedAt === undefined) return;
   const saved: SavedHealth = { version: HEALTH_VERSION, startedAt, health };
   const path = join(container.bundle, FILE);
-  await writeFile(`${path}.new`, JSON.stringify(saved), { mode: 0o600 });
-  await rename(`${path}.new`, path);
+  await replaceFileWithoutSync(path, JSON.stringify(saved));
 }
 
 /** Returns the health that a previous daemon saved for this run, or `undefined` if it is missing or unreadable. */

@@ -18,7 +18,7 @@ import type { Session } from './session.ts';
 export const MAX_BATCH_STATUSES = 5_000;
 
 /** The limit on unacknowledged batches per session. */
-export const MAX_PENDING_BATCHES = 16;
+const MAX_PENDING_BATCHES = 16;
 
 /** The limit on reports in one proposal. Writing and acknowledging 200 reports blocks the event loop for 10 ms. */
 const MAX_REPORTS_PER_PROPOSAL = 200;

@@ -2,7 +2,7 @@ import { type Cancel, type Clock, type Instant, messageOf, withTimeoutSignal } f
 import type { EngineSubnet } from '../../../engine/docker/index.ts';
 import { managerError } from '../../../manager/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
-import type { NodeNetworks } from '../../../network/index.ts';
+import { type NodeNetworks, stripPrefixLength } from '../../../network/index.ts';
 import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import type { AttachmentPort } from '../node-engine.ts';
@@ -219,8 +219,4 @@ function isUpToDate(
     equalCanonical(Names, names.get(address) ?? []) &&
     equalCanonical(NameServers, nameServers)
   );
-}
-
-function stripPrefixLength(address: string): string {
-  return address.split('/')[0] ?? '';
 }

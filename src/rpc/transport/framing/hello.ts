@@ -7,14 +7,14 @@ import { protocolError, rpcError } from '../../errors.ts';
 // The fields are big-endian. This layout never changes, but later versions may append fields that older ones ignore.
 
 const MAGIC = Buffer.from('ruche');
-export const HELLO_BYTES = 30;
+const HELLO_BYTES = 30;
 
 /** The size limit of a hello frame, which leaves space for fields of later versions. */
 export const MAX_HELLO_BYTES = 256;
 
 /** `control` carries small, urgent messages. `bulk` carries snapshots, task logs, exec and forwarded requests. */
 export type ChannelKind = 'control' | 'bulk';
-export const channelKinds: readonly ChannelKind[] = ['control', 'bulk'];
+const channelKinds: readonly ChannelKind[] = ['control', 'bulk'];
 
 /** The versions that a daemon supports. The ranges of consecutive releases overlap. */
 export interface VersionRange {

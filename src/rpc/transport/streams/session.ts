@@ -28,7 +28,7 @@ import type { ChunkSource, Multiplexer, StreamHandler } from './stream-handler.t
 const CONNECTION_WINDOW_BYTES: Readonly<Record<ChannelKind, number>> = { control: 128 * 1024, bulk: 4 * 1024 * 1024 };
 
 /** The maximum number of open calls and streams on a connection. */
-export const MAX_OPEN = 8192;
+const MAX_OPEN = 8192;
 
 /** The largest timeout that a frame can encode, about 49 days. */
 const MAX_TIMEOUT_MS = 2 ** 32 - 1;

@@ -1,5 +1,4 @@
-import { rename, writeFile } from 'node:fs/promises';
-import { readIfExists } from '../../../../os/index.ts';
+import { readIfExists, replaceFileWithoutSync } from '../../../../os/index.ts';
 import { parseRecord } from '../../host/parse-record.ts';
 import type { LogPosition } from '../files.ts';
 import type { UnfinishedLines } from './messages.ts';
@@ -32,6 +31,5 @@ export async function readPosition(path: string): Promise<ShippedPosition> {
 /** The file is not synced, because losing it in a power failure only causes duplicates. */
 export async function writePosition(path: string, position: ShippedPosition): Promise<void> {
   const text = JSON.stringify({ version: FORMAT_VERSION, ...position, inode: String(position.inode) });
-  await writeFile(`${path}.new`, text, { mode: 0o600 });
-  await rename(`${path}.new`, path);
+  await replaceFileWithoutSync(path, text);
 }

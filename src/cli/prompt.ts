@@ -2,7 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { cliError } from '../errors.ts';
+import { cliError } from './errors.ts';
+import { INTERRUPTED_STATUS } from './exit-status.ts';
 
 /** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
 export async function prompt(question: string, option: string, { isHidden = false } = {}): Promise<string> {
@@ -29,4 +30,18 @@ export async function readNewPassword(file: string | undefined): Promise<string>
   const password = await prompt('New password: ', '--password-file', { isHidden: true });
   if (password === (await prompt('Repeat it: ', '--password-file', { isHidden: true }))) return password;
   throw cliError('passwords-differ');
+}
+
+/** Asks a yes-or-no question on the terminal, and throws `change-declined` unless the answer is yes. */
+export async function confirm(question: string): Promise<void> {
+  if (!process.stdin.isTTY) process.stderr.write(`${question}\n`);
+  const answer = await prompt(`${question} [y/N] `, '--yes').catch(exitIfInterrupted);
+  if (!/^y(es)?$/i.test(answer.trim())) throw cliError('change-declined');
+}
+
+/** At a prompt, Ctrl-C and Ctrl-D reject the question instead of sending a signal. */
+function exitIfInterrupted(error: unknown): never {
+  if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
+  process.stderr.write('\nNothing was changed.\n');
+  process.exit(INTERRUPTED_STATUS);
 }

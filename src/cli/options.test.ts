@@ -1,0 +1,48 @@
+import type { Command } from 'commander';
+import { expect, test } from 'vitest';
+import { parseSeconds } from './options.ts';
+import { createProgram } from './program.ts';
+import { timeoutField } from './stack/submit.ts';
+
+const descendants = (command: Command): Command[] =>
+  command.commands.flatMap((child) => [child, ...descendants(child)]);
+const commands = descendants(createProgram());
+
+test('an option has the same short form and argument in every command', () => {
+  const spellings = [
+    '-y, --yes',
+    '-d, --detach',
+    '--dry-run',
+    '--json',
+    '--since <time>',
+    '--until <time>',
+    '-o, --output <file>',
+  ];
+  const options = commands.flatMap((command) => command.options);
+  for (const spelling of spellings) {
+    const same = options.filter(({ long = '' }) => spelling.split(' ').includes(long));
+    expect([...new Set(same.map(({ flags }) => flags))]).toEqual([spelling]);
+  }
+});
+
+test('ls and list are the same command, and so are rm and remove', () => {
+  for (const pair of [
+    ['list', 'ls'],
+    ['remove', 'rm'],
+  ])
+    for (const command of commands.filter((each) => pair.includes(each.name())))
+      expect([command.name(), ...command.aliases()].sort()).toEqual(pair);
+});
+
+test.each([
+  ['90s', 90],
+  ['2d', 172_800],
+  ['1d12h', 129_600],
+])('the duration %s has %d seconds', (text, seconds) => {
+  expect(parseSeconds('--ttl', text)).toBe(seconds);
+  expect(timeoutField({ timeout: text })).toEqual({ TimeoutSeconds: seconds });
+});
+
+test.each(['', 'd', '1.5d', '7'])('rejects the duration %j', (text) => {
+  expect(() => parseSeconds('--ttl', text)).toThrow('invalid --ttl');
+});

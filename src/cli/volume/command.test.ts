@@ -1,0 +1,48 @@
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { registerVolume } from './command.ts';
+
+/** Runs `ruche volume` against a daemon that sends `body` for every request. Returns the requests and the output. */
+async function runVolume(body: object, ...words: readonly string[]) {
+  const requests: string[] = [];
+  const server = createServer(({ method, url }, response) => {
+    requests.push(`${method} ${url}`);
+    response.setHeader('content-type', 'application/json').end(JSON.stringify(body));
+  });
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-volume-'));
+  const socket = join(directory, 'api.sock');
+  await once(server.listen(socket), 'listening');
+  onTestFinished(async () => {
+    vi.restoreAllMocks();
+    server.close().closeAllConnections();
+    await rm(directory, { recursive: true });
+  });
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const program = new Command();
+  registerVolume(program);
+  await program.parseAsync(['volume', ...words, '--socket', socket], { from: 'user' });
+  return { requests, output: write.mock.calls.map(([text]) => text).join('') };
+}
+
+test('a detached move submits its plan, prints its ID and does not wait', async () => {
+  const plan = { ID: 'm1', Source: 'a', Target: 'b', Volumes: [{ Name: 'data' }], Replicas: ['db.1'], Warnings: [] };
+  const { requests, output } = await runVolume(plan, 'move', 'db', 'b', '--detach');
+  expect(requests).toEqual(['POST /ruche/v1/moves', 'POST /ruche/v1/moves']);
+  expect(output).toContain('Started move m1.');
+});
+
+test('a detached backup does not wait', async () => {
+  const { requests, output } = await runVolume({ Name: 'db', PendingRequest: 'r1' }, 'backup', 'db', '--detach');
+  expect(requests).toEqual(['POST /ruche/v1/services/db/backup']);
+  expect(output).toContain('Started a backup of db.');
+});
+
+test('a detached backup fails if it has already failed', async () => {
+  const status = { Name: 'db', ServedRequest: 'r1', State: 'failed', Problem: 'no task runs' };
+  await expect(runVolume(status, 'backup', 'db', '--detach')).rejects.toThrow('has failed: no task runs');
+});
