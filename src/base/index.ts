@@ -8,6 +8,7 @@ export { withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { type WaitOutcome, waitUntil } from './async/wait.ts';
 export { type Channel, withOwnBuffer } from './channel.ts';
 export { type Cancel, type Clock, type Instant, type Stopwatch, type Timers, wallTime } from './clock.ts';
+export { compareText, trueFirst } from './compare.ts';
 export { sanitizeLine, sanitizeText } from './control-characters.ts';
 export {
   AssertionFailed,

@@ -65,6 +65,8 @@ function healthOf(
   return { State: record?.SucceededAt === undefined ? 'none' : 'complete' };
 }
 
+const problemVerbs: Partial<Record<BackupStatus['State'], string>> = { failed: 'has failed', overdue: 'is overdue' };
+
 type Warnings = ClusterStatus['Warnings'];
 
 /** Returns the lines about backups, restores and moves for `ruche status`. The problems make the cluster degraded. */
@@ -74,14 +76,11 @@ export function backupWarnings(
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const { problems, notes } = moveWarnings(view, permissions);
-  for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of backupStatuses(
-    view,
-    now,
-    permissions,
-  )) {
+  const statuses = backupStatuses(view, now, permissions);
+  for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     // Without a schedule, the user has asked for the backup and has seen its error.
     if (Problem === undefined || Schedule === undefined) continue;
-    const verb = State === 'failed' ? 'has failed' : State === 'overdue' ? 'is overdue' : 'cannot run';
+    const verb = problemVerbs[State] ?? 'cannot run';
     problems.push({
       Key: `backup/${ServiceID}`,
       Message: `the backup of ${Name} ${verb}: ${Problem}`,

@@ -95,17 +95,22 @@ function formatFields(fields: readonly FieldChange[]): string[] {
 function formatValues({ Field, Before, After, Redacted }: FieldChange): readonly [string, string?] {
   if (Redacted) return [paint('dim', '(hidden)')];
   const texts = [Before, After].filter((value) => value !== undefined).map(escapeValue);
+  // A field that is added or removed has only one value.
   const [old = '', current] = Field === 'image' ? texts.map(shortenDigests) : texts;
   if (current === undefined) return [shorten(old, 0)];
   const [tag, digest] = old.split('@');
-  if (Field === 'image' && digest !== undefined && current.startsWith(`${tag}@`))
-    return [`${tag} has moved: ${digest} -> ${current.slice(`${tag}@`.length)}`];
+  const hasTagMoved = Field === 'image' && digest !== undefined && current.startsWith(`${tag}@`);
+  if (hasTagMoved) return [`${tag} has moved: ${digest} -> ${current.slice(`${tag}@`.length)}`];
   if (old.length + current.length <= MAX_PAIR_CHARACTERS) return [`${old} -> ${current}`];
-  let common = 0;
-  while (common < old.length && old[common] === current[common]) common++;
   const isLong = Math.max(old.length, current.length) > MAX_VALUE_CHARACTERS;
-  const start = isLong ? Math.max(0, common - CONTEXT_CHARACTERS) : 0;
+  const start = isLong ? Math.max(0, commonPrefixLength(old, current) - CONTEXT_CHARACTERS) : 0;
   return [shorten(old, start), shorten(current, start)];
+}
+
+function commonPrefixLength(a: string, b: string): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
 }
 
 /** Quotes a value whose emptiness, outer spaces or line breaks would otherwise be invisible. */

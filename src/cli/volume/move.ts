@@ -27,7 +27,8 @@ interface MoveFlags extends ConnectionOptions, MoveOptions {
 export async function move(name: string | undefined, node: string | undefined, flags: MoveFlags): Promise<void> {
   if (name !== undefined && (flags.cancel ?? flags.json) !== undefined)
     throw usageError('--cancel and --json take no service');
-  if (node === undefined && (name ?? flags.dryRun ?? flags.yes ?? flags.detach) !== undefined)
+  const isMoveIntended = name !== undefined || flags.dryRun || flags.yes || flags.detach;
+  if (isMoveIntended && node === undefined)
     throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
   const daemon = await resolveDaemon(flags);
   if (flags.cancel !== undefined) return printPlain(await cancel(daemon, flags.cancel));

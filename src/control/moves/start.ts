@@ -23,7 +23,8 @@ type Start = { readonly state: 'running' | 'waiting' } | { readonly state: 'fail
 
 function startOf(view: View, move: VolumeMove): Start {
   const starts = move.Spec.HeldSlots.map((key) => startOfSlot(view, move, key as SlotKey)); // `planMove` has made the keys.
-  const [failed, waiting] = ['failed', 'waiting'].map((expected) => starts.find(({ state }) => state === expected));
+  const failed = starts.find(({ state }) => state === 'failed');
+  const waiting = starts.find(({ state }) => state === 'waiting');
   return failed ?? waiting ?? { state: 'running' };
 }
 

@@ -1,6 +1,7 @@
 /** Follows rotations. Stored revisions and previous specs are never rewritten, so whatever restores one passes it through this file. */
 import {
   type Config,
+  type ContainerSpec,
   configReferences,
   type PayloadKind,
   type RevisionContent,
@@ -34,7 +35,7 @@ export function isReplaced(view: View, kind: PayloadKind, id: string): boolean {
 
 /**
  * Identifies a content among the few that one secret or config has had. This is 64-bit FNV-1a. It need not resist attacks,
- * because it never leaves the managers, and because whoever could craft a collision can rotate the secret anyway.
+ * because it never leaves the managers, and because anyone who could craft a collision can rotate the secret anyway.
  */
 export function contentDigest(data: string, isTemplate: boolean): string {
   const text = `${isTemplate} ${data}`;
@@ -98,29 +99,52 @@ export function replacePayload(
   spec: ServiceSpec,
   kind: PayloadKind,
   replaced: readonly PayloadReference[],
+  successor: PayloadReference,
+): ServiceSpec {
+  if (kind === 'config') return replaceConfigFiles(spec, replaced, successor);
+  return replaceCertificates(replaceSecretFiles(spec, replaced, successor), replaced, successor);
+}
+
+function replaceConfigFiles(
+  spec: ServiceSpec,
+  replaced: readonly PayloadReference[],
   { ID, Name }: PayloadReference,
 ): ServiceSpec {
-  const isOld = (id: string | undefined) => replaced.some((old) => old.ID === id);
-  const container = spec.TaskTemplate?.ContainerSpec ?? {};
-  const withContainer = (fields: typeof container) => ({
-    ...spec,
-    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, ...fields } },
-  });
-  const { Secrets = [], Configs = [] } = container;
-  if (kind === 'config') {
-    if (!Configs.some(({ ConfigID }) => isOld(ConfigID))) return spec;
-    const renamed = { ConfigID: ID, ConfigName: Name };
-    return withContainer({ Configs: Configs.map((each) => (isOld(each.ConfigID) ? { ...each, ...renamed } : each)) });
-  }
-  const renamed = { SecretID: ID, SecretName: Name };
-  const mounted = Secrets.some(({ SecretID }) => isOld(SecretID))
-    ? withContainer({ Secrets: Secrets.map((each) => (isOld(each.SecretID) ? { ...each, ...renamed } : each)) })
-    : spec;
+  const files = spec.TaskTemplate?.ContainerSpec?.Configs ?? [];
+  const isOld = ({ ConfigID }: (typeof files)[number]) => replaced.some((old) => old.ID === ConfigID);
+  if (!files.some(isOld)) return spec;
+  const Configs = files.map((file) => (isOld(file) ? { ...file, ConfigID: ID, ConfigName: Name } : file));
+  return withContainerFields(spec, { Configs });
+}
+
+function replaceSecretFiles(
+  spec: ServiceSpec,
+  replaced: readonly PayloadReference[],
+  { ID, Name }: PayloadReference,
+): ServiceSpec {
+  const files = spec.TaskTemplate?.ContainerSpec?.Secrets ?? [];
+  const isOld = ({ SecretID }: (typeof files)[number]) => replaced.some((old) => old.ID === SecretID);
+  if (!files.some(isOld)) return spec;
+  const Secrets = files.map((file) => (isOld(file) ? { ...file, SecretID: ID, SecretName: Name } : file));
+  return withContainerFields(spec, { Secrets });
+}
+
+function withContainerFields(spec: ServiceSpec, fields: ContainerSpec): ServiceSpec {
+  const { TaskTemplate } = spec;
+  return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate?.ContainerSpec, ...fields } } };
+}
+
+/** A route refers to its certificate by name, in a label with the value `secret:NAME`. */
+function replaceCertificates(
+  spec: ServiceSpec,
+  replaced: readonly PayloadReference[],
+  { Name }: PayloadReference,
+): ServiceSpec {
   const certificates = routeSecretNames(spec).filter((name) => replaced.some((old) => old.Name === name));
-  if (certificates.length === 0) return mounted;
+  if (certificates.length === 0) return spec;
   const labels = Object.entries(spec.Labels ?? {}).map(([label, value]) => {
     const isCertificate = label.startsWith('ruche.http.') && certificates.some((name) => value === `secret:${name}`);
     return [label, isCertificate ? `secret:${Name}` : value];
   });
-  return { ...mounted, Labels: Object.fromEntries(labels) };
+  return { ...spec, Labels: Object.fromEntries(labels) };
 }

@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts';
+import { assert, compareText } from '../../base/index.ts';
 import {
   type RevisionContent,
   type RevisionRecord,
@@ -21,7 +21,7 @@ export function stackOfSpec(spec: Pick<ServiceSpec, 'Labels'>): string | undefin
 export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, Service> {
   const services = [...view.find('service', 'stack', stack)].filter(({ Internal }) => Internal.Run === undefined);
   const entries = services.map((each) => [nameOfSpec(each.Spec), each] as const);
-  return new Map(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
+  return new Map(entries.sort(([a], [b]) => compareText(a, b)));
 }
 
 /** Returns the history entry that the stack's deployment belongs to. */

@@ -2,6 +2,7 @@ import { assert, formatList, type Instant, RucheError } from '../../base/index.t
 import {
   pinOf,
   type RevisionContent,
+  type RevisionRecord,
   type ServiceProgress,
   type StoredStack,
   stackRevisionId,
@@ -47,7 +48,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
   const record = latestRecord(stack);
   const isRemoved = record.Origin === 'removal' && Result === 'succeeded';
-  const running = Result === 'succeeded' ? record.Number : Result === 'rolled-back' ? record.RollbackTo : undefined;
+  const running = runningRevision(record, Result);
   const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
@@ -69,6 +70,12 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   return isForgotten ? undefined : { ...rest, History: ended.History.slice(-1) };
 }
 
+/** Returns the revision that runs after a deployment. After a failure without a complete rollback, none does. */
+function runningRevision(record: RevisionRecord, result: RevisionRecord['State']): number | undefined {
+  if (result === 'succeeded') return record.Number;
+  return result === 'rolled-back' ? record.RollbackTo : undefined;
+}
+
 function removeNetworks(
   stack: StoredStack,
   kept: readonly RevisionContent[],
@@ -79,7 +86,8 @@ function removeNetworks(
 ): void {
   const listed = kept.flatMap(({ Networks }) => Networks);
   const known = new Set(listed.map(({ ID }) => ID));
-  const spared = new Set([...running.Networks, ...listed.filter(({ Spec }) => Spec === undefined)].map(({ ID }) => ID));
+  const external = listed.filter(({ Spec }) => Spec === undefined);
+  const spared = new Set([...running.Networks, ...external].map(({ ID }) => ID));
   for (const network of [...batch.view.find('network', 'stack', stack.Spec.Name)])
     if ((isRemoved || known.has(network.ID)) && !spared.has(network.ID))
       removeUnlessUsed(batch, () => unusedNetworkRemoval(batch.view, network, now));

@@ -61,9 +61,9 @@ export function assessService(view: View, service: Service, since: Instant, now:
   if (service.JobStatus?.IsSkipped) return { state: 'ready', ready: 0, desired: 0, scanned: 0 };
   const tasks = [...view.tasksOfService(service.ID)];
   const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;
+  const isOnEligibleNode = (task: Task) => nodes === undefined || nodes.has(task.NodeID ?? '');
   const relevant = tasks.filter(
-    (task) =>
-      task.DesiredState !== 'remove' && isInCurrentIteration(service, task) && (nodes?.has(task.NodeID ?? '') ?? true),
+    (task) => task.DesiredState !== 'remove' && isInCurrentIteration(service, task) && isOnEligibleNode(task),
   );
   const slots = [...Map.groupBy(relevant, slotKeyOf).values()];
   const replicas = slots.map((slot) => assessReplica(view, service, slot, since, now));
@@ -71,7 +71,8 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const countAt = (minimum: Stage) => replicas.filter(({ stage }) => hasReached(stage, minimum)).length;
   const { Canary } = service.Internal;
   // The stable replicas beside a canary say nothing about the new version, whether they run or fail.
-  const updated = replicas.filter(({ task }) => Canary?.Slots.includes(task?.Slot ?? 0) ?? true);
+  const updated =
+    Canary === undefined ? replicas : replicas.filter(({ task }) => Canary.Slots.includes(task?.Slot ?? 0));
   const readyStage = isJob(service.Spec) ? 'ready' : 'running';
   const ready = Math.min(desired, updated.filter(({ stage }) => hasReached(stage, readyStage)).length);
   const counts = { ready, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };

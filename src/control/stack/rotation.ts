@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts';
+import { assert, compareText } from '../../base/index.ts';
 import {
   isJob,
   LEVEL_0_3,
@@ -64,6 +64,7 @@ export function decideRotation(
   requireFeature(view, { name: `rotating a ${kind}`, level: LEVEL_0_3 });
   const versions = versionsOf(view, kind, member);
   const [newest, ...others] = versions.filter(({ ID }) => !isReplaced(view, kind, ID));
+  // A request continues an earlier rotation if that one's version has the same content and has replaced all others.
   const isRepeated = others.length === 0 && newest?.Internal.Rotation !== undefined && payloadOf(newest).Data === data;
   const creation = isRepeated ? undefined : successorCreation(view, kind, versions, data, options);
   const successor = creation?.object ?? newest;
@@ -71,8 +72,8 @@ export function decideRotation(
   const replaced = versions.filter(({ ID }) => ID !== successor.ID);
   const rewrite = (spec: ServiceSpec) => replacePayload(spec, kind, replaced.map(referenceTo), referenceTo(successor));
 
-  const outdated = usersOf(view, kind, replaced).filter(({ Internal }) => Internal.Run === undefined);
-  const current = usersOf(view, kind, [successor]).filter(({ Internal }) => Internal.Run === undefined);
+  const outdated = updatableUsersOf(view, kind, replaced);
+  const current = updatableUsersOf(view, kind, [successor]);
   const kept = keptUses(view, kind, replaced, rewrite);
   const keptSpecs = [...kept.flatMap(({ specs }) => specs), ...previousUses(view, outdated, rewrite)];
   options.authorize({ created: creation?.object, services: [...outdated, ...current], keptSpecs });
@@ -83,7 +84,10 @@ export function decideRotation(
 
   const batch = new Batch(view);
   const withSuccessor = new StagedView(view);
-  if (creation !== undefined) for (const target of [batch, withSuccessor]) target.add(creation.transaction);
+  if (creation !== undefined) {
+    batch.add(creation.transaction);
+    withSuccessor.add(creation.transaction);
+  }
   const warnings: string[] = [];
   let isComplete = true;
   // Every update is decided before the first one commits, so that an error leaves all services as they are.
@@ -99,14 +103,11 @@ export function decideRotation(
     batch.add(write.transaction);
     warnings.push(...write.warnings.map((text) => `${name}: ${text}`));
   }
-  // No revision needs these anymore. The version in use stays until later, because a failed update returns to it.
-  for (const old of creation === undefined ? [] : replaced)
-    if (old.Internal.VersionOf !== undefined && usersOf(view, kind, [old]).length === 0 && !batch.isFull)
-      batch.add(payloadRemoval(view, kind, old));
+  if (creation !== undefined) removeUnusedVersions(view, kind, replaced, batch);
 
   const { preconditions, changes } = batch.transaction();
   const guards = [...stacks].map((stack) => unchanged('stack', stack));
-  const services = usersOf(batch.view, kind, [successor]).filter(({ Internal }) => Internal.Run === undefined);
+  const services = updatableUsersOf(batch.view, kind, [successor]);
   return {
     successor,
     services,
@@ -129,7 +130,24 @@ function usersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): S
     ...view.find('service', kind, ID),
     ...(kind === 'secret' ? view.find('service', 'routeSecret', Spec.Name ?? '') : []),
   ]);
-  return [...new Set(users)].sort((a, b) => (nameOfSpec(a.Spec) < nameOfSpec(b.Spec) ? -1 : 1));
+  return [...new Set(users)].sort((a, b) => compareText(nameOfSpec(a.Spec), nameOfSpec(b.Spec)));
+}
+
+/** Leaves out one-off tasks, which keep the version that they started with. */
+function updatableUsersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): Service[] {
+  return usersOf(view, kind, versions).filter(({ Internal }) => Internal.Run === undefined);
+}
+
+/**
+ * Removes the versions that a stack manages and no service uses, as far as the batch has capacity. No revision needs them
+ * anymore. The version in use stays until later, because a failed update returns to it.
+ */
+function removeUnusedVersions(view: View, kind: PayloadKind, replaced: readonly Payload[], batch: Batch): void {
+  for (const old of replaced) {
+    const isManaged = old.Internal.VersionOf !== undefined;
+    if (isManaged && usersOf(view, kind, [old]).length === 0 && !batch.isFull)
+      batch.add(payloadRemoval(view, kind, old));
+  }
 }
 
 function stackOf(view: View, { Spec }: Service): StoredStack | undefined {

@@ -70,8 +70,8 @@ export interface Submission {
  *   would fail.
  */
 export function decideSubmission(candidate: Candidate, options: SubmitOptions): Submission {
-  const { view, stack: name, content, origin, copyOf } = candidate;
-  const { now, user } = options;
+  const { view, stack: name, content, origin } = candidate;
+  const { now } = options;
   requireFeature(view, { name: 'deploying a stack', level: LEVEL_0_3 });
   const stored = view.get('stack', stackId(name));
   if (stored !== undefined && stored.Deployment.Phase !== 'ended')
@@ -95,34 +95,14 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
       : rehearsal.warnings;
 
-  const CreatedAt = timeOfDay(view, now);
-  const added: { readonly record: RevisionRecord; readonly content: RevisionContent }[] = [];
-  const nextNumber = () => (stored === undefined ? 0 : latestRecord(stored).Number) + added.length + 1;
-  const RollbackTo = fallback && (fallback.number ?? nextNumber());
-  if (fallback !== undefined && fallback.number === undefined) {
-    const record = { Number: nextNumber(), Origin: 'adopted', CreatedAt, State: 'succeeded' } as const;
-    added.push({ record, content: fallback.content });
-  }
-  const jobs = changes.filter(({ desired }) => isJob(desired?.Spec ?? {})).map((change) => change.name);
-  const record: RevisionRecord = {
-    Number: nextNumber(),
-    Origin: origin,
-    ...(user !== undefined && { User: user }),
-    CreatedAt,
-    State: 'deploying',
-    ...(copyOf !== undefined && { CopyOf: copyOf }),
-    ...(RollbackTo !== undefined && { RollbackTo }),
-    ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
-  };
-  added.push({ record, content });
-
-  const records = [...(stored?.History ?? []), ...added.map((revision) => revision.record)];
-  const dropped = expiredRecords(records, RollbackTo);
+  const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
+  const records = [...(stored?.History ?? []), ...added.map(({ record }) => record)];
+  const dropped = expiredRecords(records, runningRevision);
   const stack: StoredStack = {
     ID: stackId(name),
     ...initialMeta(view, now),
     Spec: { Name: name },
-    ...(RollbackTo !== undefined && { Current: RollbackTo }),
+    ...(runningRevision !== undefined && { Current: runningRevision }),
     History: records.filter((kept) => !dropped.includes(kept)),
     Deployment: {
       Phase: 'rollout',
@@ -142,22 +122,73 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     ],
     changes: [
       { kind: 'put', table: 'stack', object: stack, newVersion: true },
-      ...added.map((revision): Change => {
-        const object: StackRevision = {
-          ID: stackRevisionId(name, revision.record.Number),
-          ...initialMeta(view, now),
-          Spec: { Stack: name, Number: revision.record.Number },
-          Internal: { Revision: 0, Content: revision.content },
-        };
-        return { kind: 'put', table: 'stackRevision', object };
-      }),
+      ...added.map((each) => revisionCreation(view, name, each, now)),
       ...dropped.map(
         (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
       ),
     ],
   };
-  const adopted = fallback?.number === undefined ? RollbackTo : undefined;
-  return { changes, warnings, canaries, revision: record.Number, adopted, transaction };
+  return { changes, warnings, canaries, revision, adopted, transaction };
+}
+
+/** What a failed deployment returns to. It has no number if the live services match no stored revision. */
+interface Fallback {
+  readonly number: number | undefined;
+  readonly content: RevisionContent;
+}
+
+interface NewRevision {
+  readonly record: RevisionRecord;
+  readonly content: RevisionContent;
+}
+
+/**
+ * Numbers the revisions that a submission stores. A fallback without a number is adopted first, as the revision before the
+ * candidate's. `runningRevision` is the number of the fallback in either case.
+ */
+function newRevisions(
+  { view, content, origin, copyOf }: Candidate,
+  stored: StoredStack | undefined,
+  fallback: Fallback | undefined,
+  changes: readonly ServiceChange[],
+  { now, user }: SubmitOptions,
+) {
+  const CreatedAt = timeOfDay(view, now);
+  const latest = stored === undefined ? 0 : latestRecord(stored).Number;
+  const added: NewRevision[] = [];
+  let adopted: number | undefined;
+  if (fallback !== undefined && fallback.number === undefined) {
+    adopted = latest + 1;
+    added.push({
+      record: { Number: adopted, Origin: 'adopted', CreatedAt, State: 'succeeded' },
+      content: fallback.content,
+    });
+  }
+  const runningRevision = adopted ?? fallback?.number;
+  const revision = (adopted ?? latest) + 1;
+  const jobs = changes.filter(({ desired }) => isJob(desired?.Spec ?? {})).map(({ name }) => name);
+  const record: RevisionRecord = {
+    Number: revision,
+    Origin: origin,
+    ...(user !== undefined && { User: user }),
+    CreatedAt,
+    State: 'deploying',
+    ...(copyOf !== undefined && { CopyOf: copyOf }),
+    ...(runningRevision !== undefined && { RollbackTo: runningRevision }),
+    ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
+  };
+  added.push({ record, content });
+  return { added, revision, adopted, runningRevision };
+}
+
+function revisionCreation(view: View, stack: string, { record, content }: NewRevision, now: number): Change {
+  const object: StackRevision = {
+    ID: stackRevisionId(stack, record.Number),
+    ...initialMeta(view, now),
+    Spec: { Stack: stack, Number: record.Number },
+    Internal: { Revision: 0, Content: content },
+  };
+  return { kind: 'put', table: 'stackRevision', object };
 }
 
 /**
@@ -181,12 +212,7 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
  * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other means.
  * Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
  */
-function chooseFallback(
-  view: View,
-  name: string,
-  stored: StoredStack | undefined,
-  now: number,
-): { readonly number: number | undefined; readonly content: RevisionContent } | undefined {
+function chooseFallback(view: View, name: string, stored: StoredStack | undefined, now: number): Fallback | undefined {
   if (servicesOfStack(view, name).size === 0) return undefined;
   const number = stored?.Current;
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
@@ -253,6 +279,7 @@ function rehearse(view: View, changes: readonly ServiceChange[], context: WriteC
 
   const written = changes.filter(({ action }) => action !== 'none' && action !== 'remove');
   let remaining = written;
+  // A service can claim a port or a route that a later write releases, so a conflict is tried again in the next round.
   for (let round = 1; remaining.length > 0; round++) {
     const blocked: ServiceChange[] = [];
     for (const change of remaining) {

@@ -47,7 +47,7 @@ export function writeService(
       : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, restarts ? 1 : 0) }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
-  const service = isRollback ? withoutRun(live ? restored(put.object, live) : put.object, live) : put.object;
+  const service = isRollback ? asRollback(put.object, live) : put.object;
   const locations = live === undefined ? restoredLocations(view, service, volumes, context.now) : [];
   const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1), ...locations];
   return { ...write, service, transaction: { ...write.transaction, changes } };
@@ -62,9 +62,11 @@ export function hasStopped(view: View, id: ServiceId): boolean {
   return true;
 }
 
-/** Keeps `ruche.image.watch` from deploying the image again that the rollback has left. */
-function restored(service: Service, before: Service): Service {
-  return withRolledBackImage(withPreviousImage(service, before), before);
+/** A rollback runs no job, and it keeps `ruche.image.watch` from deploying the image again that it has left. */
+function asRollback(service: Service, before: Service | undefined): Service {
+  if (before === undefined) return withoutRun(service, undefined);
+  const restored = withRolledBackImage(withPreviousImage(service, before), before);
+  return withoutRun(restored, before);
 }
 
 /**

@@ -3,6 +3,8 @@ import type { ContainerCreate, OciHooks } from '../../engine/index.ts';
 import type { Mount } from '../../model/index.ts';
 import type { CdiDevice, CdiEdits } from './cdi-spec.ts';
 
+type HostOptions = NonNullable<ContainerCreate['HostConfig']>;
+
 /**
  * Adds CDI devices to a container. Their edits become ordinary options, which work on both engines and on every version
  * of Docker. Only hooks have no such option, so a Docker Engine must apply devices that have hooks by itself.
@@ -24,7 +26,15 @@ export function withCdiDevices(
     const DeviceRequests = [{ Driver: 'cdi', DeviceIDs: devices.map(({ kind, name }) => `${kind}=${name}`) }];
     return { create: { ...create, Env, HostConfig: { ...HostConfig, DeviceRequests } } };
   }
-  const { Devices = [], Mounts = [], GroupAdd = [] } = HostConfig;
+  return {
+    create: { ...create, Env, HostConfig: applyEdits(HostConfig, edits) },
+    ...(hooks !== undefined && { hooks }),
+  };
+}
+
+/** Adds the device nodes, mounts and groups of the edits. An edit replaces an earlier entry for the same container path. */
+function applyEdits(config: HostOptions, edits: readonly CdiEdits[]): HostOptions {
+  const { Devices = [], Mounts = [], GroupAdd = [] } = config;
   const addedDevices = edits
     .flatMap(({ deviceNodes = [] }) => deviceNodes)
     .map(({ path, hostPath = path, permissions }) => ({
@@ -36,17 +46,10 @@ export function withCdiDevices(
   // As in other runtimes, group 0 is never added.
   const addedGroups = edits.flatMap(({ additionalGids = [] }) => additionalGids).filter((gid) => gid !== 0);
   return {
-    create: {
-      ...create,
-      Env,
-      HostConfig: {
-        ...HostConfig,
-        Devices: lastOfEach([...Devices, ...addedDevices], ({ PathInContainer }) => PathInContainer),
-        Mounts: lastOfEach([...Mounts, ...addedMounts], ({ Target }) => Target),
-        GroupAdd: [...new Set([...GroupAdd, ...addedGroups.map(String)])],
-      },
-    },
-    ...(hooks !== undefined && { hooks }),
+    ...config,
+    Devices: lastOfEach([...Devices, ...addedDevices], ({ PathInContainer }) => PathInContainer),
+    Mounts: lastOfEach([...Mounts, ...addedMounts], ({ Target }) => Target),
+    GroupAdd: [...new Set([...GroupAdd, ...addedGroups.map(String)])],
   };
 }
 

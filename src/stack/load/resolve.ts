@@ -32,42 +32,59 @@ export function resolveModel(resolution: Resolution): ComposeModel {
   });
   const services = mapValues(Object.fromEntries(enabled), (service, key) => resolveService(service, key, resolution));
 
-  function used<T>(
-    section: string,
-    resources: Readonly<Record<string, T>> | undefined,
-    referencesOf: (service: ComposeService) => readonly (string | undefined)[],
-  ): Record<string, T> {
-    const references = new Set(Object.values(services).flatMap(referencesOf));
-    const entries = Object.entries(resources ?? {}).filter(([key]) => {
-      const isWritten = childOf(childOf(source, section), key) !== undefined;
-      if (isWritten && !references.has(key)) note([section, key], 'No service uses this, so it is not created.');
-      return references.has(key);
-    });
-    return Object.fromEntries(entries);
-  }
-  function withNames<T extends { readonly external?: boolean }>(resources: Readonly<Record<string, T | null>>) {
-    const named = mapValues(resources, (resource, key) => ({
-      name: resource?.external ? key : `${name}_${key}`,
-      ...resource,
-    }));
-    return unlessEmpty(named as Record<string, T & { readonly name: string }>);
-  }
-  const sources = (references: readonly { readonly source?: string }[] = []) => references.map(({ source }) => source);
-  const usedVolumes = withNames(
-    used('volumes', volumes, (service) => sources(service.volumes?.filter(({ type }) => type === 'volume'))),
-  );
+  const project = { source, scope, services: Object.values(services) };
+  const usedVolumes = withNames(name, usedResources(project, 'volumes', volumes));
+  const resolveDevice = (volume: ComposeVolume, key: string) =>
+    withAbsoluteDevice(volume, locate(source, ['volumes', key]), scope);
   return compact<ComposeModel>({
     ...rest,
     name,
     services,
-    networks: withNames(used('networks', { default: null, ...networks }, (each) => Object.keys(each.networks ?? {}))),
-    volumes:
-      usedVolumes &&
-      mapValues(usedVolumes, (volume, key) => withAbsoluteDevice(volume, locate(source, ['volumes', key]), scope)),
-    secrets: withNames(used('secrets', secrets, (each) => [...sources(each.secrets), ...sources(each.build?.secrets)])),
-    configs: withNames(used('configs', configs, (each) => sources(each.configs))),
-    models: unlessEmpty(used('models', models, (each) => Object.keys(each.models ?? {}))),
+    networks: withNames(name, usedResources(project, 'networks', { default: null, ...networks })),
+    volumes: usedVolumes && mapValues(usedVolumes, resolveDevice),
+    secrets: withNames(name, usedResources(project, 'secrets', secrets)),
+    configs: withNames(name, usedResources(project, 'configs', configs)),
+    models: unlessEmpty(usedResources(project, 'models', models)),
   });
+}
+
+const sourcesOf = (references: readonly { readonly source?: string }[] = []) => references.map(({ source }) => source);
+
+/** For each top-level section, a function that returns the keys in it to which a service refers. */
+const referencesBySection = {
+  networks: (service: ComposeService) => Object.keys(service.networks ?? {}),
+  volumes: (service: ComposeService) => sourcesOf(service.volumes?.filter(({ type }) => type === 'volume')),
+  secrets: (service: ComposeService) => [...sourcesOf(service.secrets), ...sourcesOf(service.build?.secrets)],
+  configs: (service: ComposeService) => sourcesOf(service.configs),
+  models: (service: ComposeService) => Object.keys(service.models ?? {}),
+};
+
+/** Returns the resources of a section that the enabled services use. The others get a note if the user has written them. */
+function usedResources<T>(
+  { source, scope, services }: Pick<Resolution, 'source' | 'scope'> & { readonly services: readonly ComposeService[] },
+  section: keyof typeof referencesBySection,
+  resources: Readonly<Record<string, T>> | undefined,
+): Record<string, T> {
+  const references = new Set(services.flatMap((service) => referencesBySection[section](service)));
+  const used: [string, T][] = [];
+  for (const [key, resource] of Object.entries(resources ?? {})) {
+    if (references.has(key)) used.push([key, resource]);
+    else if (childOf(childOf(source, section), key) !== undefined)
+      scope.note('info', locate(source, [section, key]), 'No service uses this, so it is not created.');
+  }
+  return Object.fromEntries(used);
+}
+
+/** Gives each resource its default name, which starts with that of the project unless the resource is external. */
+function withNames<T extends { readonly external?: boolean }>(
+  project: string,
+  resources: Readonly<Record<string, T | null>>,
+) {
+  const named = mapValues(resources, (resource, key) => ({
+    name: resource?.external ? key : `${project}_${key}`,
+    ...resource,
+  }));
+  return unlessEmpty(named as Record<string, T & { readonly name: string }>);
 }
 
 /** Resolves the directory of a volume that is a bind mount, under the same narrow condition as Compose. */
