@@ -1,3 +1,4 @@
+import { compareText } from '../base/index.ts';
 import {
   accessLogType,
   claimsConflict,
@@ -130,7 +131,7 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
   const hosts = new Map<string, Map<string, string>>();
   const claims = new Map<string, readonly HostClaim[]>();
   const skipped = new Set<ServiceId>();
-  for (const { ID, Stack = '', Routes = [] } of services.toSorted((a, b) => (a.ID < b.ID ? -1 : 1))) {
+  for (const { ID, Stack = '', Routes = [] } of services.toSorted((a, b) => compareText(a.ID, b.ID))) {
     const names = new Set<string>();
     for (const route of Routes) {
       if (!SAFE_ID.test(ID) || !isValidRoute(route) || names.has(route.Name)) {

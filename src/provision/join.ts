@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { isIP, isIPv4 } from 'node:net';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
-import { formatList, formatShellArgument, messageOf } from '../base/index.ts';
+import { formatList, formatShellArgument, messageOf, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { isLoopbackAddress, type Node } from '../model/index.ts';
 import { type Peer, verifyDataPath } from './data-path.ts';
@@ -52,12 +52,13 @@ export async function createCluster(
   targets: readonly string[],
   options: CreateOptions,
 ): Promise<[Machine, ...Machine[]]> {
-  const isLeading = ({ membership }: Candidate) => Number(membership?.ControlAvailable === true);
-  const candidates = (await checkCandidates(session, targets, options)).sort((a, b) => isLeading(b) - isLeading(a));
+  const isActiveManager = ({ membership }: Candidate) => membership?.ControlAvailable === true;
+  const candidates = await checkCandidates(session, targets, options);
+  candidates.sort((a, b) => trueFirst(isActiveManager(a), isActiveManager(b)));
   const [first] = candidates;
   if (first === undefined) throw provisionError('ssh-target-invalid', { target: '' });
   const { machine } = first;
-  const exists = isLeading(first) === 1;
+  const exists = isActiveManager(first);
   if (exists) await requireSameCluster(machine, candidates, options);
   await options.beforeChanges?.(exists ? machine : undefined);
   await installAll(candidates, exists ? machine.daemon : undefined, options.packages);
@@ -83,7 +84,7 @@ export async function addNodes(
   const candidates = await checkCandidates(session, targets, options);
   const others = nodes
     .filter((node) => healthProblem(node) === undefined && !isListed(node, candidates))
-    .sort((a, b) => Number(isManager(b)) - Number(isManager(a)));
+    .sort((a, b) => trueFirst(isManager(a), isManager(b)));
   const peers: Peer[] = [];
   for (const node of others.slice(0, MAX_EXISTING_PEERS)) {
     await connectToNode(session, node).then(

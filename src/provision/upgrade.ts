@@ -1,4 +1,5 @@
 import { engineVersion } from '../api/index.ts';
+import { trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { Node } from '../model/index.ts';
 import { checkMachine, install, runningVersion } from './install.ts';
@@ -15,9 +16,15 @@ const RESTART_GRACE_MS = 20_000;
  * that a repeated run stops at the same node instead of taking down another.
  */
 export function upgradeOrder(nodes: readonly Node[]): Node[] {
-  const rank = (node: Node) =>
-    (isManager(node) ? 0 : 4) + (healthProblem(node) ? 0 : 2) + (node.ManagerStatus?.Leader ? 1 : 0);
-  return nodes.toSorted((a, b) => rank(a) - rank(b) || nameOf(a).localeCompare(nameOf(b)));
+  const isUnhealthy = (node: Node) => Boolean(healthProblem(node));
+  const isLeader = (node: Node) => node.ManagerStatus?.Leader === true;
+  return nodes.toSorted(
+    (a, b) =>
+      trueFirst(isManager(a), isManager(b)) ||
+      trueFirst(isUnhealthy(a), isUnhealthy(b)) ||
+      trueFirst(!isLeader(a), !isLeader(b)) ||
+      nameOf(a).localeCompare(nameOf(b)),
+  );
 }
 
 /** Upgrades the named nodes, or all nodes, one at a time. Throws at the first node that does not become healthy. */
@@ -41,7 +48,7 @@ export async function upgradeCluster(
     return { ...checked, node, running };
   });
   // The cluster may not have noticed yet that the daemon at which an earlier run stopped is down.
-  steps.sort((a, b) => Number(a.running !== undefined) - Number(b.running !== undefined));
+  steps.sort((a, b) => trueFirst(a.running === undefined, b.running === undefined));
   for (const step of steps) {
     const { node, machine, running, installed } = step;
     const isCurrent = running === version && installed === version;

@@ -24,12 +24,6 @@ export function compact<T extends object>(fields: { readonly [K in keyof T]: T[K
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 }
 
-/** Orders strings by code unit, which does not depend on the locale. */
-export function compareText(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
-}
-
 /** Splits text at the first separator. The second part is `undefined` if there is no separator. */
 export function cut(text: string, separator: string): readonly [string, string | undefined] {
   const index = text.indexOf(separator);

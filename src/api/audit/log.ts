@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type Cancel, messageOf, type Timers } from '../../base/index.ts';
+import { type Cancel, compareText, messageOf, type Timers } from '../../base/index.ts';
 import type { AuditRecord } from './schemas.ts';
 import { type Retention, SegmentedFile } from './segments.ts';
 
@@ -104,7 +104,7 @@ export class AuditLog {
 
 /** Returns the last `limit` records by time, oldest first. */
 export function newest(records: readonly AuditRecord[], limit: number): AuditRecord[] {
-  return records.toSorted((a, b) => Number(a.Time > b.Time) - Number(a.Time < b.Time)).slice(-limit);
+  return records.toSorted((a, b) => compareText(a.Time, b.Time)).slice(-limit);
 }
 
 function parseLine(line: string): AuditRecord[] {

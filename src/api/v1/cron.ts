@@ -1,4 +1,4 @@
-import type { Instant } from '../../base/index.ts';
+import { compareText, type Instant } from '../../base/index.ts';
 import { manualRun, requireSchedule, runCancellation } from '../../control/index.ts';
 import {
   type ClusterProblem,
@@ -54,7 +54,7 @@ export function cronOperations({ swarm }: ApiPorts): readonly Operation[] {
         const view = await consistentView(swarm, signal);
         const now = requireManager(swarm).storeNow();
         const jobs = visibleJobs(view, identity?.permissions).map((job) => describeJob(view, job, [], now));
-        return json(jobs.sort((a, b) => (a.ServiceName < b.ServiceName ? -1 : 1)));
+        return json(jobs.sort((a, b) => compareText(a.ServiceName, b.ServiceName)));
       }),
     },
     {

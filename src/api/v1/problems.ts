@@ -1,4 +1,4 @@
-import { formatMs, type Instant } from '../../base/index.ts';
+import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import { affinityViolations, conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
 import {
@@ -74,9 +74,9 @@ export function serviceProblems(view: View, service: Service, now: Instant): Pro
   }
   if (isPerNode && groups.size === 0 && !tasks.some((task) => isLive(task) || task.Status.State === 'complete'))
     return [{ Reason: 'placement', Message: 'no node is eligible for this service', Current: true, Count: 0 }];
-  const rank = ({ Current, Reason }: Problem) => (Current ? Number(Reason === 'waiting') : 2);
+  const isWaiting = ({ Current, Reason }: Problem) => Current && Reason === 'waiting';
   return Array.from(groups.values(), ({ finding, count }) => toProblem(view, finding, count)).sort(
-    (a, b) => rank(a) - rank(b) || b.Count - a.Count,
+    (a, b) => trueFirst(a.Current, b.Current) || trueFirst(!isWaiting(a), !isWaiting(b)) || b.Count - a.Count,
   );
 }
 

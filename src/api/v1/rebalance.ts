@@ -1,4 +1,4 @@
-import { type Instant, Semaphore } from '../../base/index.ts';
+import { compareText, type Instant, Semaphore } from '../../base/index.ts';
 import { findObstacle, planMoves, RuleGraph, rebalanceCancellation, rebalanceStart } from '../../control/index.ts';
 import { isReplicated } from '../../control/tasks/index.ts';
 import { MAX_MOVES, nameOf, type Permissions, type Service, type TaskMove } from '../../model/index.ts';
@@ -104,7 +104,7 @@ function* makePlan(view: View, selected: readonly Service[], now: Instant): Gene
   const services: Service[] = [];
   const Skipped: RebalancePlan['Skipped'] = [];
   const rules = new RuleGraph(view);
-  for (const service of selected.toSorted((a, b) => (nameOf('service', a) < nameOf('service', b) ? -1 : 1))) {
+  for (const service of selected.toSorted((a, b) => compareText(nameOf('service', a), nameOf('service', b)))) {
     const obstacle = findObstacle(view, service, rules);
     if (obstacle === undefined) services.push(service);
     else Skipped.push({ ...identify(service), Reason: obstacle.reason, IsTemporary: obstacle.isTemporary });

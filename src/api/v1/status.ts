@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { formatList, type Instant } from '../../base/index.ts';
+import { compareText, formatList, type Instant } from '../../base/index.ts';
 import { addressWarning, deliveryProblems, toleratedConditions } from '../../control/index.ts';
 import {
   conditionsOf,
@@ -119,7 +119,7 @@ export async function clusterStatus(
 }
 
 function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {
-  return Number(a.Name > b.Name) - Number(a.Name < b.Name);
+  return compareText(a.Name, b.Name);
 }
 
 /** @param probes The result of probing the managers, if there is no leader to record their reachability. */

@@ -25,7 +25,8 @@ export function header(state: ClusterState, tab: TableView['kind'], view: View):
   let [nodes, ready, tasks] = [0, 0, 0];
   for (const object of state.objects.values()) {
     if (object.Kind === 'service') tasks += object.RunningTasks;
-    if (object.Kind === 'node') [nodes, ready] = [nodes + 1, ready + Number(object.State === 'ready')];
+    if (object.Kind === 'node') nodes++;
+    if (object.Kind === 'node' && object.State === 'ready') ready++;
   }
   const tabs = Object.keys(headings).map((kind, at) =>
     kind === tab ? `[${at + 1} ${kind}s]` : ` ${at + 1} ${kind}s `,

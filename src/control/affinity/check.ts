@@ -1,4 +1,4 @@
-import { formatList } from '../../base/index.ts';
+import { compareText, formatList } from '../../base/index.ts';
 import { describeAffinityRule, type Node, type Service, volumeAffinityOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned, isLive } from '../tasks/index.ts';
@@ -160,7 +160,7 @@ export class AffinityCheck {
       }
     }
     const ranked = [...weights].flatMap(([domain, weight]) => (domain === undefined ? [] : [{ domain, weight }]));
-    return ranked.sort((a, b) => b.weight - a.weight || (a.domain < b.domain ? -1 : 1))[0]?.domain;
+    return ranked.sort((a, b) => b.weight - a.weight || compareText(a.domain, b.domain))[0]?.domain;
   }
 
   #isAwaitingNode(service: Service, slot: number): boolean {

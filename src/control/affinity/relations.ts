@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import {
   type AffinityRule,
   affinityRules,
@@ -183,7 +184,7 @@ export class RuleGraph {
     if (!requiredBy.has(service.ID)) return undefined;
     const members = new Map([[service.ID, service]]);
     for (const id of members.keys()) for (const owner of requiredBy.get(id) ?? []) members.set(owner.ID, owner);
-    const sorted = [...members.values()].sort((a, b) => ((a.Spec.Name ?? '') < (b.Spec.Name ?? '') ? -1 : 1));
+    const sorted = [...members.values()].sort((a, b) => compareText(a.Spec.Name ?? '', b.Spec.Name ?? ''));
     return { topology, members: sorted };
   }
 }

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import {
   compareStates,
   type GenericResource,
@@ -106,6 +107,6 @@ function smallestFirst(a: Reservation, b: Reservation): number {
     a.requirements.memoryBytes - b.requirements.memoryBytes ||
     a.requirements.nanoCpus - b.requirements.nanoCpus ||
     a.task.Version.Index - b.task.Version.Index ||
-    (a.task.ID < b.task.ID ? -1 : 1)
+    compareText(a.task.ID, b.task.ID)
   );
 }

@@ -1,4 +1,4 @@
-import { type Instant, sanitizeLine } from '../../base/index.ts';
+import { compareText, type Instant, sanitizeLine } from '../../base/index.ts';
 import {
   equalCanonical,
   type ImageDescription,
@@ -36,7 +36,7 @@ export function recordCopy(
     ...(report.kind === 'stored' && { Platform: report.image.Platform, SizeBytes: report.image.SizeBytes }),
     // The order is fixed, so that a repeated report changes nothing.
     Copies: Copies.sort(),
-    Failures: Failures.sort((a, b) => (a.NodeID < b.NodeID ? -1 : 1)),
+    Failures: Failures.sort((a, b) => compareText(a.NodeID, b.NodeID)),
   };
   if (stored !== undefined && equalCanonical(stored.Spec, Spec)) return undefined;
   const object = { ...(stored ?? { ID: id, ...initialMeta(view, now), Internal: { Revision: 0 } }), Spec };

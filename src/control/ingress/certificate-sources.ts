@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import {
   type CertificateFailure,
   type CertificateSource,
@@ -66,7 +67,7 @@ function tlsRoutes(specs: readonly ServiceSpec[], host: string): readonly HttpRo
  * A conflict is not an error, because the services of a stack change their source one after the other.
  */
 function namedSources(routes: readonly HttpRoute[]): readonly CertificateSource[] {
-  const sorted = routes.toSorted((a, b) => a.Path.length - b.Path.length || (a.Path < b.Path ? -1 : 1));
+  const sorted = routes.toSorted((a, b) => a.Path.length - b.Path.length || compareText(a.Path, b.Path));
   return [...new Set(sorted.flatMap(({ Tls }) => (Tls === 'off' || Tls === 'default' ? [] : [Tls])))];
 }
 

@@ -1,4 +1,4 @@
-import type { Instant } from '../../base/index.ts';
+import { compareText, type Instant } from '../../base/index.ts';
 import { type ConditionType, isJob, type Service, type ServiceId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { AffinityCheck, type AffinityGroup, domainOf, type Locate, type Relations } from '../affinity/index.ts';
@@ -86,7 +86,7 @@ export class AffinityChooser implements Chooser {
     });
     // Ties are broken by ID, because one choice decides for other services too, and a forecast must make the same one.
     ranked.sort(
-      (a, b) => compareInOrder(a.criteria, b.criteria) || (a.candidate.node.ID < b.candidate.node.ID ? -1 : 1),
+      (a, b) => compareInOrder(a.criteria, b.criteria) || compareText(a.candidate.node.ID, b.candidate.node.ID),
     );
     return ranked.map(({ candidate }) => candidate);
   }

@@ -7,7 +7,7 @@
  * as they are. So planning ends, and no later plan undoes a move.
  */
 
-import type { Instant } from '../../base/index.ts';
+import { compareText, type Instant } from '../../base/index.ts';
 import type { Node, NodeId, Service, ServiceId, Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { AffinityCheck, type Relations, RuleGraph } from '../affinity/index.ts';
@@ -119,7 +119,7 @@ class TrialCluster {
   *load(): Generator<undefined> {
     const { view, options } = this;
     const replicas = new Map(options.services.map(({ ID }): [ServiceId, Replica[]] => [ID, []]));
-    for (const node of [...view.list('node')].sort((a, b) => (a.ID < b.ID ? -1 : 1))) {
+    for (const node of [...view.list('node')].sort((a, b) => compareText(a.ID, b.ID))) {
       const candidate = new Candidate(node);
       if (candidate.isReady && options.excludedNodes?.has(node.ID) !== true) this.nodes.push(candidate);
       for (const task of view.tasksOfNode(node.ID)) {

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, isFinalTask, mayUpdateGlobal } from '../restart/index.ts';
@@ -108,7 +109,7 @@ export class Rollout {
 
   #scanNodes(view: View, service: Service): void {
     const nodes = Map.groupBy(view.tasksOfService(service.ID), slotKeyOf);
-    for (const [key, tasks] of [...nodes].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    for (const [key, tasks] of [...nodes].sort(([a], [b]) => compareText(a, b))) {
       this.scannedTasks += tasks.length;
       this.#scanSlot(view, service, key, tasks);
     }

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import type { NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 
@@ -75,7 +76,5 @@ function listPlugins(
       if (Enabled && Config?.Interface?.Types?.some((type) => type.startsWith(prefix))) names.add(Name);
     return [...names].map((Name) => ({ Type, Name }));
   });
-  return entries.sort((a, b) => compare(a.Type, b.Type) || compare(a.Name, b.Name));
+  return entries.sort((a, b) => compareText(a.Type, b.Type) || compareText(a.Name, b.Name));
 }
-
-const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);

@@ -1,4 +1,4 @@
-import type { Instant } from '../../base/index.ts';
+import { compareText, type Instant } from '../../base/index.ts';
 import {
   hasLabel,
   PatternMatcher,
@@ -37,7 +37,7 @@ export function listImages(content: ContentStore, filters: Filters, now: Instant
     if (patterns.length > 0 && matchedNames.tags.length === 0 && matchedNames.digests.length === 0) continue;
     found.push(toImageSummary(content, id, matchedNames));
   }
-  return found.sort((a, b) => b.Created - a.Created || (a.Id < b.Id ? -1 : 1));
+  return found.sort((a, b) => b.Created - a.Created || compareText(a.Id, b.Id));
 }
 
 /** Returns the prune candidates: dangling images by default, or tagged images too with `dangling=false`. */

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import {
@@ -58,7 +59,7 @@ export function requireImages(state: StoreState, text: string): ImageMatch[] {
   if (tags.length === 0) return [requireImage(state, text)];
   return tags
     .map(([key, id]) => ({ id, name: parseReference(key) }))
-    .sort((a, b) => (familiarName(a.name) < familiarName(b.name) ? -1 : 1));
+    .sort((a, b) => compareText(familiarName(a.name), familiarName(b.name)));
 }
 
 /** Returns the store key for a reference. If the reference has both a tag and a digest, the digest is used. */
@@ -72,7 +73,7 @@ export function imageNames(
   id: Digest,
 ): { readonly tags: Reference[]; readonly digests: Reference[] } {
   const names = [...state.names].filter(([, each]) => each === id).map(([key]) => parseReference(key));
-  const sorted = names.sort((a, b) => (familiarName(a) < familiarName(b) ? -1 : 1));
+  const sorted = names.sort((a, b) => compareText(familiarName(a), familiarName(b)));
   return {
     tags: sorted.filter(({ digest }) => digest === undefined),
     digests: sorted.filter(({ digest }) => digest !== undefined),

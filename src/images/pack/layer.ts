@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { open } from 'node:fs/promises';
+import { compareText } from '../../base/index.ts';
 import type { Digest } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { imageError } from '../errors.ts';
@@ -46,7 +47,7 @@ function withDirectories(files: readonly LayerFile[]): LayerFile[] {
       if (!byName.has(name)) byName.set(name, directory(name));
     }
   }
-  return [...byName].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, file]) => file);
+  return [...byName].sort(([a], [b]) => compareText(a, b)).map(([, file]) => file);
 }
 
 /** Creates a directory entry. `name` must end in a slash. */

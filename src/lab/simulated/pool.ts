@@ -152,8 +152,8 @@ function statusOf(workers: readonly SimulatedWorker[], { ingressServices }: Work
   const sum = (value: (worker: SimulatedWorker) => number) => workers.reduce((total, one) => total + value(one), 0);
   return {
     pid: process.pid,
-    connected: sum(({ state }) => Number(state === 'connected')),
-    removed: sum(({ state }) => Number(state === 'removed')),
+    connected: workers.filter(({ state }) => state === 'connected').length,
+    removed: workers.filter(({ state }) => state === 'removed').length,
     sessionsOpened: sum(({ sessionCount }) => sessionCount),
     startedTasks: sum(({ tasks }) => tasks.startedCount),
     runningTasks: sum(({ tasks }) => tasks.runningCount),

@@ -1,4 +1,5 @@
 import type { Static, TSchema } from 'typebox';
+import { compareText } from '../../base/index.ts';
 import { fieldsOf, type GoTypeInfo, goTypeInfo } from './schema.ts';
 
 /** An API minor version that is newer than every field. */
@@ -49,7 +50,7 @@ function canonicalList(items: GoTypeInfo, value: unknown, apiMinor: number): unk
 function canonicalMap(value: unknown): unknown {
   const entries = Object.entries(value as Readonly<Record<string, unknown>>);
   if (entries.length === 0) return undefined;
-  return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));
+  return Object.fromEntries(entries.sort(([a], [b]) => compareText(a, b)));
 }
 
 /**

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import { equalCanonical } from '../json/canonical.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 import { restartPolicy, rollbackPolicy, stopGraceMs, taskSpecOf, updatePolicy } from './policies.ts';
@@ -107,7 +108,7 @@ function sorted<T extends object | string>(
 ): readonly T[] | undefined {
   return items
     ?.map((item) => ({ item, key: keyOf(item) }))
-    .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
+    .sort((a, b) => compareText(a.key, b.key))
     .map(({ item }) => item);
 }
 

@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { PayloadKind } from '../secret/payload.ts';
 import type { ContainerSpec } from './container-spec.ts';
@@ -51,7 +52,7 @@ export function checkPayloadFiles(container: ContainerSpec): void {
   // After sorting, each path directly precedes the paths below it.
   const files = payloadFiles(container)
     .map(({ kind, name, path }) => ({ description: `${kind} ${name} at ${path}`, key: `${path}/` }))
-    .sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key));
+    .sort((a, b) => compareText(a.key, b.key));
   for (const [index, { description, key }] of files.entries()) {
     const next = files[index + 1];
     if (next?.key.startsWith(key))

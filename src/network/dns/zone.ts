@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import {
   type NetworkRecord,
   overlaps,
@@ -92,7 +93,7 @@ export class Zone {
 
   /** Orders zones as Docker searches them: overlay before node-local, external before internal, and then by name. */
   static compare(a: Zone, b: Zone): number {
-    return Number(a.#sortKey > b.#sortKey) - Number(a.#sortKey < b.#sortKey);
+    return compareText(a.#sortKey, b.#sortKey);
   }
 
   /** Returns the first part of a name of the form `NAME.NETWORK`, or `undefined` if it does not name this network. */

@@ -1,4 +1,5 @@
 import { readdir } from 'node:fs/promises';
+import { compareText } from '../../base/index.ts';
 import { isDevicePath, isReportedDevice, MAX_REPORTED_DEVICES } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
 
@@ -20,7 +21,7 @@ export async function listDevicePaths(root = ''): Promise<readonly string[]> {
       if (SKIPPED_ERRORS.includes(errorCode(error))) return [];
       throw error;
     });
-    for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    for (const entry of entries.sort((a, b) => compareText(a.name, b.name))) {
       const path = `${directory}/${entry.name}`;
       if (entry.isFile() || entry.isSocket() || !isDevicePath(path) || !isReportedDevice(path)) continue;
       if (paths.push(path) === MAX_REPORTED_DEVICES) return paths;

@@ -1,5 +1,5 @@
 import { uploadRejection } from '../../api/index.ts';
-import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index.ts';
+import { type Clock, compareText, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import type { ImageLookup } from '../../engine/index.ts';
 import { clusterCredentials, findUpload, type ImageQuery, type ImageResolver } from '../../manager/index.ts';
 import {
@@ -226,7 +226,7 @@ function clusterPin({ id, architecture, nodeId, taggedAt }: Copy): ImagePin {
 
 function uploadPin({ Spec }: ImageUpload): ImagePin {
   // The order is fixed, so that uploading the same images again does not look like a new version.
-  const sorted = Spec.Images.toSorted((a, b) => (a.Platform < b.Platform ? -1 : 1));
+  const sorted = Spec.Images.toSorted((a, b) => compareText(a.Platform, b.Platform));
   const Images = sorted.map(({ ID, Platform }) => {
     const [, Architecture] = Platform.split('/');
     return { ID, ...(Architecture && { Architecture }) };

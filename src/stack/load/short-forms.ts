@@ -1,7 +1,9 @@
 // Each function converts the short form of one key to its long form, and returns a long form unchanged.
+
+import { compareText } from '../../base/index.ts';
 import { cleanPath, parseAddress } from '../../model/index.ts';
 import { fail, type Location, quote, suggestion } from '../diagnostics.ts';
-import { compareText, cut } from '../records.ts';
+import { cut } from '../records.ts';
 import { failType } from './fields.ts';
 import {
   childOf,

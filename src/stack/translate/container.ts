@@ -1,9 +1,10 @@
+import { compareText } from '../../base/index.ts';
 import { type ContainerSpec, type Healthcheck, parseDuration } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { itemsOf, textOf } from '../load/tree.ts';
-import { compact, compareText, cut, unlessEmpty } from '../records.ts';
+import { compact, cut, unlessEmpty } from '../records.ts';
 import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
 import { translateOptions } from './options.ts';

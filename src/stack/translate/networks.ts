@@ -1,3 +1,4 @@
+import { compareText } from '../../base/index.ts';
 import {
   acceptNetworkSpec,
   checkEffective,
@@ -7,7 +8,7 @@ import {
 } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeNetwork, ComposeService } from '../load/schema.ts';
-import { compact, compareText, cut, own, unlessEmpty } from '../records.ts';
+import { compact, cut, own, unlessEmpty } from '../records.ts';
 import type { Place, Translation } from './context.ts';
 import type { StackNetwork } from './stack.ts';
 

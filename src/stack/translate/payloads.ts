@@ -1,9 +1,9 @@
-import { formatBytes } from '../../base/index.ts';
+import { compareText, formatBytes } from '../../base/index.ts';
 import { acceptConfigSpec, acceptSecretSpec, type ContainerSpec, type PayloadKind } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import type { ComposeFileReference, ComposePayload, ComposeService } from '../load/schema.ts';
-import { compact, compareText, own, unlessEmpty } from '../records.ts';
+import { compact, own, unlessEmpty } from '../records.ts';
 import type { Place, Translation } from './context.ts';
 import type { StackPayload } from './stack.ts';
 

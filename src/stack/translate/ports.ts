@@ -1,8 +1,9 @@
+import { compareText } from '../../base/index.ts';
 import { formatAddress, isLoopbackAddress, type PortConfig, parseAddress } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { parsePortRange } from '../load/short-forms.ts';
-import { compact, compareText } from '../records.ts';
+import { compact } from '../records.ts';
 import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
 

@@ -1,7 +1,8 @@
+import { compareText } from '../../base/index.ts';
 import { type EndpointSpec, localVolumeMounts, type ServiceSpec, type TaskSpec } from '../../model/index.ts';
 import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
-import { compact, compareText, own, unlessEmpty } from '../records.ts';
+import { compact, own, unlessEmpty } from '../records.ts';
 import { translateContainer } from './container.ts';
 import { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';

@@ -1,9 +1,10 @@
+import { compareText } from '../../base/index.ts';
 import { nameKey } from '../../model/index.ts';
 import { type Location, problemError } from '../diagnostics.ts';
 import type { ProjectFiles } from '../files.ts';
 import { dependencyOrder } from '../load/consistency.ts';
 import type { Project } from '../load/project.ts';
-import { compareText, own } from '../records.ts';
+import { own } from '../records.ts';
 import { type Place, Translation } from './context.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
+import { type Clock, compareText, messageOf, RucheError, Semaphore, wallTime } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import {
   isEmptyHostDirectory,
@@ -95,7 +95,7 @@ export class VolumeStore {
 
   /** Lists the volumes, sorted by name. */
   list(): VolumeRecord[] {
-    return [...this.#volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+    return [...this.#volumes.values()].sort((a, b) => compareText(a.name, b.name));
   }
 
   find(name: string): VolumeRecord | undefined {

@@ -1,4 +1,5 @@
 import type { BridgeNetwork } from '../../../api/engine/index.ts';
+import { compareText, trueFirst } from '../../../base/index.ts';
 import type { Sandbox, SandboxEndpoint, SandboxRequest } from '../../../engine/index.ts';
 import { LOCAL_BRIDGE_ID, type NetworkId, type TaskId, upstreamNameServers } from '../../../model/index.ts';
 import type { LocalBridge, LocalEndpoint } from '../../../network/index.ts';
@@ -26,7 +27,7 @@ export function toLocalEndpoints(
   const isOverlay = ({ attachment }: SandboxEndpoint) => attachment !== undefined;
   const ranked = endpoints.toSorted(
     (a, b) =>
-      priorityOf(b) - priorityOf(a) || Number(isOverlay(a)) - Number(isOverlay(b)) || (a.network < b.network ? -1 : 1),
+      priorityOf(b) - priorityOf(a) || trueFirst(!isOverlay(a), !isOverlay(b)) || compareText(a.network, b.network),
   );
   const NameServers = upstreamNameServers(
     request.dns.Dns ?? [],
