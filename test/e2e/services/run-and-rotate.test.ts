@@ -113,6 +113,14 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       expect(await session.result).toMatchObject({ status: 4, output: expect.stringContaining('30 90') });
     });
 
+    test('suggests the full name of a service that is named without its stack', slow, async () => {
+      for (const command of ['run', 'exec', 'explain', 'logs', 'history', 'rollout status']) {
+        const { status, stderr } = await sh(`${RUCHE} ${command} ${key}`);
+        const expected = [command, command === 'run' ? 125 : 1, expect.stringContaining(`Did you mean shop_${key}?`)];
+        expect([command, status, stderr]).toEqual(expected);
+      }
+    });
+
     test('reports a command that cannot start', slow, async () => {
       const { status, stderr } = await sh(`${RUCHE} run shop_${key} no-such-program`);
       expect([status, stderr]).toEqual([125, expect.stringMatching(/did not run to its end.*no-such-program/)]);
