@@ -192,7 +192,7 @@ test(
     await expect
       .poll(() => certificateOf('*.blog.test'), WAIT)
       .toMatchObject({
-        Source: 'secret:wildcard-2',
+        Source: 'secret:wildcard.v2',
         Problem: expect.stringContaining('the previous certificate is served until'),
       });
   },
