@@ -98,11 +98,12 @@ export function progressRow(
   return { ...row, kind: 'idle', state: 'waiting', message };
 }
 
-function activeState({ Action, Job, AwaitsPromotion }: Progress, isRollback: boolean): string {
+function activeState({ Action, Job, Desired, AwaitsPromotion }: Progress, isRollback: boolean): string {
   if (Action === 'remove') return 'removing';
   if (isRollback) return 'restoring';
   if (Action === 'none') return 'checking';
-  if (Job) return 'running';
+  // A scheduled job gets its spec without a run.
+  if (Job) return Desired === 0 ? 'updating' : 'running';
   if (AwaitsPromotion) return 'canary';
   return Action === 'update' || Action === 'restart' ? 'updating' : 'starting';
 }

@@ -1,5 +1,11 @@
 import { formatList, type Instant } from '../../base/index.ts';
-import { type DeploymentFailure, type DeploymentState, isJob, type StoredStack } from '../../model/index.ts';
+import {
+  type DeploymentFailure,
+  type DeploymentState,
+  isJob,
+  isScheduled,
+  type StoredStack,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
@@ -44,7 +50,9 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
     return initialProgress(endsRun ? { ...change, action: 'update' } : change);
   });
   const rollingBack = withLatestRecord(stack, { State: 'rolling-back', Failure: failure });
-  const noted = jobs.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(jobs.map(({ name }) => name)));
+  // A deployment starts no run of a scheduled job.
+  const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
+  const noted = startedJobs.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(startedJobs));
   return withDeployment(noted, { Rollback, ProgressAt: now });
 }
 

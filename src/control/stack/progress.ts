@@ -1,5 +1,12 @@
 import type { Instant } from '../../base/index.ts';
-import { type Deployment, desiredReplicas, type ServiceProgress, type StoredStack } from '../../model/index.ts';
+import {
+  type Deployment,
+  desiredReplicas,
+  isScheduled,
+  type ServiceProgress,
+  type StoredStack,
+  withAutoscaledReplicas,
+} from '../../model/index.ts';
 import type { ServiceChange } from './compare.ts';
 import type { Readiness } from './readiness.ts';
 
@@ -12,9 +19,16 @@ export function initialProgress({ name, action, live, desired }: ServiceChange):
     Action: action,
     State: 'waiting',
     Ready: 0,
-    Desired: desired === undefined ? 0 : desiredReplicas(desired.Spec),
+    Desired: expectedReplicas({ live, desired }),
     ...(live && { Version: live.Version.Index }),
   };
+}
+
+/** Returns the number of tasks that the deployment will wait for. Those of a global service are counted only later. */
+function expectedReplicas({ live, desired }: Pick<ServiceChange, 'live' | 'desired'>): number {
+  if (desired === undefined || isScheduled(desired.Spec)) return 0;
+  const currentReplicas = desiredReplicas((live ?? desired).Spec);
+  return desiredReplicas(withAutoscaledReplicas(desired.Spec, currentReplicas));
 }
 
 /** Returns the services that the deployment currently works on. */

@@ -7,6 +7,7 @@ import { withProgressTime } from './progress.ts';
 
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
 const port = (PublishedPort: number) => ({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort }] } });
+const nightly = { Labels: { 'ruche.cron.schedule': '0 3 * * *' } };
 const volume = { container: { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data' }] } } as const;
 
 function shop({ db = 'db:1', migrate = 'job:1', web = 'web:1' } = {}) {
@@ -129,6 +130,27 @@ describe('the order', () => {
     world.start(shop());
     expect(() => world.start(shop())).toThrow('revision 1 of stack shop is still in progress');
   });
+});
+
+test('the progress starts with the replicas of the autoscaler, and with no task for a scheduled job', () => {
+  const world = new StackWorld();
+  const Labels = { 'ruche.autoscale.min': '2', 'ruche.autoscale.max': '6', 'ruche.autoscale.cpu': '70' };
+  const TaskTemplate = { Resources: { Reservations: { NanoCPUs: 1e8 } } };
+  world.start([job('report', 'job:1', nightly), service('web', 'web:1', { Labels, TaskTemplate })]);
+  expect(world.stack.Deployment.Services).toMatchObject([
+    { Name: 'shop_report', Desired: 0 },
+    { Name: 'shop_web', Desired: 2 },
+  ]);
+});
+
+test('the note of a rollback does not name a scheduled job, which no deployment has run', () => {
+  const world = new StackWorld();
+  const app = (image: string, web: string) => [...shop({ migrate: image, web }), job('report', image, nightly)];
+  const Notes = [expect.stringMatching(/the work of shop_migrate\.$/)];
+  world.deploy(app('job:1', 'web:1'));
+  expect(world.deploy(app('job:2', 'crash:1'))).toMatchObject({ State: 'rolled-back', Notes });
+  world.deploy(app('job:2', 'web:2'));
+  expect(world.rollBack()).toMatchObject({ State: 'succeeded', Notes });
 });
 
 describe('a failure', () => {

@@ -1,6 +1,7 @@
 import { RucheError } from '../../base/index.ts';
 import {
   isJob,
+  isScheduled,
   KEPT_REVISIONS,
   LEVEL_0_3,
   type RevisionContent,
@@ -166,7 +167,9 @@ function newRevisions(
   }
   const runningRevision = adopted ?? fallback?.number;
   const revision = (adopted ?? latest) + 1;
-  const jobs = changes.filter(({ desired }) => isJob(desired?.Spec ?? {})).map(({ name }) => name);
+  const jobs = changes
+    .filter(({ desired }) => desired !== undefined && isJob(desired.Spec) && !isScheduled(desired.Spec))
+    .map(({ name }) => name);
   const record: RevisionRecord = {
     Number: revision,
     Origin: origin,
