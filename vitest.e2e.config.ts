@@ -8,6 +8,7 @@ const SLOWEST = [
   'chaos/daemon-kill',
   'demos/demo-updates',
   'demos/examples',
+  'demos/tutorial',
   'install/ssh-setup',
   'cluster/migrate',
   'conformance/cli-commands',

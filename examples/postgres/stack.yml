@@ -18,6 +18,8 @@ services:
     volumes: ["backups:/backups"]
     deploy:
       mode: replicated-job
+      labels:
+        ruche.cron.schedule: "0 2 * * *"
       placement:
         constraints: [node.labels.backups == true]
 secrets:
