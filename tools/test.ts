@@ -208,6 +208,8 @@ function spawnStep({ name, command }: Step, reportFile: string, output: number |
         TMPDIR: scratch,
         // The tests trust only their own CAs, and Node.js would read these certificates at every start.
         NODE_EXTRA_CA_CERTS: undefined,
+        // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
+        RUCHE_TEST_HOST_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
         // All CPUs are busy, so additional garbage collector threads would only wait for each other.
         NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
         // The tests start hundreds of daemons. The systemd unit uses a compile cache too.

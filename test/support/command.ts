@@ -81,9 +81,10 @@ export async function succeed(command: string, args: readonly string[], options:
 
 /** Like `succeed`, but the command can download packages. The sandbox of the test runner has no outside network. */
 export function succeedOnline(command: string, args: readonly string[], options?: CommandOptions): Promise<string> {
-  const network = process.env.RUCHE_TEST_HOST_NETWORK;
-  if (network === undefined) return succeed(command, args, options);
-  return succeed('nsenter', [`--net=${network}`, command, ...args], options);
+  const { RUCHE_TEST_HOST_NETWORK: network, RUCHE_TEST_HOST_CA_CERTS: certificates } = process.env;
+  const env = { ...(certificates && { NODE_EXTRA_CA_CERTS: certificates }), ...options?.env };
+  if (network === undefined) return succeed(command, args, { ...options, env });
+  return succeed('nsenter', [`--net=${network}`, command, ...args], { ...options, env });
 }
 
 const MIN_POLL_DELAY_MS = 25;
