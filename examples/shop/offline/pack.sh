@@ -14,13 +14,15 @@ create_root() {
 }
 
 # The image has the shop's dependencies in npm's cache, so that `npm ci` in the Dockerfile needs no network.
+# The keys of that cache include the address of the registry.
 root=$work/node
 create_root "$root"
-npm install --silent --global --prefix "$root/usr/local" npm@10.9.2
+npm install --loglevel=error --global --prefix "$root/usr/local" npm@10.9.2
 cp ../package.json ../package-lock.json "$work"
-(cd "$work" && npm ci --silent --no-audit --cache "$root/var/cache/npm")
+(cd "$work" && npm ci --loglevel=error --no-audit --cache "$root/var/cache/npm")
 ruche image pack "$root" --tag node:24-slim --program busybox --program node \
-  --change 'ENV PATH=/usr/local/bin:/usr/bin:/bin npm_config_cache=/var/cache/npm npm_config_offline=true'
+  --change 'ENV PATH=/usr/local/bin:/usr/bin:/bin npm_config_cache=/var/cache/npm npm_config_offline=true' \
+  --change "ENV npm_config_registry=$(npm config get registry)"
 
 root=$work/postgres
 pg=/usr/lib/postgresql/15
