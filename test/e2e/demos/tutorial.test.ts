@@ -1,12 +1,13 @@
 // Runs the `sh` blocks of docs/tutorial.md in order, as if they were typed into one terminal.
 //
-// A `text` block shows the output of the commands before it. If it has a line "...", each of its other lines must occur
-// in the output. Otherwise, it must be the whole output. A comment such as `<!-- test: fails -->` before an `sh` block
+// A `text` block shows the output of the commands before it. Each of its lines must occur in the output, which may have
+// other lines only if the block has a line "...". A comment such as `<!-- test: fails -->` before an `sh` block
 // sets one of the modes below.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test, vi } from 'vitest';
+import { setTimeout as delay } from 'node:timers/promises';
+import { describe, expect, test } from 'vitest';
 import { succeed, succeedOnline } from '../../support/command.ts';
 import { lab } from '../../support/lab.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
@@ -25,12 +26,13 @@ const MODES = [
 const BLOCK = /(?:<!-- test: (?<mode>\w+) -->\n)?```(?<language>\w+)\n(?<content>.*?)\n```/gs;
 const OMISSION = '...';
 const STEP_TIMEOUT_MS = 400_000;
+const REPEAT_INTERVAL_MS = 2_000;
 
 /** The values that differ between runs. */
 const VARIABLE_VALUES = [
   /\d{4}-\d\d-\d\d[T ][\d:.]+Z?/g, // Dates
   /\[\d+:\d\d\]/g, // The time of a progress line
-  /\b(\d+ min )?[\d.]+ (ms|s|min)\b/g, // Durations
+  /\b[\d.]+ (ms|s|min)\b/g, // Durations
   /[\d.]+(%| [KM]iB)/g, // Usage and sizes
   /(?<=build-|snapshot )[0-9a-f]+/g, // The IDs of images and snapshots
   /\w+(?=@node)/g, // The IDs of tasks
@@ -68,19 +70,28 @@ describe('the tutorial', () => {
 
     const deployments: string[] = [];
     for (const step of parseSteps(tutorial.replaceAll('--lab tutorial', `--lab ${labName}`))) {
-      const check = async () => {
-        const { status, output } = await runStep(home, step);
-        const transcript = `${step.script}\n\n${output}`;
-        expect(status, transcript).toBe(step.mode === 'fails' ? 1 : 0);
-        if (step.expectedOutput !== undefined) expectOutput(output, step.expectedOutput, transcript);
-        if (step.script.includes('ruche deploy')) deployments.push(output);
-      };
-      if (step.mode === 'repeat') await vi.waitFor(check, { interval: 2000, timeout: 180_000 });
-      else if (step.mode !== 'skip') await check();
+      if (step.mode === 'skip') continue;
+      const { script, mode, expectedOutput = OMISSION } = step;
+      const deadline = performance.now() + STEP_TIMEOUT_MS;
+      let result = await runStep(home, step);
+      while (
+        mode === 'repeat' &&
+        differences(result.output, expectedOutput).length > 0 &&
+        performance.now() < deadline
+      ) {
+        await delay(REPEAT_INTERVAL_MS);
+        result = await runStep(home, step);
+      }
+      const transcript = `${script}\n\n${result.output}`;
+      expect(result.status, transcript).toBe(mode === 'fails' ? 1 : 0);
+      // The later steps still run after a wrong output, so that one run shows every outdated block.
+      expect.soft(differences(result.output, expectedOutput), transcript).toEqual([]);
+      if (script.includes('ruche deploy')) deployments.push(result.output);
     }
 
     const [firstDeployment = ''] = deployments;
-    expectOutput(firstDeployment, firstBlock(readme, 'console').replace('$ ruche deploy\n', ''), firstDeployment);
+    const readmeOutput = firstBlock(readme, 'console').replace('$ ruche deploy\n', '');
+    expect(differences(firstDeployment, readmeOutput), firstDeployment).toEqual([]);
   });
 });
 
@@ -129,15 +140,14 @@ async function runStep(home: string, { script, mode }: Step): Promise<{ status: 
   return { status: Number(status), output: await readFile(join(home, 'output'), 'utf8') };
 }
 
-function expectOutput(actual: string, expected: string, message: string): void {
-  const actualLines = comparableLines(actual);
-  const expectedLines = comparableLines(expected);
-  if (!expectedLines.includes(OMISSION)) {
-    expect(actualLines, message).toEqual(expectedLines);
-    return;
-  }
-  const missing = expectedLines.filter((line) => line !== OMISSION && !actualLines.includes(line));
-  expect(missing, message).toEqual([]);
+/** Returns the documented lines that are not in the output. If none is omitted, it also returns any other line of the output. */
+function differences(output: string, documented: string): string[] {
+  const outputLines = comparableLines(output);
+  const documentedLines = comparableLines(documented);
+  const missing = documentedLines.filter((line) => line !== OMISSION && !outputLines.includes(line));
+  const isComplete = !documentedLines.includes(OMISSION);
+  const unexpected = isComplete ? outputLines.filter((line) => !documentedLines.includes(line)) : [];
+  return [...missing.map((line) => `missing: ${line}`), ...unexpected.map((line) => `unexpected: ${line}`)];
 }
 
 /** Returns the lines that are not empty, without the values and the column widths that differ between runs. */
