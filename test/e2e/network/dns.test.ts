@@ -56,7 +56,7 @@ const startPolling = async (service: string, name: string) =>
 /** Writes a copy of the bundle that differs only in the program ID of netd, and returns its path. */
 async function createOtherVersion(): Promise<string> {
   const text = await readFile('dist/ruche.mjs', 'utf8');
-  const other = text.replace(/(?<=\bnetd:\{id:\\")[0-9a-f]{12}(?=\\")/, 'of another version');
+  const other = text.replace(/(?<="netd":\{[^}]*"id":")[0-9a-f]{12}(?=")/, 'of another version');
   if (other === text) throw new Error('the bundle contains no program ID for netd');
   const file = join(daemon.directory, 'other.mjs');
   await writeFile(file, other);
