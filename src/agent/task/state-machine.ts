@@ -25,8 +25,11 @@ import {
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
-/** Maximum time that a stopping task waits for its endpoint drain. The managers stop waiting for slow nodes sooner. */
-export const DRAIN_TIMEOUT_MS = 14_000;
+/**
+ * Maximum time that a stopping task waits for its endpoint drain. It only applies if no manager responds, so it must be
+ * longer than a drain during which a manager fails. Managers stop waiting after 12 s, or after at most 30 s in that case.
+ */
+export const DRAIN_TIMEOUT_MS = 32_000;
 /** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
 export const OFFLINE_RESTART_DELAY_MS = 15_000;
 

@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '../../../base/index.ts';
+import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 import type { NetworkId, Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
@@ -7,6 +7,8 @@ import type { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts'
 
 /** A round ends after this time even if responses are missing. Each manager times out its own nodes earlier. */
 const ROUND_TIMEOUT_MS = 12_000;
+/** However often its timeout restarts, a round ends after this time. The agents' `DRAIN_TIMEOUT_MS` must be longer. */
+const MAX_ROUND_MS = 30_000;
 /** The delay before retrying a query to an unreachable manager. */
 const RETRY_MS = 250;
 
@@ -38,7 +40,8 @@ export class DrainRound {
   readonly #outdatedManagers = new Set<NodeId>();
   /** Nodes that must still reconnect to a manager. */
   readonly #pendingNodes = new Set<NodeId>();
-  readonly #cancelTimer: Cancel;
+  readonly #latestEnd: Instant;
+  #cancelTimer: Cancel;
   #queryCount = 0;
   /**
    * The highest store index that a manager has reported. This manager must catch up to it, because the responder may
@@ -50,12 +53,24 @@ export class DrainRound {
     this.#options = options;
     this.#networks = new Set(options.change.networks);
     this.#requiredIndex = options.change.index;
+    this.#latestEnd = options.clock.now() + MAX_ROUND_MS;
     this.#cancelTimer = options.clock.after(ROUND_TIMEOUT_MS, () => this.#onTimeout());
   }
 
   /** Returns whether the node is attached to one of the changed networks. */
   affects({ Internal: { Attachments = [] } }: Node): boolean {
     return Attachments.some(({ Network }) => this.#networks.has(Network));
+  }
+
+  /**
+   * Restarts the timeout, because a node has lost its manager or found a new one. The timeout is meant for nodes that do
+   * not respond, but a node cannot respond to a change that no manager was able to send it.
+   */
+  restartTimeout(): void {
+    const { clock } = this.#options;
+    const remainingMs = Math.max(0, this.#latestEnd - clock.now());
+    this.#cancelTimer();
+    this.#cancelTimer = clock.after(Math.min(ROUND_TIMEOUT_MS, remainingMs), () => this.#onTimeout());
   }
 
   waitForNode(nodeId: NodeId): void {

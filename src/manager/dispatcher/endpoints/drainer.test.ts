@@ -334,6 +334,47 @@ test('waits once for a node without a manager, however long ago it lost its mana
   expect(notified).toEqual(['node1: a', 'node1: b']);
 });
 
+test('gives a node the whole timeout after its manager has failed, and again after it has found a new one', async () => {
+  const { change, acknowledge, advance, owners, managers, reachable, updateNode, notified } = setup();
+  reachable.delete(m2);
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  await advance(4_000);
+  updateNode('node3', {}, 'unknown');
+  await advance(11_000);
+  owners.set('node3', m1);
+  managers.get(m1)?.onSessionOpened('node3' as NodeId);
+  updateNode('node3', { SessionOwner: m1 });
+  await advance(9_000);
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
+});
+
+test('does not restart the timeout for a node whose own daemon has stopped', async () => {
+  const { change, acknowledge, advance, updateNode, notified } = setup();
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  await advance(4_000);
+  updateNode('node3', {}, 'disconnected');
+  await advance(8_000);
+  expect(notified).toEqual(['node1: a']);
+});
+
+test('ends a drain after 30 seconds, however often a node changes its manager', async () => {
+  const { change, acknowledge, advance, reachable, updateNode, notified } = setup();
+  reachable.delete(m2);
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  for (let seconds = 0; seconds < 30; seconds += 5) {
+    expect(notified).toEqual([]);
+    updateNode('node3', {}, 'unknown');
+    updateNode('node3', { SessionOwner: m2 });
+    await advance(5_000);
+  }
+  expect(notified).toEqual(['node1: a']);
+});
+
 const onNetwork = (id: string) => ({ NetworksAttachments: [{ Network: id as NetworkId, Addresses: [] }] });
 
 test('does not make a task wait for the nodes of a task on another network that stops at the same time', async () => {

@@ -17,8 +17,8 @@ import { findIngressId } from './records.ts';
 
 /**
  * Up to this many rounds, tasks share a round only if they have the same networks, so that no task waits for the nodes
- * of another network. Beyond it, at most two rounds start per interval. A round lasts at most 12 seconds, so the number
- * of rounds stays below the limit of concurrent `networks.sync` calls.
+ * of another network. Beyond it, at most two rounds start per interval. A query lasts at most 10 seconds, so the queries
+ * normally stay below the limit of concurrent `networks.sync` calls.
  */
 const MAX_SEPARATE_ROUNDS = 96;
 const SHARED_ROUND_INTERVAL_MS = 200;
@@ -183,9 +183,12 @@ export class EndpointDrainer {
     if (!hasMoved && isUnowned === this.#unowned.has(id)) return;
     if (!isUnowned) this.#unowned.delete(id);
     else if (!this.#unowned.has(id)) this.#unowned.set(id, 'awaited');
+    // A node whose own daemon has stopped is `disconnected` instead.
+    const hasLostManager = isUnowned && node.Status.State === 'unknown';
     for (const round of this.#rounds) {
       if (!isUnowned) round.stopWaitingForNode(id);
       if (node === undefined || !round.affects(node)) continue;
+      if (isOwned || hasLostManager) round.restartTimeout();
       if (isUnowned) round.waitForNode(id);
       // The new owner may have responded before the node moved to it, so query it again.
       if (isOwned) round.queryAgain(owner);
