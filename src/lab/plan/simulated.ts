@@ -8,6 +8,13 @@ const MAX_SIMULATED_WORKERS = 10_000;
 /** One event loop keeps up with the heartbeats and assignments of this many workers. */
 const MAX_WORKERS_PER_POOL = 1_250;
 
+/**
+ * A smaller lab still uses up to this many processes, each with at least `MIN_WORKERS_PER_POOL` workers. On a busy machine,
+ * every process gets the same share of the CPUs, and with networks the workers need about as much as three managers.
+ */
+const PREFERRED_POOLS = 3;
+const MIN_WORKERS_PER_POOL = 250;
+
 /** The engine label that is set to `true` on every simulated worker. */
 export const SIMULATED_LABEL = 'ruche.simulated';
 
@@ -21,10 +28,11 @@ export interface Pool {
   readonly count: number;
 }
 
-/** Divides a lab's simulated workers evenly among as few processes as possible. */
+/** Divides a lab's simulated workers evenly among processes. */
 export function planPools(lab: Pick<Lab, 'number' | 'simulatedWorkers'>): Pool[] {
   const { simulatedWorkers: total = 0 } = lab;
-  const pools = Math.ceil(total / MAX_WORKERS_PER_POOL);
+  const preferred = Math.min(PREFERRED_POOLS, Math.floor(total / MIN_WORKERS_PER_POOL));
+  const pools = Math.max(preferred, Math.ceil(total / MAX_WORKERS_PER_POOL));
   const workersBefore = (index: number) => Math.floor((total * index) / pools);
   return Array.from({ length: pools }, (_, index) => ({
     // The underscore prevents a collision with a host's name.
