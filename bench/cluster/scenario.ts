@@ -176,6 +176,9 @@ class Scenario {
     yield this.#result('received, average node', 'MB', [(await cluster.total('receivedBytes')) / nodes / 1e6]);
     yield this.#result('received, busiest node', 'MB', [mostBytes / 1e6]);
     yield this.#result('records per node', 'objects', [(await cluster.total('receivedRecords')) / nodes]);
+    yield this.#result('ingress records per node', 'objects', [
+      (await cluster.total('receivedIngressRecords')) / nodes,
+    ]);
     yield this.#result('sessions per node', 'events', [(await cluster.total('sessionsOpened')) / nodes]);
   }
 

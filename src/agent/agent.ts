@@ -361,6 +361,7 @@ class NodeAgent implements Agent {
       outbox: this.#outbox,
       describe: (signal) => this.#describeWithFallback(signal),
       fence: () => this.#taskManager.fence,
+      recordDigests: () => this.#taskManager.recordDigests(),
       assign: (assignments) => this.#taskManager.assign(assignments),
       waitForApplied: async (signal) => {
         const applied = this.#options.network?.dataPlane?.applied();

@@ -33,7 +33,7 @@ export {
 } from './dependencies.ts';
 export { agentError } from './errors.ts';
 export type { ProbeCounts } from './probes/task-probes.ts';
-export { type AppliedAssignments, reconcile, templateKey } from './session/reconcile.ts';
+export { AssignmentCache, type AssignmentMarks } from './session/assignment-cache.ts';
 export type { SessionClusterInfo } from './session/session.ts';
 export { SessionLoop } from './session/session-loop.ts';
 export { StatusOutbox } from './session/status-outbox.ts';

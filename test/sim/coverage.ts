@@ -71,6 +71,7 @@ const expectedCoverage: readonly string[] = [
   ...['batch', 'segment', 'segment-name', 'snapshot', 'snapshot-name'].map(
     (point) => `branch power lost during ${point} sync`,
   ),
+  'branch endpoint records resumed',
   'branch node down',
   'branch node unknown',
   'branch node disconnected',

@@ -6,10 +6,24 @@ import {
   type TaskId,
   type TaskTemplate,
 } from '../../model/index.ts';
-import { type AssignedTask, type Assignments, type Fence, isSameAssignment } from '../../rpc/index.ts';
+import {
+  type AssignedTask,
+  type Assignments,
+  digestRecords,
+  type Fence,
+  isSameAssignment,
+  MAX_RECORD_DIGESTS,
+  type RecordDigest,
+} from '../../rpc/index.ts';
 import type { DirtyTracker } from '../state/dirty-tracker.ts';
 import type { AgentRecord } from '../state/state.ts';
 import { type AppliedAssignments, compareFences, type ReconcileResult, reconcile, templateKey } from './reconcile.ts';
+
+/** Receives the changes that must be written to the state file. */
+export type AssignmentMarks = Pick<
+  DirtyTracker,
+  'markAll' | 'markHead' | 'markTask' | 'markTemplate' | 'markEndpointRecord'
+>;
 
 /**
  * The assignments that this node has applied. Every change is marked for the state file.
@@ -18,7 +32,8 @@ import { type AppliedAssignments, compareFences, type ReconcileResult, reconcile
  * benchmark).
  */
 export class AssignmentCache implements AppliedAssignments {
-  readonly #marks: DirtyTracker;
+  readonly #marks: AssignmentMarks;
+  readonly #keyOf: (record: EndpointRecord) => string;
   #fence: Fence | undefined;
   #tasks = new Map<TaskId, AssignedTask>();
   #templates = new Map<string, TaskTemplate>();
@@ -31,8 +46,16 @@ export class AssignmentCache implements AppliedAssignments {
     | { readonly fence: Fence; nextChunk: number; readonly tasks: Set<TaskId>; readonly endpointRecords: Set<string> }
     | undefined;
 
-  /** @param isNetworkInUse Whether a local task that has not stopped yet is attached to the network. */
-  constructor(marks: DirtyTracker, isNetworkInUse: (id: NetworkId) => boolean) {
+  /**
+   * @param isNetworkInUse Whether a local task that has not stopped yet is attached to the network.
+   * @param keyOf Must return the same as `endpointRecordKey`. The caches of one process can share their keys through it.
+   */
+  constructor(
+    marks: AssignmentMarks,
+    isNetworkInUse: (id: NetworkId) => boolean,
+    keyOf: (record: EndpointRecord) => string = endpointRecordKey,
+  ) {
+    this.#keyOf = keyOf;
     this.#isNetworkInUse = isNetworkInUse;
     this.#marks = marks;
   }
@@ -52,6 +75,12 @@ export class AssignmentCache implements AppliedAssignments {
   /** The endpoint records of this node's networks, keyed by `endpointRecordKey`. */
   get endpointRecords(): ReadonlyMap<string, EndpointRecord> {
     return this.#endpointRecords;
+  }
+
+  /** Describes the endpoint records to a new manager. A removed network is left out, because its records are not kept. */
+  recordDigests(): readonly RecordDigest[] {
+    const digests = digestRecords(this.#endpointRecords.values());
+    return digests.filter(({ Network }) => !this.#removedNetworks.has(Network)).slice(0, MAX_RECORD_DIGESTS);
   }
 
   get partialSet() {
@@ -95,25 +124,35 @@ export class AssignmentCache implements AppliedAssignments {
     return decision;
   }
 
-  /** Applies endpoint record changes. The last chunk of a complete set also removes the records that the set omits. */
-  #applyRecords({ kind, chunk, records = [], removedRecords = [] }: Assignments, isLast: boolean): void {
+  /**
+   * Applies endpoint record changes. The last chunk of a complete set also removes the records that the set omits, except
+   * in the groups that it keeps.
+   */
+  #applyRecords(
+    { kind, chunk, records = [], removedRecords = [], keptRecords = [] }: Assignments,
+    isLast: boolean,
+  ): void {
     // A node that is attached to a network again receives a full set of its records.
     for (const { Kind, Network } of records)
       if (Kind === 'network' && this.#removedNetworks.has(Network)) this.#dropNetwork(Network);
     for (const record of records) {
-      const key = endpointRecordKey(record);
+      const key = this.#keyOf(record);
       if (equalCanonical(this.#endpointRecords.get(key), record)) continue;
       this.#endpointRecords.set(key, record);
       this.#markRecordChanged(key);
     }
     this.#removeRecords(removedRecords);
     if (kind !== 'complete' || !isLast) return;
-    const referenced = new Set(records.map(endpointRecordKey));
+    const referenced = new Set(records.map(this.#keyOf));
     // A single-chunk set may follow an interrupted set, whose records must not be counted.
     const earlier = (chunk?.number ?? 1) > 1 ? this.#partialSet?.endpointRecords : undefined;
-    this.#removeRecords(
-      [...this.#endpointRecords.keys()].filter((key) => !referenced.has(key) && earlier?.has(key) !== true),
-    );
+    const keptGroups = Map.groupBy(keptRecords, ({ Network }) => Network);
+    const omitted: string[] = [];
+    this.#endpointRecords.forEach(({ Network, Kind }, key) => {
+      const isKept = keptGroups.get(Network)?.some((group) => group.Kind === Kind) === true;
+      if (!isKept && !referenced.has(key) && earlier?.has(key) !== true) omitted.push(key);
+    });
+    this.#removeRecords(omitted);
   }
 
   /**
@@ -147,7 +186,9 @@ export class AssignmentCache implements AppliedAssignments {
 
   #dropNetwork(id: NetworkId): void {
     this.#removedNetworks.delete(id);
-    for (const [key, { Network }] of this.#endpointRecords) if (Network === id) this.#deleteRecord(key);
+    this.#endpointRecords.forEach(({ Network }, key) => {
+      if (Network === id) this.#deleteRecord(key);
+    });
   }
 
   #deleteRecord(key: string): void {
@@ -209,6 +250,6 @@ export class AssignmentCache implements AppliedAssignments {
       this.#partialSet = { fence, nextChunk: 1, tasks: new Set(), endpointRecords: new Set() };
     this.#partialSet.nextChunk += 1;
     for (const { ID } of tasks) this.#partialSet.tasks.add(ID);
-    for (const record of records) this.#partialSet.endpointRecords.add(endpointRecordKey(record));
+    for (const record of records) this.#partialSet.endpointRecords.add(this.#keyOf(record));
   }
 }

@@ -29,6 +29,7 @@ const sessionsWith = (overrides: Pick<SessionOptions, 'transport'> & Partial<Ses
     outbox: new StatusOutbox(),
     describe: async () => ({}),
     fence: () => undefined,
+    recordDigests: () => [],
     assign: () => 'acknowledge',
     waitForApplied: async () => undefined,
     onDrained: () => undefined,

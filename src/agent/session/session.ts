@@ -6,6 +6,7 @@ import type {
   ClusterLevel,
   Fence,
   ManagerMessage,
+  RecordDigest,
   RemoteManager,
   Transport,
   Trust,
@@ -60,6 +61,8 @@ export interface SessionOptions {
   readonly describe: (signal: AbortSignal) => Promise<NodeDescription>;
   /** Returns the fence of the applied assignments. */
   readonly fence: () => Fence | undefined;
+  /** Describes the endpoint records that the node has, so that a new manager can send only the changes. */
+  readonly recordDigests: () => readonly RecordDigest[];
   readonly assign: (assignments: Assignments) => 'acknowledge' | 'more' | 'needComplete' | 'stale';
   /** Resolves when the assignments applied so far are durable and their networks are in the kernel. */
   readonly waitForApplied: (signal: AbortSignal) => Promise<void>;
@@ -162,7 +165,8 @@ export class Session {
     const nodeFields = { nodeId, description, bootId, ...(address !== undefined && { address }) };
     const request = { kind: 'openSession', version: 1, ...nodeFields } as const;
     this.#runGuarded('opening the session', () => {
-      this.#connection.send(appliedFence === undefined ? request : { ...request, appliedFence });
+      const applied = appliedFence && { appliedFence, recordDigests: this.#options.recordDigests() };
+      this.#connection.send({ ...request, ...applied });
       this.#awaitResponse('opening the session', RPC_TIMEOUT_MS);
     });
     try {

@@ -23,7 +23,7 @@ import {
   type TaskStatus,
   type TaskTemplate,
 } from '../../model/index.ts';
-import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
+import type { AssignedTask, Assignments, Fence, RecordDigest } from '../../rpc/index.ts';
 import { ContainerIndex } from '../container/container-index.ts';
 import { ContainerInspector } from '../container/inspector.ts';
 import { stopGraceMs } from '../container/spec.ts';
@@ -135,6 +135,10 @@ export class TaskManager {
 
   get fence(): Fence | undefined {
     return this.#assignments.fence;
+  }
+
+  recordDigests(): readonly RecordDigest[] {
+    return this.#assignments.recordDigests();
   }
 
   /** Restores the state saved by a previous agent process. Call it once, before any other method. */

@@ -2,12 +2,14 @@ import type { NetworkId, ServiceId } from '../../model/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 
 /**
- * The kernel of a simulated worker. It applies every endpoint change instantly and stores no endpoints, because a copy
- * for each of thousands of workers would not fit in memory. It only keeps statistics about what the worker received.
+ * The kernel of a simulated worker. It applies every endpoint change instantly, and it only keeps statistics about what
+ * the worker received.
  */
 export class SimulatedKernel {
   /** The number of endpoint records and removals received. */
   recordCount = 0;
+  /** The part of `recordCount` that belongs to the ingress network. */
+  ingressRecordCount = 0;
   /** The networks for which a record has been received. */
   readonly #receivedNetworks = new Set<NetworkId>();
   /** The networks that a task of this worker has been attached to. */
@@ -28,7 +30,11 @@ export class SimulatedKernel {
       this.#receivedNetworks.add(record.Network);
       if (record.Kind === 'network' && record.Ingress) this.#ingress = record.Network;
       else if (record.Kind === 'task' && record.Network === this.#ingress) this.#ingressServices.add(record.ServiceID);
+      if (record.Network === this.#ingress) this.ingressRecordCount++;
     }
+    // Every key starts with the ID of its network.
+    for (const key of removedRecords)
+      if (this.#ingress !== undefined && key.startsWith(this.#ingress)) this.ingressRecordCount++;
   }
 
   /** The number of networks, other than the ingress network, that sent records although no local task has used them. */

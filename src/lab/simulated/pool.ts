@@ -53,6 +53,7 @@ export interface PoolStatus {
   readonly receivedBytes: number;
   readonly maxReceivedBytes: number;
   readonly receivedRecords: number;
+  readonly receivedIngressRecords: number;
   /** How often a worker received the records of a network, other than ingress, that none of its tasks has used. */
   readonly foreignNetworks: number;
   /** The services whose endpoints were received on the ingress network. */
@@ -161,6 +162,7 @@ function statusOf(workers: readonly SimulatedWorker[], { ingressServices }: Work
     receivedBytes: sum(({ receivedBytes }) => receivedBytes),
     maxReceivedBytes: Math.max(0, ...workers.map(({ receivedBytes }) => receivedBytes)),
     receivedRecords: sum(({ kernel }) => kernel.recordCount),
+    receivedIngressRecords: sum(({ kernel }) => kernel.ingressRecordCount),
     foreignNetworks: sum(({ kernel }) => kernel.foreignNetworkCount),
     ingressServices: [...ingressServices],
   };

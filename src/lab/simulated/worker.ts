@@ -1,14 +1,19 @@
 import {
   type AgentLog,
-  type AppliedAssignments,
-  reconcile,
+  AssignmentCache,
+  type AssignmentMarks,
   type SessionClusterInfo,
   SessionLoop,
   StatusOutbox,
-  templateKey,
 } from '../../agent/index.ts';
 import type { StoredIdentity } from '../../ca/index.ts';
-import type { NodeDescription, NodeId, ServiceId, TaskId, TaskTemplate } from '../../model/index.ts';
+import {
+  type EndpointRecord,
+  endpointRecordKey,
+  type NodeDescription,
+  type NodeId,
+  type ServiceId,
+} from '../../model/index.ts';
 import {
   CertificateRenewer,
   KnownManagers,
@@ -18,11 +23,9 @@ import {
 } from '../../node/index.ts';
 import {
   type AgentConnection,
-  type AssignedTask,
   type Assignments,
   agentTransport,
   certificateRenew,
-  type Fence,
   type LogOptions,
   type LogRecord,
   type Peers,
@@ -53,6 +56,27 @@ export interface WorkerContext extends NodeEnvironment {
   readonly recordDecoder: RecordDecoder;
 }
 
+const ignore = () => undefined;
+/** A simulated worker has no state file. */
+const NO_MARKS: AssignmentMarks = {
+  markAll: ignore,
+  markHead: ignore,
+  markTask: ignore,
+  markTemplate: ignore,
+  markEndpointRecord: ignore,
+};
+
+/** The workers of a process share their records. They also share the keys, which would take most of their memory. */
+const recordKeys = new WeakMap<EndpointRecord, string>();
+
+function sharedKeyOf(record: EndpointRecord): string {
+  const known = recordKeys.get(record);
+  if (known !== undefined) return known;
+  const key = endpointRecordKey(record);
+  recordKeys.set(record, key);
+  return key;
+}
+
 /** A worker that runs the agent's session protocol over mutual TLS, with a simulated engine and kernel. */
 export class SimulatedWorker {
   readonly kernel: SimulatedKernel;
@@ -67,7 +91,7 @@ export class SimulatedWorker {
   readonly #peers: Peers;
   readonly #renewer: CertificateRenewer;
   readonly #sessions: SessionLoop;
-  readonly #assignments = new SimulatedAssignments();
+  readonly #assignments = new AssignmentCache(NO_MARKS, () => false, sharedKeyOf);
   readonly #firstSession = Promise.withResolvers<void>();
   #connection: AgentConnection | undefined;
   /** The manager of the latest connection. */
@@ -123,6 +147,7 @@ export class SimulatedWorker {
         return { ...context.describe(number), TLSInfo: identity.tlsInfo };
       },
       fence: () => this.#assignments.fence,
+      recordDigests: () => this.#assignments.recordDigests(),
       assign: (assignments) => this.#assign(assignments),
       waitForApplied: () => Promise.resolve(),
       onDrained: (ids) => {
@@ -168,10 +193,9 @@ export class SimulatedWorker {
   }
 
   #assign(assignments: Assignments): 'acknowledge' | 'more' | 'needComplete' | 'stale' {
-    const decision = reconcile(this.#assignments, assignments);
+    const decision = this.#assignments.apply(assignments);
     if (decision.kind === 'duplicate') return 'acknowledge';
     if (decision.kind !== 'apply') return decision.kind;
-    this.#assignments.apply(assignments, decision);
     this.kernel.apply(assignments);
     for (const task of assignments.tasks) this.tasks.assign(task);
     for (const id of decision.removed) this.tasks.remove(id);
@@ -198,30 +222,5 @@ export class SimulatedWorker {
 
   #save(): void {
     this.#context.save({ number: this.#number, identity: this.#identity.identity(), managers: this.#managers.all });
-  }
-}
-
-/** The assignments that a simulated worker has applied. Unlike the agent's cache, it omits the endpoint records. */
-class SimulatedAssignments implements AppliedAssignments {
-  fence: Fence | undefined;
-  readonly tasks = new Map<TaskId, AssignedTask>();
-  readonly templates = new Map<string, TaskTemplate>();
-  partialSet: { readonly fence: Fence; nextChunk: number; readonly tasks: Set<TaskId> } | undefined;
-
-  apply(incoming: Assignments, { removed, isLast }: { removed: readonly TaskId[]; isLast: boolean }): void {
-    const { kind, fence, chunk, tasks, templates, removedTemplates } = incoming;
-    for (const task of tasks) this.tasks.set(task.ID, task);
-    for (const id of removed) this.tasks.delete(id);
-    for (const template of templates) this.templates.set(templateKey(template), template);
-    for (const key of removedTemplates) this.templates.delete(key);
-    if (isLast) {
-      this.fence = fence;
-      this.partialSet = undefined;
-    } else if (kind === 'complete') {
-      if (this.partialSet === undefined || chunk?.number === 1)
-        this.partialSet = { fence, nextChunk: 1, tasks: new Set() };
-      this.partialSet.nextChunk++;
-      for (const { ID } of tasks) this.partialSet.tasks.add(ID);
-    }
   }
 }

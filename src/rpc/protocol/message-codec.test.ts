@@ -43,6 +43,7 @@ const agentMessages: readonly AgentMessage[] = [
     bootId: 'b',
     address: '192.0.2.7',
     appliedFence: fence,
+    recordDigests: [{ Network: 'net' as NetworkId, Kind: 'task', digest: 2 ** 48 - 1 }],
   },
   { kind: 'heartbeat', sessionId: 's' },
   { kind: 'stopping', sessionId: 's' },
@@ -171,6 +172,7 @@ const managerMessages: readonly ManagerMessage[] = [
         },
       ],
       removedRecords: ['net task t2'],
+      keptRecords: [{ Network: 'net' as NetworkId, Kind: 'task' }],
     },
   },
 ];

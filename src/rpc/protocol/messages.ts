@@ -71,6 +71,18 @@ export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
   );
 }
 
+/** Keeps the digests of a node below 40 kB. The groups beyond the limit are sent in full. */
+export const MAX_RECORD_DIGESTS = 512;
+
+const recordGroupFields = { Network: networkId, Kind: oneOf('service', 'task', 'node') };
+const recordGroup = object(recordGroupFields);
+/** The endpoint records of one kind on one network. */
+export type RecordGroup = Static<typeof recordGroup>;
+
+const recordDigest = object({ ...recordGroupFields, digest: count });
+/** Identifies the content of a group of records. `digestRecords` computes it. */
+export type RecordDigest = Static<typeof recordDigest>;
+
 const assignments = object(
   {
     kind: oneOf('complete', 'incremental'),
@@ -104,6 +116,11 @@ const assignments = object(
     records: list(endpointRecord),
     /** The keys of removed records. Removing a network also removes all of its records. */
     removedRecords: list(nonEmpty),
+    /**
+     * Only in the last chunk of a session's first set, and only for groups in the agent's `recordDigests`. The set
+     * contains just the changes to these groups, so the agent keeps their other records.
+     */
+    keptRecords: list(recordGroup),
   },
 );
 /** What a node should run. A `complete` set replaces all assignments, and an `incremental` one changes them. */
@@ -202,6 +219,8 @@ export const agentMessageSchemas = {
       address: ipAddress,
       /** The fence of the assignments that the agent already has. */
       appliedFence: fence,
+      /** The endpoint records that the agent already has. Managers of version 0.2 ignore this and send all records. */
+      recordDigests: list(recordDigest, MAX_RECORD_DIGESTS),
     },
   ),
   /** `sentAt` requests a lease for exclusive tasks. It is in milliseconds on the node's own clock. */

@@ -128,6 +128,8 @@ export class Network {
     const shared = { timeline, random, onFault: (text: string) => count(`message ${text}`) };
     const received = (direction: string, message: AgentMessage | ManagerMessage) => {
       count(`message ${message.kind}`);
+      if (message.kind === 'assignments' && message.assignments.keptRecords !== undefined)
+        count('branch endpoint records resumed');
       trace(agent.link.name, `${direction} ${formatMessage(message)}`);
     };
     const up = new Channel({ ...shared, from: agent.link, to: manager.link, receiver: manager.process }, (item) =>

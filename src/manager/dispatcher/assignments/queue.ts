@@ -1,5 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
-import type { Assignments, Fence } from '../../../rpc/index.ts';
+import type { Assignments, Fence, RecordGroup } from '../../../rpc/index.ts';
 import { type AssignmentContent, splitChunk, splitIntoChunks } from './chunks.ts';
 
 interface Transfer {
@@ -7,6 +7,7 @@ interface Transfer {
   readonly fence: Fence;
   readonly appliesTo: Fence | undefined;
   readonly set: number | undefined;
+  readonly keptRecords?: readonly RecordGroup[];
   readonly chunks: AssignmentContent[];
   sent: number;
 }
@@ -29,11 +30,11 @@ export class AssignmentQueue {
 
   /**
    * Starts sending a complete set, replacing any transfer in progress. The first chunk is sent immediately. `set` is
-   * the set's sequence number within the session.
+   * the set's sequence number within the session, and `keptRecords` are the groups for which it has only changes.
    */
-  sendComplete(content: AssignmentContent, fence: Fence, set: number): void {
+  sendComplete(content: AssignmentContent, fence: Fence, set: number, keptRecords: readonly RecordGroup[] = []): void {
     const chunks = splitIntoChunks(content, this.#maxChunkTasks);
-    this.#transfer = { kind: 'complete', fence, appliesTo: undefined, set, chunks, sent: 0 };
+    this.#transfer = { kind: 'complete', fence, appliesTo: undefined, set, keptRecords, chunks, sent: 0 };
     this.sendNext();
   }
 
@@ -64,14 +65,16 @@ export class AssignmentQueue {
 }
 
 function buildMessage(
-  { kind, fence, appliesTo, set, chunks, sent }: Transfer,
+  { kind, fence, appliesTo, set, keptRecords = [], chunks, sent }: Transfer,
   content: AssignmentContent,
 ): Assignments {
   const isLast = chunks.length === 0;
   if (kind === 'complete') {
     const isSingleChunk = isLast && sent === 0;
     const number = set === undefined ? {} : { set };
-    return { ...content, kind, fence, ...number, ...(isSingleChunk ? {} : { chunk: { number: sent + 1, isLast } }) };
+    const position = isSingleChunk ? {} : { chunk: { number: sent + 1, isLast } };
+    const kept = isLast && keptRecords.length > 0 ? { keptRecords } : {};
+    return { ...content, kind, fence, ...number, ...position, ...kept };
   }
   // Only the last chunk advances the fence, because an agent that has only part of a change has not reached it.
   const chunkFence = isLast || appliesTo === undefined ? fence : appliesTo;

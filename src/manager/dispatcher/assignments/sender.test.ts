@@ -17,7 +17,7 @@ function setUp(count: number) {
     sessions: { size: count },
     nextTurn: () => Promise.resolve(),
     fence: () => ({ epoch: 1, term: 1, index: view.index }),
-    recordsFor: () => [],
+    recordsFor: () => ({ records: [], removedRecords: [], keptRecords: [] }),
     onFailed: (_session, reason) => expect.fail(reason),
   });
   const sessions = Array.from({ length: count }, (_, index) => {

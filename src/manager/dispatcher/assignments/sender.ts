@@ -3,7 +3,7 @@ import type { EndpointRecord, TaskId } from '../../../model/index.ts';
 import type { ManagerLog, NextTurn } from '../../../replication/index.ts';
 import type { Fence } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
-import type { Session } from '../sessions/session.ts';
+import type { RecordSet, Session } from '../sessions/session.ts';
 import { FullSyncLimiter } from './full-sync-limiter.ts';
 
 /** The number of sessions flushed per event loop turn. Each takes about 100 µs, including the write. */
@@ -32,8 +32,8 @@ export interface AssignmentSenderOptions {
   readonly nextTurn: NextTurn;
   readonly fence: () => Fence;
   readonly log: ManagerLog;
-  /** Returns all endpoint records that a session's node needs. */
-  readonly recordsFor: (session: Session) => readonly EndpointRecord[];
+  /** Returns the endpoint records for a session's complete set. */
+  readonly recordsFor: (session: Session) => RecordSet;
   /** Called when a session's assignments cannot be sent. The session must not continue as if they had been. */
   readonly onFailed: (session: Session, reason: string) => void;
 }

@@ -3,36 +3,78 @@ import { type EndpointRecord, endpointRecordKey, equalCanonical, type NetworkId 
 const NO_RECORDS: ReadonlyMap<string, EndpointRecord> = new Map();
 
 /**
- * The current endpoint records of every network. All sessions are sent the same record objects, so a record is built and
- * encoded once, regardless of the number of nodes that receive it.
+ * A network remembers at least as many changes as it has records, plus this number, and at most twice that. A node that
+ * has missed more changes would gain little from receiving only those.
+ */
+const EXTRA_CHANGES = 32;
+
+interface RecordChange {
+  /** The Raft index of the entry that made the change. */
+  readonly index: number;
+  readonly key: string;
+  readonly before: EndpointRecord | undefined;
+}
+
+interface NetworkRecords {
+  readonly records: Map<string, EndpointRecord>;
+  /** The most recent changes, oldest first. */
+  readonly changes: RecordChange[];
+}
+
+/**
+ * The current endpoint records of every network, and their recent changes. All sessions are sent the same record
+ * objects, so a record is built and encoded once, regardless of the number of nodes that receive it.
  */
 export class RecordIndex {
-  readonly #networks = new Map<NetworkId, Map<string, EndpointRecord>>();
+  readonly #networks = new Map<NetworkId, NetworkRecords>();
 
   /** Returns a live view of a network's records, keyed by `endpointRecordKey`. */
   of(network: NetworkId): ReadonlyMap<string, EndpointRecord> {
-    return this.#networks.get(network) ?? NO_RECORDS;
+    return this.#networks.get(network)?.records ?? NO_RECORDS;
   }
 
-  /** Stores a record. Returns its key, or `undefined` if an equal record is already stored. */
-  put(record: EndpointRecord): string | undefined {
+  /**
+   * Returns the keys that have changed after a Raft index, each with its record at that index, if it had one. The result
+   * is incomplete if the index is too old, so the caller must verify it.
+   */
+  replacedSince(network: NetworkId, index: number): ReadonlyMap<string, EndpointRecord | undefined> {
+    const changes = this.#networks.get(network)?.changes ?? [];
+    const later = changes.slice(changes.findLastIndex((change) => change.index <= index) + 1);
+    // The oldest change of a key comes last, so it wins.
+    return new Map(later.reverse().map(({ key, before }) => [key, before]));
+  }
+
+  /** Stores a record as of a Raft index. Returns its key, or `undefined` if an equal record is already stored. */
+  put(record: EndpointRecord, index: number): string | undefined {
     const key = endpointRecordKey(record);
-    const records = this.#networks.get(record.Network) ?? new Map<string, EndpointRecord>();
-    if (equalCanonical(records.get(key), record)) return undefined;
-    this.#networks.set(record.Network, records.set(key, record));
+    const network: NetworkRecords = this.#networks.get(record.Network) ?? { records: new Map(), changes: [] };
+    const before = network.records.get(key);
+    if (equalCanonical(before, record)) return undefined;
+    this.#networks.set(record.Network, network);
+    network.records.set(key, record);
+    remember(network, { index, key, before });
     return key;
   }
 
-  /** Removes a record. Returns its key, or `undefined` if it was not stored. */
-  delete(record: EndpointRecord): string | undefined {
+  /** Removes a record as of a Raft index. Returns its key, or `undefined` if it was not stored. */
+  delete(record: EndpointRecord, index: number): string | undefined {
     const key = endpointRecordKey(record);
-    const records = this.#networks.get(record.Network);
-    if (records?.delete(key) !== true) return undefined;
-    if (records.size === 0) this.#networks.delete(record.Network);
+    const network = this.#networks.get(record.Network);
+    const before = network?.records.get(key);
+    if (network === undefined || before === undefined) return undefined;
+    network.records.delete(key);
+    remember(network, { index, key, before });
+    if (network.records.size === 0) this.#networks.delete(record.Network);
     return key;
   }
 
   clear(): void {
     this.#networks.clear();
   }
+}
+
+function remember({ records, changes }: NetworkRecords, change: RecordChange): void {
+  const retained = records.size + EXTRA_CHANGES;
+  changes.push(change);
+  if (changes.length > 2 * retained) changes.splice(0, changes.length - retained);
 }

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { description, type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { recordsForNetwork } from '../../../../test/support/manager/expected-records.ts';
+import { RecordHolder } from '../../../../test/support/manager/record-holder.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
 import {
@@ -145,6 +146,111 @@ test('sends each node exactly the node records that ingress traffic needs, for a
     }),
     { numRuns: 60 },
   );
+});
+
+/** Returns a change that attaches the node to the ingress network if it is detached, and otherwise detaches it. */
+function toggleAttachment(store: Store, id: string): Change {
+  const current = node(store, id);
+  if (current.Internal.Attachments?.length === 0) return readdressNode(store, id, 1);
+  return put('node', { ...current, Internal: { ...current.Internal, Attachments: [] } });
+}
+
+const resumeStep = fc.oneof(
+  { arbitrary: change, weight: 8 },
+  { arbitrary: fc.record({ toggled: numbers(NODES) }), weight: 1 },
+  { arbitrary: fc.constantFrom('receive', 'reconnect'), weight: 5 },
+  { arbitrary: fc.constantFrom('forget changes', 'alter record', 'lose record'), weight: 1 },
+);
+
+test('gives a node that resumes exactly the records of a full set, whatever it has missed', async () => {
+  let resumedCount = 0;
+  await fc.assert(
+    fc.asyncProperty(fc.array(resumeStep, { minLength: 10, maxLength: 30 }), fc.boolean(), async (steps, isInUse) => {
+      const { connect, store, dispatcher, clock } = setupIngress(NODES, TASKS);
+      const holder = new RecordHolder(() => isInUse);
+      const reconnect = async () => {
+        // Stay below the limit on sessions in quick succession.
+        clock.advance(9_000);
+        await settle();
+        const agent = connect();
+        holder.open(agent, 'node1');
+        await settle();
+        if (holder.receive(agent).some(({ keptRecords }) => keptRecords !== undefined)) resumedCount++;
+        const network = store.get('network', ingress) ?? expect.unreachable();
+        const isAttached = node(store).Internal.Attachments?.length !== 0;
+        const expected = isAttached ? [...recordsForNetwork(store, network, 'node1' as NodeId)] : [];
+        expect(holder.activeRecords()).toEqual(new Map(expected.map((record) => [endpointRecordKey(record), record])));
+        return agent;
+      };
+      let agent = await reconnect();
+      for (const step of steps) {
+        if (step === 'receive') holder.receive(agent);
+        else if (step === 'reconnect') agent = await reconnect();
+        else if (step === 'forget changes') dispatcher.onRestored();
+        else if (step === 'alter record') holder.damage((record) => [{ ...record, DataPathAddr: '192.0.2.99' }]);
+        else if (step === 'lose record') holder.damage(() => []);
+        else if ('toggled' in step) write(store, [toggleAttachment(store, `node${step.toggled}`)]);
+        else if ('task' in step) write(store, [assignTask(store, `task${step.task}`, `node${step.node}`, step.state)]);
+        else write(store, [readdressNode(store, `node${step.moved}`, step.net)]);
+        await settle();
+      }
+      await reconnect();
+    }),
+    { numRuns: 60 },
+  );
+  expect(resumedCount).toBeGreaterThan(0);
+});
+
+/** Sets up 20 running tasks on node2, and a node1 that has received their records and then lost its connection. */
+async function setupDisconnected() {
+  const fixture = setupIngress(NODES, 21);
+  const { store, connect } = fixture;
+  for (let at = 1; at <= 20; at++) write(store, [assignTask(store, `task${at}`, 'node2', 'running')]);
+  const holder = new RecordHolder(() => false);
+  const first = connect();
+  holder.open(first, 'node1');
+  await settle();
+  holder.receive(first);
+  first.disconnect('test');
+  return { ...fixture, holder };
+}
+
+test('sends a node that moves to another manager only what has changed, and everything on request', async () => {
+  const { store, connect, startDispatcher, holder } = await setupDisconnected();
+  const other = startDispatcher('other');
+  write(store, [assignTask(store, 'task1', 'node2', 'shutdown'), assignTask(store, 'task21', 'node2', 'running')]);
+  const agent = connect({}, other);
+  holder.open(agent, 'node1');
+  await settle();
+  const [resumed] = holder.receive(agent);
+  expect(resumed?.records?.map(endpointRecordKey)).toEqual(['ingress', 'ingress task task21']);
+  expect(resumed?.removedRecords).toEqual(['ingress task task1']);
+  agent.send({ kind: 'needComplete', sessionId: agent.sessionId, request: 1 });
+  await settle();
+  const [full] = holder.receive(agent);
+  expect([full?.records?.length, full?.keptRecords]).toEqual([24, undefined]);
+});
+
+test('sends a whole group to a node that has missed more changes than the manager remembers', async () => {
+  const { store, connect, holder } = await setupDisconnected();
+  write(store, [assignTask(store, 'task1', 'node2', 'shutdown')]);
+  for (let round = 0; round < 120; round++)
+    write(store, [assignTask(store, 'task2', 'node2', round % 2 === 0 ? 'assigned' : 'running')]);
+  const agent = connect();
+  holder.open(agent, 'node1');
+  await settle();
+  const [set] = holder.receive(agent);
+  expect(set?.keptRecords?.map(({ Kind }) => Kind).sort()).toEqual(['node', 'service']);
+  expect([holder.activeRecords().size, holder.activeRecords().has('ingress task task1')]).toEqual([23, false]);
+});
+
+test('sends all records to an agent of version 0.2, which reports its fence but no digests', async () => {
+  const { store, connect } = await setupDisconnected();
+  const agent = connect();
+  const appliedFence = { epoch: 1, term: 7, index: store.index };
+  agent.send({ kind: 'openSession', version: 1, nodeId: 'node1' as NodeId, description, bootId: 'boot', appliedFence });
+  await settle();
+  expect(agentRecords(agent).size).toBe(24);
 });
 
 test('sends about 33 records per node, not 1,012, for ten ingress tasks on 1,000 nodes', () => {

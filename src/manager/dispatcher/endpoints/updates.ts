@@ -10,9 +10,10 @@ import {
   type Service,
   type TaskInNetwork,
 } from '../../../model/index.ts';
+import { digestRecords, type RecordDigest } from '../../../rpc/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
 import type { AssignmentSender } from '../assignments/sender.ts';
-import type { Session } from '../sessions/session.ts';
+import type { RecordSet, Session } from '../sessions/session.ts';
 import { PublishedHosts } from './published-hosts.ts';
 import { RecordIndex } from './record-index.ts';
 import {
@@ -136,12 +137,12 @@ export class EndpointUpdates {
   }
 
   #put(record: EndpointRecord): void {
-    const key = this.#index.put(record);
+    const key = this.#index.put(record, this.#view.index);
     if (key !== undefined) this.#markSubscribers(key, record, false);
   }
 
   #delete(record: EndpointRecord): void {
-    const key = this.#index.delete(record);
+    const key = this.#index.delete(record, this.#view.index);
     if (key !== undefined) this.#markSubscribers(key, record, true);
   }
 
@@ -154,11 +155,57 @@ export class EndpointUpdates {
     return record.Kind !== 'node' || this.#hosts.needsRecord(record, nodeId);
   }
 
-  /** Returns all records that a session's node needs. */
-  recordsFor(session: Session): EndpointRecord[] {
+  /** Returns the records for a session's complete set. The first set omits those that the node already has. */
+  recordsFor(session: Session): RecordSet {
+    const held = session.takeHeldRecords();
+    const digests = Map.groupBy(held?.digests ?? [], ({ Network }) => Network);
+    const sets = [...session.networks].map((id) => {
+      const ofNetwork = digests.get(id);
+      if (held === undefined || ofNetwork === undefined) return this.#allRecords(session, id);
+      return this.#recordsSince(session, id, held.index, ofNetwork);
+    });
+    return {
+      records: sets.flatMap(({ records }) => records),
+      removedRecords: sets.flatMap(({ removedRecords }) => removedRecords),
+      keptRecords: sets.flatMap(({ keptRecords }) => keptRecords),
+    };
+  }
+
+  #allRecords(session: Session, id: NetworkId): RecordSet {
     const records: EndpointRecord[] = [];
-    for (const id of session.networks) this.#forEachRecord(session, id, (record) => records.push(record));
-    return records;
+    this.#forEachRecord(session, id, (record) => records.push(record));
+    return { records, removedRecords: [], keptRecords: [] };
+  }
+
+  /**
+   * Returns what a node is missing of a network, given the Raft index of its assignments and the digests of its records.
+   *
+   * The recent changes determine which records the node should have. A group is resumed only if the node's digest confirms
+   * that, and is otherwise sent in full. The result therefore does not depend on the changes being complete, or on what
+   * the node's previous manager has sent.
+   */
+  #recordsSince(session: Session, id: NetworkId, index: number, digests: readonly RecordDigest[]): RecordSet {
+    const replaced = this.#index.replacedSince(id, index);
+    const outdated = [...replaced.values()].flatMap((record) => (record && this.#needs(session, record) ? record : []));
+    const expected = [...outdated];
+    this.#forEachRecord(session, id, (record, key) => {
+      if (!replaced.has(key)) expected.push(record);
+    });
+    const confirmed = digestRecords(expected).filter(({ Kind, digest }) =>
+      digests.some((held) => held.Kind === Kind && held.digest === digest),
+    );
+    const keptKinds = new Set<EndpointRecord['Kind']>(confirmed.map(({ Kind }) => Kind));
+    const records: EndpointRecord[] = [];
+    this.#forEachRecord(session, id, (record, key) => {
+      if (!keptKinds.has(record.Kind) || replaced.has(key)) records.push(record);
+    });
+    const current = this.#index.of(id);
+    const outdatedKeys = outdated.filter(({ Kind }) => keptKinds.has(Kind)).map(endpointRecordKey);
+    return {
+      records,
+      removedRecords: outdatedKeys.filter((key) => !current.has(key)),
+      keptRecords: confirmed.map(({ Network, Kind }) => ({ Network, Kind })),
+    };
   }
 
   /** Visits the records that a session needs for a network. The network's own record comes first. */
@@ -182,7 +229,7 @@ export class EndpointUpdates {
 
   start(): void {
     this.#index.clear();
-    for (const record of allRecords(this.#view)) this.#index.put(record);
+    for (const record of allRecords(this.#view)) this.#index.put(record, this.#view.index);
     this.#hosts.start(this.#index);
     this.#isIngressInUse = isIngressInUse(this.#view);
     this.#smallestMtu = this.#view.smallestDataPathMtu();

@@ -16,12 +16,26 @@ import {
   isSameAssignment,
   type ManagerConnection,
   type ManagerMessage,
+  type RecordDigest,
+  type RecordGroup,
 } from '../../../rpc/index.ts';
 import { templateKey, type View } from '../../../store/index.ts';
 import { type AssignmentContent, EMPTY_CONTENT } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
 import { mayStart, SentPayloads } from '../assignments/sent-payloads.ts';
 import { LogStreams } from '../logs/log-streams.ts';
+
+/** The endpoint records that a node had when it opened its session. */
+export interface HeldRecords {
+  /** The Raft index of the node's assignments. */
+  readonly index: number;
+  readonly digests: readonly RecordDigest[];
+}
+
+/** The endpoint records of a complete set. For the groups in `keptRecords`, it has only the changes. */
+export interface RecordSet extends Pick<AssignmentContent, 'records' | 'removedRecords'> {
+  readonly keptRecords: readonly RecordGroup[];
+}
 
 export interface SessionOptions {
   readonly id: string;
@@ -31,6 +45,7 @@ export interface SessionOptions {
   readonly description: NodeDescription;
   /** The node's address without a port: the advertised address, or else the source address of the connection. */
   readonly address: string | undefined;
+  readonly heldRecords?: HeldRecords | undefined;
   /** Overrides the maximum number of tasks in one assignments message. */
   readonly maxChunkTasks?: number | undefined;
 }
@@ -69,8 +84,10 @@ export class Session {
   #fullSetCount = 0;
   /** The fence of the last assignments sent. The next incremental update applies on top of it. */
   #fence: Fence | undefined;
+  #heldRecords: HeldRecords | undefined;
 
-  constructor({ id, nodeId, bootId, connection, description, address, maxChunkTasks }: SessionOptions) {
+  constructor({ id, nodeId, bootId, connection, description, address, heldRecords, maxChunkTasks }: SessionOptions) {
+    this.#heldRecords = heldRecords;
     this.id = id;
     this.nodeId = nodeId;
     this.bootId = bootId;
@@ -156,6 +173,13 @@ export class Session {
     this.#networkIndex = index;
   }
 
+  /** Returns the records that the node started with, but only once, because the first complete set changes them. */
+  takeHeldRecords(): HeldRecords | undefined {
+    const held = this.#heldRecords;
+    this.#heldRecords = undefined;
+    return held;
+  }
+
   /** Stops sending a network's records. `keys` are the records that the node may have. */
   leaveNetwork(id: NetworkId, keys: readonly string[]): void {
     this.networks.delete(id);
@@ -182,7 +206,7 @@ export class Session {
   }
 
   /** Sends the node's full assignment set. `sendChanges` sends the chunks that do not fit in the first message. */
-  sendComplete(view: View, fence: Fence, records: readonly EndpointRecord[]): void {
+  sendComplete(view: View, fence: Fence, { keptRecords, ...records }: RecordSet): void {
     this.#sent.clear();
     this.#templates.clear();
     this.#dirtyTasks.clear();
@@ -204,9 +228,10 @@ export class Session {
     this.#networkIndex = fence.index;
     this.#fullSetCount += 1;
     this.#queue.sendComplete(
-      { ...EMPTY_CONTENT, records, tasks, templates, ...this.#payloads.takeChanges() },
+      { ...EMPTY_CONTENT, ...records, tasks, templates, ...this.#payloads.takeChanges() },
       fence,
       this.#fullSetCount,
+      keptRecords,
     );
   }
 

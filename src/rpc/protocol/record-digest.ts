@@ -1,0 +1,36 @@
+// Digests let a manager verify which endpoint records a reconnecting node has, so that it can send only the changes.
+
+import { hash } from 'node:crypto';
+import type { EndpointRecord, NetworkId } from '../../model/index.ts';
+import { encodePayload } from './codec.ts';
+import type { RecordDigest, RecordGroup } from './messages.ts';
+
+/** The sum of two digests of this size is still a safe integer. */
+const DIGEST_BYTES = 6;
+const DIGEST_MODULUS = 2 ** (8 * DIGEST_BYTES);
+
+/** Records are immutable, and a manager needs the hash of the same record for many nodes. */
+const hashes = new WeakMap<EndpointRecord, number>();
+
+/**
+ * Returns one digest for each group of records, regardless of their order. A network's own record is in no group,
+ * because it is always sent.
+ */
+export function digestRecords(records: Iterable<EndpointRecord>): RecordDigest[] {
+  const networks = new Map<NetworkId, Map<RecordGroup['Kind'], number>>();
+  for (const record of records) {
+    if (record.Kind === 'network') continue;
+    const sums = networks.get(record.Network) ?? new Map<RecordGroup['Kind'], number>();
+    if (sums.size === 0) networks.set(record.Network, sums);
+    sums.set(record.Kind, ((sums.get(record.Kind) ?? 0) + hashOf(record)) % DIGEST_MODULUS);
+  }
+  return [...networks].flatMap(([Network, sums]) => [...sums].map(([Kind, digest]) => ({ Network, Kind, digest })));
+}
+
+function hashOf(record: EndpointRecord): number {
+  const known = hashes.get(record);
+  if (known !== undefined) return known;
+  const value = hash('sha256', encodePayload(record), 'buffer').readUIntBE(0, DIGEST_BYTES);
+  hashes.set(record, value);
+  return value;
+}
