@@ -46,7 +46,9 @@ export class StubEngine {
   }
 
   static async start(options: StubOptions = {}): Promise<StubEngine> {
-    const server = createServer();
+    // Like dockerd, the stub keeps idle connections open and lets thousands of new ones wait.
+    const server = createServer({ keepAliveTimeout: 0 });
+    const backlog = 4096;
     const stub = new StubEngine(server, await mkdtemp(join(tmpdir(), 'ruche-docker-stub-')));
     server.on('request', (request, response) => void stub.#handleRequest(options, request, response));
     server.on('upgrade', (request, socket, head: Buffer) => {
@@ -56,8 +58,8 @@ export class StubEngine {
       if (options.upgrade === undefined) socket.destroy();
       else options.upgrade(call, socket);
     });
-    if (options.tcp === true) server.listen(0, '127.0.0.1');
-    else server.listen(stub.socket);
+    if (options.tcp === true) server.listen(0, '127.0.0.1', backlog);
+    else server.listen(stub.socket, backlog);
     await once(server, 'listening');
     return stub;
   }
