@@ -201,9 +201,14 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     const { swarm, dockerOk, install } = await startOldCluster(1, 0);
     // The new version derives entries from the Raft log, so only what a snapshot contains is missing.
     await dockerOk('node1', 'swarm update --snapshot-interval 2');
-    for (const value of [1, 2, 3, 4, 5]) await dockerOk('node1', `node update --label-add n=${value} node1`);
-    // A snapshot is written in the background, and a restart abandons it.
-    await expect.poll(() => readFile(swarm.logOf('node1'), 'utf8'), { timeout: 30_000 }).toContain('snapshot written');
+    // The Raft thread learns the interval a moment later, and only a write after that starts a snapshot.
+    let writes = 0;
+    const logAfterWrite = async () => {
+      writes += 1;
+      await dockerOk('node1', `node update --label-add n=${writes} node1`);
+      return readFile(swarm.logOf('node1'), 'utf8');
+    };
+    await expect.poll(logAfterWrite, { timeout: 30_000 }).toContain('snapshot written');
     await install(newRelease, 'node1');
     const history = (...args: string[]) =>
       run(process.execPath, [newRelease.program, 'history', ...args, '--socket', swarm.socketOf('node1')]);
