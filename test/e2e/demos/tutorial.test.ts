@@ -2,30 +2,14 @@
 //
 // A `text` block shows the output of the commands before it. Each of its lines must occur in the output, which may have
 // other lines only if the block has a line "...". A comment such as `<!-- test: fails -->` before an `sh` block
-// sets one of the modes below.
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { homedir, tmpdir } from 'node:os';
-import { join } from 'node:path';
+// sets one of the modes in test/support/tutorial.ts.
+import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { succeed, succeedOnline } from '../../support/command.ts';
-import { lab } from '../../support/lab.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
+import { createHome, firstBlock, parseSteps, removeHome, runStep, STEP_TIMEOUT_MS } from '../../support/tutorial.ts';
 
-const MODES = [
-  /** The block installs packages or builds Ruche, which the test runner has done. */
-  'skip',
-  /** The block downloads npm packages. */
-  'online',
-  /** The reader repeats the block until its output matches. */
-  'repeat',
-  /** The block exits with status 1. */
-  'fails',
-];
-
-const BLOCK = /(?:<!-- test: (?<mode>\w+) -->\n)?```(?<language>\w+)\n(?<content>.*?)\n```/gs;
 const OMISSION = '...';
-const STEP_TIMEOUT_MS = 400_000;
 const REPEAT_INTERVAL_MS = 2_000;
 
 /** The values that differ between runs. */
@@ -40,12 +24,6 @@ const VARIABLE_VALUES = [
   /(?<=linux\/)\w+/g,
 ];
 
-interface Step {
-  readonly script: string;
-  readonly mode: string | undefined;
-  expectedOutput?: string;
-}
-
 const tutorial = await readFile('docs/tutorial.md', 'utf8');
 const readme = await readFile('README.md', 'utf8');
 
@@ -59,14 +37,12 @@ describe('the tutorial', () => {
 
   test('prints what it and the README show', { ...requiresPostgres, timeout: 1_200_000 }, async (context) => {
     const labName = `tutorial-${process.pid}`;
-    const home = await mkdtemp(join(tmpdir(), 'ruche-tutorial-'));
+    const home = await createHome();
     context.onTestFinished(async () => {
       // After a failure, the lab and the tutorial's background job can still exist.
       await runStep(home, { script: 'kill "$CUSTOMER" || true', mode: undefined });
-      await lab(['down', '--lab', labName]);
-      await rm(home, { recursive: true });
+      await removeHome(home, labName);
     }, 120_000);
-    await writeFile(join(home, 'shell-state'), '');
 
     const deployments: string[] = [];
     for (const step of parseSteps(tutorial.replaceAll('--lab tutorial', `--lab ${labName}`))) {
@@ -94,51 +70,6 @@ describe('the tutorial', () => {
     expect(differences(firstDeployment, readmeOutput), firstDeployment).toEqual([]);
   });
 });
-
-function blocksOf(page: string): Array<Partial<Record<'mode' | 'language' | 'content', string>>> {
-  return [...page.matchAll(BLOCK)].map(({ groups }) => ({ ...groups }));
-}
-
-function firstBlock(page: string, language: string): string {
-  const content = blocksOf(page).find((block) => block.language === language)?.content;
-  if (content === undefined) throw new Error(`the page has no ${language} block`);
-  return content;
-}
-
-function parseSteps(page: string): Step[] {
-  const steps: Step[] = [];
-  for (const { mode, language, content = '' } of blocksOf(page)) {
-    if (mode !== undefined) expect(MODES).toContain(mode);
-    if (language === 'sh') steps.push({ script: content, mode });
-    if (language !== 'text') continue;
-    const step = steps.at(-1);
-    if (step === undefined || step.expectedOutput !== undefined) throw new Error(`no command prints: ${content}`);
-    step.expectedOutput = content;
-  }
-  return steps;
-}
-
-/**
- * Runs a step in a new shell, which stops at the first command that fails. A file in `home` carries the variables, the
- * functions and the working directory from one step to the next. The output includes the standard error.
- */
-async function runStep(home: string, { script, mode }: Step): Promise<{ status: number; output: string }> {
-  const program = [
-    'source ~/shell-state',
-    `trap '{ export -p; declare -f; printf "cd %q\\n" "$PWD"; } > ~/shell-state' EXIT`,
-    'set -o allexport -o errexit -o pipefail',
-    script,
-  ].join('\n');
-  const env = {
-    HOME: home,
-    DOCKER_CONTEXT: '',
-    npm_config_userconfig: process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'),
-  };
-  const execute = mode === 'online' ? succeedOnline : succeed;
-  const wrapper = 'bash --norc -c "$1" < /dev/null > ~/output 2>&1; echo $?';
-  const status = await execute('sh', ['-c', wrapper, 'sh', program], { env, timeoutMs: STEP_TIMEOUT_MS });
-  return { status: Number(status), output: await readFile(join(home, 'output'), 'utf8') };
-}
 
 /** Returns the documented lines that are not in the output. If none is omitted, it also returns any other line of the output. */
 function differences(output: string, documented: string): string[] {
