@@ -30,6 +30,9 @@ const SLOWEST = [
  */
 const ALONE = 'test/e2e/conformance/recorded-responses.test.ts';
 
+/** Runs alone, after all other files, because it keeps six daemons and their application busy. */
+const GAME_DAY = 'test/e2e/game-day/*.test.ts';
+
 /** After the slowest files, runs one suite after another, so that an interrupted run leaves whole suites completed. */
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -56,10 +59,11 @@ export default defineConfig({
         test: {
           name: 'parallel',
           include: ['test/{smoke,e2e}/**/*.test.ts'],
-          exclude: [ALONE],
+          exclude: [ALONE, GAME_DAY],
           sequence: { groupOrder: 2 },
         },
       },
+      { extends: true, test: { name: 'game-day', include: [GAME_DAY], sequence: { groupOrder: 3 } } },
     ],
     pool: 'forks',
     isolate: false,

@@ -13,6 +13,9 @@ export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFil
   .map(({ name }) => name)
   .sort();
 
+/** The full tier runs these suites only if they are named, because they take too long. */
+export const soakOnlySuites: readonly string[] = ['game-day'];
+
 /** Only the 200 seeds of the soak tier reach every fault and every rare branch. */
 const randomSeeds = `--seeds ${repetitions(200)}${isSoak ? ' --require-coverage' : ''}`;
 

@@ -2,7 +2,7 @@
 //
 //   npm test            types, lint, unit tests, the bundle, a few dozen simulator seeds, and test/smoke
 //   npm run test:full   the suites in test/e2e and more simulator runs
-//   npm run soak        the same suites with ten times as many seeds, kills and random changes
+//   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
 //   npm run test:vm     the packages on Debian in QEMU
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { killNow } from '../src/os/index.ts';
 import { isSoak } from '../test/support/tier.ts';
 import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
-import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites } from './test-suites.ts';
+import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites, soakOnlySuites } from './test-suites.ts';
 
 interface Step {
   readonly name: string;
@@ -36,6 +36,7 @@ const PARENT_CHECK_INTERVAL_MS = 500;
 const EXIT_INTERRUPTED = 130;
 
 const allSuites = [...e2eSuites, ...simulatorSuites.keys()];
+const defaultSuites = allSuites.filter((suite) => isSoak || !soakOnlySuites.includes(suite));
 const options = readArguments();
 if (options.list) {
   listSuites();
@@ -93,11 +94,12 @@ async function runFastTier(): Promise<void> {
   process.stdout.write(await simulations);
   if (canRunOnKernel(['smoke'], hasBundle)) await runInForeground(endToEnd('smoke', ['test/smoke/']));
   await checkForLeaks();
-  process.stdout.write(`\nThe ${allSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
+  process.stdout.write(`\nThe ${defaultSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
 }
 
 async function runFullTier(): Promise<void> {
-  const requested = allSuites.filter((suite) => options.suites.length === 0 || options.suites.includes(suite));
+  const requested =
+    options.suites.length === 0 ? defaultSuites : allSuites.filter((suite) => options.suites.includes(suite));
   const done = options.resume ? requested.filter(hasPassed) : [];
   skippedSuites.push(...done.map((name) => ({ name, reason: 'passed in an earlier run (--resume)' })));
   const suites = requested.filter((suite) => !done.includes(suite));
@@ -268,7 +270,8 @@ function listSuites(): void {
   for (const suite of allSuites) {
     const args = simulatorSuites.get(suite);
     const content = args === undefined ? `test/e2e/${suite}/` : `npm run sim -- ${args}`;
-    process.stdout.write(`${suite.padEnd(20)}${(hasPassed(suite) ? 'passed' : '-').padEnd(8)}${content}\n`);
+    const note = defaultSuites.includes(suite) ? '' : ' (only by name, or in the soak tier)';
+    process.stdout.write(`${suite.padEnd(20)}${(hasPassed(suite) ? 'passed' : '-').padEnd(8)}${content}${note}\n`);
   }
 }
 

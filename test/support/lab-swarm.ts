@@ -164,6 +164,12 @@ export class LabSwarm {
     else await other.kill();
   }
 
+  /** Returns the processes in a host's network namespace: the daemon and its helpers, but not the containers. */
+  async hostPids(host: string): Promise<number[]> {
+    const pids = await succeed('ip', ['netns', 'pids', hostNamespace(this.lab, { name: host })]);
+    return pids.split('\n').filter(Boolean).map(Number);
+  }
+
   async daemonPid(host: string): Promise<number> {
     const found = await findByArgument(hostPaths(this.lab, { name: host }).configuration);
     // A newly forked child has the daemon's command line until it calls exec.
@@ -190,11 +196,11 @@ export class LabSwarm {
     await labOk(['restart', '--lab', this.lab.name], { timeoutMs: 180_000 });
   }
 
-  /** Partitions a host from all other hosts. */
-  async isolate(host: string): Promise<void> {
+  /** Partitions a host from all other hosts. With `isOneWay`, it still receives their packets. */
+  async isolate(host: string, { isOneWay = false } = {}): Promise<void> {
     const groups = [[host], this.hosts.filter((other) => other !== host)];
     const named = groups.map((names) => names.map((name) => findHost(this.lab, name)));
-    await partitionLab(this.lab, named, false);
+    await partitionLab(this.lab, named, isOneWay);
   }
 
   async heal(): Promise<void> {

@@ -41,13 +41,13 @@ export class Registers {
   }
 
   /** Runs one client until the signal is aborted. An operation in flight is completed first. */
-  async runClient(signal: AbortSignal): Promise<void> {
+  async runClient(signal: AbortSignal, pauseMs = PAUSE_MS): Promise<void> {
     while (!signal.aborted) {
       const register = this.#pick();
       const current = await this.#read(register, this.#anyManager());
       if (current !== undefined && this.#random.below(2) === 0)
         await this.#write(register, this.#anyManager(), current);
-      await delay(PAUSE_MS);
+      await delay(pauseMs);
     }
   }
 

@@ -1,0 +1,204 @@
+// Runs the tutorial's shop under load while nodes fail at random. See "Run the game day" in CONTRIBUTING.md.
+import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Autoscaling, BackupStatus, ScheduledJobInfo } from '../../../src/api/index.ts';
+import { apiCallOk } from '../../support/api-call.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
+import { Customers } from '../../support/game-day/customers.ts';
+import { injectFaults } from '../../support/game-day/faults.ts';
+import { planFaults } from '../../support/game-day/plan.ts';
+import { keepReleasing, release } from '../../support/game-day/releases.ts';
+import { log, Shop } from '../../support/game-day/shop.ts';
+import { sampleUsage } from '../../support/game-day/usage.ts';
+import * as verdicts from '../../support/game-day/verdicts.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { requiresPostgres } from '../../support/postgres.ts';
+import { Registers } from '../../support/registers.ts';
+import { createHome, removeHome } from '../../support/tutorial.ts';
+
+const MINUTE_MS = 60_000;
+const MINUTES = Number(process.env.GAME_DAY_MINUTES ?? 30);
+const SEED = Number(process.env.SEED ?? Date.now() % 100_000);
+if (!(MINUTES >= 1 && Number.isInteger(SEED)))
+  throw new Error('GAME_DAY_MINUTES must be at least 1, and SEED an integer');
+
+/** In a shorter run, the daemons are still warming up, so their growth does not indicate a leak. */
+const MIN_MINUTES_FOR_LEAKS = 20;
+/** The load alternates between a rush and a quiet period of this length. */
+const WAVE_MS = 90_000;
+const REGISTER_PAUSE_MS = 500;
+const RECOVERY = { timeout: 5 * MINUTE_MS, interval: 2_000 };
+/** The daemons' logs and the records of the last run stay here. */
+const OUTPUT_DIRECTORY = 'dist/game-day';
+
+const options = { ...requiresPostgres, timeout: (MINUTES + 40) * MINUTE_MS };
+
+test('the shop loses no write and recovers without help while nodes fail at random', options, async () => {
+  log(`game day: SEED=${SEED} GAME_DAY_MINUTES=${MINUTES}`);
+  const shop = await openShop();
+  const { swarm, databaseHost } = shop;
+  log(`the database runs on ${databaseHost}, and ${shop.sparedHosts.join(' and ')} are never restarted`);
+
+  const customers = new Customers(swarm.lab, await shop.rucheOk(['ingress', 'ca']));
+  const registers = new Registers(new Map(swarm.managers.map((host) => [host, swarm.socketOf(host)])), SEED);
+  const [faultsEnded, loadEnded] = [new AbortController(), new AbortController()];
+  onTestFinished(() => {
+    faultsEnded.abort();
+    loadEnded.abort();
+    customers.close();
+  });
+  const load = customers.run(loadEnded.signal);
+  const injections = planFaults(SEED, MINUTES * MINUTE_MS).map((sequence) => injectFaults(shop, sequence));
+  const [sequences, releases, usage] = await Promise.all([
+    Promise.all(injections).finally(() => faultsEnded.abort()),
+    keepReleasing(shop, new SeededRandom(SEED), faultsEnded.signal),
+    sampleUsage(shop, faultsEnded.signal),
+    alternateLoad(customers, faultsEnded.signal),
+    // A client waits for a paused manager, so a second one keeps writing to the others.
+    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
+    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
+  ]);
+  const faults = sequences.flat();
+  const { acknowledged, failures } = customers;
+  const blame = (failure: verdicts.FailedRequest) => verdicts.blame(failure, faults, databaseHost);
+  onTestFinished(async () => {
+    await writeFile(`${OUTPUT_DIRECTORY}/records.json`, JSON.stringify({ faults, failures, releases, usage }));
+    const lines = [
+      `SEED=${SEED}: ${faults.length} faults, ${releases.length} releases, ${acknowledged.length} acknowledged orders`,
+      `Cluster reads and writes: ${registers.summary()}`,
+      `${failures.length} failed requests by cause:`,
+      ...verdicts.tally(failures.map(({ cause }) => cause)),
+      'By fault and cause:',
+      ...verdicts.tally(failures.map((failure) => `${blame(failure)}: ${failure.cause}`)),
+      `The lowest use of resources in each quarter${MINUTES < MIN_MINUTES_FOR_LEAKS ? ' (too short to check)' : ''}:`,
+      ...usage.map(({ name, values }) => `  ${name}: ${verdicts.quarterFloors(values).map(Math.round).join(', ')}`),
+    ];
+    log(lines.join('\n'));
+  });
+
+  // These checks are soft, so that one long run shows all of its problems.
+  expect.soft(verdicts.releaseViolations(releases)).toEqual([]);
+  if (MINUTES >= MIN_MINUTES_FOR_LEAKS)
+    expect
+      .soft(
+        usage.filter(verdicts.keepsGrowing).map(({ name }) => name),
+        'resources that keep growing',
+      )
+      .toEqual([]);
+
+  const lastFaultAt = Math.max(...faults.map(({ endedAt }) => endedAt));
+  await expectRecovery(shop, customers, verdicts.currentVersion(releases));
+  await expectSchedulesRun(shop, lastFaultAt);
+  await registers.readAll();
+  expect.soft(registers.managersWithoutWrites()).toEqual([]);
+  expect.soft(registers.history.violations()).toEqual([]);
+
+  log('the recovered cluster must scale up, and deploy without a failed request');
+  const recoveredAt = Date.now();
+  customers.demand = 'rush';
+  const last = await release(shop, 'node1', releases.length + 2);
+  expect.soft(last.exitStatus, 'the exit status of the last release').toBe(0);
+  await expect.poll(async () => (await autoscaling(shop)).Replicas, RECOVERY).toBeGreaterThan(2);
+  expect.soft(await customers.servedVersions((await autoscaling(shop)).Max)).toEqual([String(last.version)]);
+  loadEnded.abort();
+  await load;
+  const isUnexplained = (failure: verdicts.FailedRequest) =>
+    failure.startedAt > recoveredAt || blame(failure) === verdicts.NO_FAULT;
+  const unexplained = failures.filter(isUnexplained).map(({ startedAt, cause }) => `${minuteOf(startedAt)} ${cause}`);
+  expect.soft(verdicts.tally(unexplained), 'requests that failed without a fault').toEqual([]);
+
+  const stored = await customers.readOrders();
+  expect.soft(verdicts.lostOrders(acknowledged, stored), 'lost orders').toEqual([]);
+  expect.soft(verdicts.repeatedItems(stored), 'repeated orders').toEqual([]);
+  await expectBackupsRestore(shop, acknowledged);
+});
+
+async function openShop(): Promise<Shop> {
+  await rm(OUTPUT_DIRECTORY, { recursive: true, force: true });
+  await mkdir(OUTPUT_DIRECTORY, { recursive: true });
+  const labName = `game-day-${process.pid}`;
+  const home = await createHome();
+  onTestFinished(() => removeHome(home, labName));
+  // These hooks run in reverse order, so the logs are saved before the lab is removed.
+  onTestFinished(async () => {
+    const swarm = await LabSwarm.attach(labName);
+    for (const host of swarm.hosts) await cp(swarm.logOf(host), `${OUTPUT_DIRECTORY}/${host}.log`);
+  });
+  return await Shop.deploy(home, labName);
+}
+
+async function alternateLoad(customers: Customers, signal: AbortSignal): Promise<void> {
+  const startedAt = Date.now();
+  while (!signal.aborted) {
+    const wave = Math.floor((Date.now() - startedAt) / WAVE_MS);
+    customers.demand = wave % 2 === 0 ? 'rush' : 'quiet';
+    await delay(1_000);
+  }
+  customers.demand = 'quiet';
+}
+
+const minuteOf = (time: number) => new Date(time).toISOString().slice(11, 16);
+const autoscaling = (shop: Shop) => shop.get<Autoscaling>('/ruche/v1/services/shop_web/autoscale');
+
+/** Waits until every manager reports a healthy cluster, and the nodes run exactly the tasks that a quiet shop needs. */
+async function expectRecovery(shop: Shop, customers: Customers, version: number): Promise<void> {
+  const { swarm } = shop;
+  for (const manager of swarm.managers) {
+    const readProblems = async () => {
+      const { status, stdout, stderr } = await shop.ruche(manager, ['status']);
+      return status === 0 ? '' : `exit status ${status}\n${stdout}${stderr}`;
+    };
+    await expect.poll(readProblems, RECOVERY).toBe('');
+  }
+  log('the cluster is healthy');
+
+  // The nodes are queried directly, because the managers would not know a container that a fault has orphaned.
+  const readContainers = async () => {
+    const lists = await Promise.all(
+      swarm.hosts.map((host) => apiCallOk(swarm.socketOf(host), 'GET', '/containers/json')),
+    );
+    const containers = lists.flat() as Array<{ Labels: Record<string, string> }>;
+    return containers.map(({ Labels }) => Labels['com.docker.swarm.service.name']).sort();
+  };
+  await expect.poll(readContainers, RECOVERY).toEqual(['shop_db', 'shop_web', 'shop_web']);
+  const { Max, Decisions } = await autoscaling(shop);
+  log(`autoscaling: ${Decisions.map(({ From, To }) => `${From} -> ${To}`).join(', ')}`);
+  expect.soft(await customers.servedVersions(Max)).toEqual([String(version)]);
+}
+
+/** Waits for a scheduled job run and a scheduled backup that start after `since` and succeed. */
+async function expectSchedulesRun(shop: Shop, since: number): Promise<void> {
+  const readLastRun = async () => {
+    const { Runs } = await shop.get<ScheduledJobInfo>('/ruche/v1/services/shop_report/runs');
+    return Date.parse(Runs.findLast(({ State }) => State === 'succeeded')?.StartedAt ?? '');
+  };
+  const readLastBackup = async () => {
+    const backups = await shop.get<BackupStatus[]>('/ruche/v1/backups');
+    return Date.parse(backups.find(({ Name }) => Name === 'shop_db')?.SucceededAt ?? '');
+  };
+  await expect.poll(readLastRun, RECOVERY).toBeGreaterThan(since);
+  await expect.poll(readLastBackup, RECOVERY).toBeGreaterThan(since);
+}
+
+/** Checks that each snapshot has the orders from before its start, and loads the last one into an empty database. */
+async function expectBackupsRestore(shop: Shop, acknowledged: readonly verdicts.AcknowledgedOrder[]): Promise<void> {
+  const listing = await shop.rucheOk(['volume', 'restore', 'shop_db', '--json']);
+  const snapshots = JSON.parse(listing) as Array<{ ID: string; Time: string }>;
+  let last = { dump: '', orderCount: 0 };
+  for (const { ID, Time } of snapshots.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time))) {
+    await shop.rucheOk(['volume', 'restore', 'shop_db', '--snapshot', ID, '--output', shop.path(ID)]);
+    const dump = await readFile(shop.path(ID), 'utf8');
+    const orders = verdicts.ordersInDump(dump);
+    const earlier = acknowledged.filter(({ acknowledgedAt }) => acknowledgedAt < Date.parse(Time));
+    expect.soft(orders && verdicts.lostOrders(earlier, orders), `orders missing from snapshot ${ID}`).toEqual([]);
+    last = { dump, orderCount: orders?.length ?? 0 };
+  }
+  const psql = ['exec', 'shop_db', 'psql', '-U', 'postgres', '-v', 'ON_ERROR_STOP=1', '--tuples-only'];
+  await shop.rucheOk([...psql, '-c', 'CREATE DATABASE restored']);
+  await shop.rucheOk([...psql, '-d', 'restored', '--single-transaction', '-f', '-'], { input: last.dump });
+  const count = await shop.rucheOk([...psql, '-d', 'restored', '-c', 'SELECT count(*) FROM orders']);
+  expect(last.orderCount).toBeGreaterThan(0);
+  expect(Number(count)).toBe(last.orderCount);
+  log(`${snapshots.length} snapshots are checked, and the last one restores ${last.orderCount} orders`);
+}

@@ -1,0 +1,88 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { runBatch } from '../../../src/lab/command.ts';
+import { findHost, killHosts } from '../../../src/lab/index.ts';
+import { linkStateBatch } from '../../../src/lab/plan/network.ts';
+import { ownerPrefixes, stopDaemon } from '../../../src/lab/processes.ts';
+import { containerPids } from '../../../src/node/index.ts';
+import { ignoreMissing } from '../../../src/os/index.ts';
+import type { LabSwarm } from '../lab-swarm.ts';
+import { type FaultKind, type PlannedFault, RESTARTS } from './plan.ts';
+import { log, type Shop } from './shop.ts';
+import type { InjectedFault } from './verdicts.ts';
+
+/** Each function injects a fault, and returns the function that ends it. */
+const injectors: Record<FaultKind, (swarm: LabSwarm, host: string) => Promise<() => Promise<unknown>>> = {
+  'power failure': async (swarm, host) => {
+    await killHosts(swarm.lab, [findHost(swarm.lab, host)]);
+    return () => swarm.start(host);
+  },
+  'daemon kill': async (swarm, host) => {
+    await swarm.kill(host);
+    return () => swarm.start(host);
+  },
+  'daemon restart': async (swarm, host) => {
+    await stopDaemon(swarm.lab, findHost(swarm.lab, host));
+    return () => swarm.start(host);
+  },
+  'node pause': pauseNode,
+  'daemon pause': async (swarm, host) => {
+    const pid = await swarm.daemonPid(host);
+    process.kill(pid, 'SIGSTOP');
+    return async () => process.kill(pid, 'SIGCONT');
+  },
+  partition: async (swarm, host) => {
+    await swarm.isolate(host);
+    return () => swarm.heal();
+  },
+  'one-way partition': async (swarm, host) => {
+    await swarm.isolate(host, { isOneWay: true });
+    return () => swarm.heal();
+  },
+};
+
+/** Stops a host's link and all of its processes, as the pause of a virtual machine does. */
+async function pauseNode(swarm: LabSwarm, name: string): Promise<() => Promise<void>> {
+  const host = findHost(swarm.lab, name);
+  const owners = await ownerPrefixes(swarm.lab, [host]);
+  const signalAll = async (signal: NodeJS.Signals) => {
+    for (const pid of [...(await swarm.hostPids(name)), ...containerPids(owners)])
+      ignoreMissing(() => process.kill(pid, signal));
+  };
+  await runBatch(linkStateBatch(swarm.lab, host, 'down'));
+  await signalAll('SIGSTOP');
+  return async () => {
+    await runBatch(linkStateBatch(swarm.lab, host, 'up'));
+    await signalAll('SIGCONT');
+  };
+}
+
+/** Injects a sequence of faults one after another, and returns when the last one has ended. */
+export async function injectFaults(shop: Shop, sequence: readonly PlannedFault[]): Promise<InjectedFault[]> {
+  const { swarm } = shop;
+  const beganAt = Date.now();
+  const injected: InjectedFault[] = [];
+  for (const fault of sequence) {
+    await delay(Math.max(0, beganAt + fault.atMs - Date.now()));
+    const { kind, durationMs } = fault;
+    const host = await chooseVictim(shop, fault);
+    // This throws if the daemon has crashed. The end of the fault would otherwise start it again, and hide the crash.
+    if (isRestart(kind)) await swarm.daemonPid(host);
+    const startedAt = Date.now();
+    log(`fault: ${kind} of ${host} (target: ${fault.target}) for ${durationMs} ms`);
+    const end = await injectors[kind](swarm, host);
+    await delay(durationMs);
+    await end();
+    log(`fault ended: ${kind} of ${host}`);
+    injected.push({ kind, host, startedAt, endedAt: Date.now() });
+  }
+  return injected;
+}
+
+const isRestart = (kind: FaultKind) => RESTARTS.some((restart) => restart === kind);
+
+async function chooseVictim(shop: Shop, { kind, target, choice }: PlannedFault): Promise<string> {
+  const eligible = shop.swarm.hosts.filter((host) => !(isRestart(kind) && shop.sparedHosts.includes(host)));
+  if (target === 'database') return shop.databaseHost;
+  const leader = target === 'leader' ? await shop.leader() : undefined;
+  return eligible.find((host) => host === leader) ?? eligible[choice % eligible.length] ?? '';
+}

@@ -1,0 +1,62 @@
+import { readFile, writeFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { StackInfo } from '../../../src/api/index.ts';
+import type { Random } from '../../../src/base/index.ts';
+import { isInProgress } from '../../../src/model/index.ts';
+import { waitFor } from '../command.ts';
+import { log, type Shop } from './shop.ts';
+import type { Release } from './verdicts.ts';
+
+const BROKEN_RELEASE_INTERVAL = 4;
+const PAUSE_MS = 20_000;
+/** A deployment fails after 10 minutes without progress, and then it rolls back. */
+const DEPLOYMENT_TIMEOUT_MS = 900_000;
+
+/** Releases one version after another through random managers, until the signal is aborted. Some versions are broken. */
+export async function keepReleasing(shop: Shop, random: Random, signal: AbortSignal): Promise<Release[]> {
+  const { managers } = shop.swarm;
+  const releases: Release[] = [];
+  for (let version = 2; !signal.aborted; version++) {
+    const manager = managers[random.below(managers.length)] ?? '';
+    releases.push(await release(shop, manager, version, { isBroken: version % BROKEN_RELEASE_INTERVAL === 0 }));
+    await delay(random.below(PAUSE_MS));
+  }
+  return releases;
+}
+
+/** Builds and deploys a version. It waits for the end of the deployment, even if the command loses its manager. */
+export async function release(
+  shop: Shop,
+  manager: string,
+  version: number,
+  { isBroken = false } = {},
+): Promise<Release> {
+  const server = await readFile('examples/shop/server.js', 'utf8');
+  await writeFile(shop.path('shop/server.js'), isBroken ? `${server}import 'left-pad';\n` : server);
+  await writeFile(shop.path('shop/VERSION'), `${version}\n`);
+  const readHistory = async () => (await shop.get<StackInfo>('/ruche/v1/stacks/shop')).History;
+  const previous = (await readHistory()).at(-1)?.Number ?? 0;
+
+  log(`release ${version}${isBroken ? ' (broken)' : ''} through ${manager}`);
+  const files = ['compose.yaml', 'compose.override.yaml'].flatMap((name) => ['--file', shop.path(`shop/${name}`)]);
+  const { status, stdout, stderr } = await shop.ruche(manager, ['deploy', '--builder', 'cluster', '--yes', ...files]);
+  const accepted = /^Deploying revision (\d+)/m.exec(stdout)?.[1];
+  const readEnded = async () => {
+    const added = (await readHistory()).filter((revision) => revision.Number > previous);
+    return added.every(({ State }) => !isInProgress(State)) && added;
+  };
+  const revisions = await waitFor(`release ${version} has ended`, readEnded, DEPLOYMENT_TIMEOUT_MS);
+
+  const results = revisions.map(
+    ({ Number: number, State, Failure }) => `revision ${number} ${State} ${Failure?.Message ?? ''}`,
+  );
+  const lastError = /^Revision \d+ of shop/m.test(stdout) ? '' : stderr.trim().split('\n').slice(-2).join(' ');
+  log(`release ${version} exited with ${status}: ${[...results, lastError].join(' ')}`);
+  return {
+    version,
+    isBroken,
+    exitStatus: status,
+    accepted: accepted === undefined ? undefined : Number(accepted),
+    revisions,
+  };
+}

@@ -1,0 +1,133 @@
+// Pure functions that evaluate the records of a game day. Times are in milliseconds since the epoch.
+import type { RevisionInfo } from '../../../src/api/index.ts';
+import type { FaultKind } from './plan.ts';
+
+export interface Order {
+  readonly id: number;
+  readonly item: string;
+}
+
+export interface AcknowledgedOrder extends Order {
+  readonly acknowledgedAt: number;
+}
+
+/** Returns the acknowledged orders that are missing. A database that lost orders reuses their IDs, so items count too. */
+export function lostOrders(acknowledged: readonly Order[], stored: readonly Order[]): Order[] {
+  const items = new Map(stored.map(({ id, item }) => [id, item]));
+  return acknowledged.filter(({ id, item }) => items.get(id) !== item);
+}
+
+/** Returns the items that are stored more than once. No customer repeats an order, so only a proxy could have. */
+export function repeatedItems(stored: readonly Order[]): string[] {
+  const byItem = Map.groupBy(stored, ({ item }) => item);
+  return [...byItem].filter(([, orders]) => orders.length > 1).map(([item]) => item);
+}
+
+/** Returns the orders in the output of pg_dump, or `undefined` if it is cut off. */
+export function ordersInDump(dump: string): Order[] | undefined {
+  if (!dump.includes('-- PostgreSQL database dump complete')) return undefined;
+  const rows = /^COPY public\.orders .*?\n(.*?)^\\\.$/ms.exec(dump)?.[1] ?? '';
+  return [...rows.matchAll(/^(\d+)\t(.*?)\t/gm)].map(([, id, item = '']) => ({ id: Number(id), item }));
+}
+
+export interface Release {
+  readonly version: number;
+  /** Whether the server of this version crashes at its start. */
+  readonly isBroken: boolean;
+  readonly exitStatus: number;
+  /** The revision that `ruche deploy` reported as started. */
+  readonly accepted: number | undefined;
+  /** The revisions that the stack gained during the release, after they had ended. */
+  readonly revisions: readonly Pick<RevisionInfo, 'Number' | 'State'>[];
+}
+
+/** Describes the releases whose result is wrong. A fault may reject a release or roll it back, and the command may miss a success. */
+export function releaseViolations(releases: readonly Release[]): string[] {
+  const numbers = releases.flatMap(({ revisions }) => revisions.map((revision) => revision.Number));
+  return releases.flatMap(({ version, isBroken, exitStatus, accepted, revisions }) => {
+    const [revision] = revisions;
+    const hasSucceeded = revision?.State === 'succeeded';
+    const rules: [isViolated: boolean, description: string][] = [
+      [revisions.length > 1, 'created several revisions'],
+      [accepted !== undefined && accepted !== revision?.Number, `was accepted as revision ${accepted}, which is lost`],
+      [numbers.filter((number) => number === revision?.Number).length > 1, 'shares its revision with another release'],
+      [exitStatus === 0 && !hasSucceeded, 'reported a success that the stack does not have'],
+      [isBroken && hasSucceeded, 'is broken, but succeeded'],
+      [revision?.State === 'failed' || revision?.State === 'rollback-failed', 'failed and was not rolled back'],
+    ];
+    return rules.filter(([isViolated]) => isViolated).map(([, description]) => `release ${version} ${description}`);
+  });
+}
+
+/** Returns the version that must run after these releases. The first deployment has version 1. */
+export function currentVersion(releases: readonly Release[]): number {
+  return releases.findLast(({ revisions }) => revisions.some(({ State }) => State === 'succeeded'))?.version ?? 1;
+}
+
+interface HostPeriod {
+  readonly host: string;
+  readonly startedAt: number;
+  readonly endedAt: number;
+}
+
+export interface InjectedFault extends HostPeriod {
+  readonly kind: FaultKind;
+}
+
+/** Its host is the entry node, whose proxy got the request. */
+export interface FailedRequest extends HostPeriod {
+  readonly cause: string;
+}
+
+/** How long a fault can explain failures after its end. A node has to rejoin, and PostgreSQL has to recover. */
+export const AFTERMATH_MS = 60_000;
+export const NO_FAULT = 'no fault';
+
+/**
+ * Names the fault that most likely failed a request, such as "during partition of the database node". Every request needs its
+ * entry node and the database, so their faults take precedence. After that, an active fault precedes one that has ended.
+ */
+export function blame(request: FailedRequest, faults: readonly InjectedFault[], databaseHost: string): string {
+  const recent = faults
+    .filter(({ startedAt, endedAt }) => startedAt <= request.endedAt && request.startedAt <= endedAt + AFTERMATH_MS)
+    .toSorted((a, b) => b.endedAt - a.endedAt);
+  const fault = recent.find(({ host }) => host === request.host || host === databaseHost) ?? recent[0];
+  if (fault === undefined) return NO_FAULT;
+  const victims = new Map([
+    [request.host, 'the entry node'],
+    [databaseHost, 'the database node'],
+  ]);
+  const phase = request.startedAt <= fault.endedAt ? 'during' : 'after';
+  return `${phase} ${fault.kind} of ${victims.get(fault.host) ?? 'another node'}`;
+}
+
+/** Returns a line for each distinct text with its count, the most frequent first. */
+export function tally(texts: readonly string[]): string[] {
+  return [...Map.groupBy(texts, (text) => text)]
+    .sort(([, a], [, b]) => b.length - a.length)
+    .map(([text, { length }]) => `${String(length).padStart(6)}  ${text}`);
+}
+
+export interface Series {
+  readonly name: string;
+  /** The samples, at regular intervals. */
+  readonly values: readonly number[];
+  /** The growth from one quarter to the next that counts as noise. */
+  readonly tolerance: number;
+}
+
+/** Returns the minimum of each quarter. Garbage and work in progress only add to a value, but a leak raises its minimum. */
+export function quarterFloors(values: readonly number[]): number[] {
+  const boundary = (quarter: number) => Math.floor((quarter * values.length) / 4);
+  return [0, 1, 2, 3].map((quarter) => Math.min(...values.slice(boundary(quarter), boundary(quarter + 1))));
+}
+
+/**
+ * Returns whether a resource grows in both the third and the fourth quarter. The first half fills the caches. A single step
+ * is no leak either, because a node can get its first image or become the leader at any time.
+ */
+export function keepsGrowing({ name, values, tolerance }: Series): boolean {
+  if (values.length < 4) throw new Error(`${name} has too few samples`);
+  const [, second = 0, third = 0, fourth = 0] = quarterFloors(values);
+  return third - second > tolerance && fourth - third > tolerance;
+}
