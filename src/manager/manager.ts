@@ -303,7 +303,10 @@ export class Manager {
       await this.#proposer.update((view) => forceNewCluster(view, this.#nodeId, forceNewClusterEpoch));
     this.#cleanups.push(
       this.#store.onCommit((commit) => {
-        this.#storeClock.onApplied(this.#contact.isEstablished);
+        // The winner of an election applies the last entries of the lost leader seconds after they were written. They
+        // would set its clock back, and store time would then jump forward with the first forwarded proposal.
+        const isTakingOver = this.#raftLog.leadership().role === 'candidate';
+        if (!isTakingOver) this.#storeClock.onApplied(this.#contact.isEstablished);
         this.#remoteManagers.onCommit(commit);
         for (const runner of this.#runners) runner.onCommit(commit);
         for (const runner of this.#jobRunners) runner.onCommit(commit);

@@ -8,7 +8,7 @@ import { nodeObject, put, serviceObject } from '../../test/support/store/fixture
 import type { Clock } from '../base/index.ts';
 import type { LeaderJob } from '../control/index.ts';
 import { demoteNode } from '../control/index.ts';
-import type { Node, NodeId, NodeRole } from '../model/index.ts';
+import { clockOffsetMs, type Node, type NodeId, type NodeRole } from '../model/index.ts';
 import { TICK_MS } from '../replication/index.ts';
 import type { View } from '../store/index.ts';
 import { bootstrap } from './bootstrap.ts';
@@ -32,7 +32,7 @@ async function runUntilSettled<T>(promise: Promise<T>): Promise<T> {
 interface StartOptions {
   readonly isBootstrap?: boolean;
   /** The offset of this manager's clock, in milliseconds. */
-  readonly clockOffsetMs?: number;
+  readonly skewMs?: number;
   readonly wal?: MemoryWal;
   readonly onRemoved?: () => void;
   readonly forceNewCluster?: boolean;
@@ -40,9 +40,9 @@ interface StartOptions {
 }
 
 function start(network: TestNetwork, nodeId: string, options: StartOptions = {}): Promise<Manager> {
-  const { isBootstrap = false, clockOffsetMs = 0, wal = new MemoryWal(), onRemoved, forceNewCluster = false } = options;
+  const { isBootstrap = false, skewMs = 0, wal = new MemoryWal(), onRemoved, forceNewCluster = false } = options;
   const skewedClock: Clock = {
-    now: () => clock.now() + clockOffsetMs,
+    now: () => clock.now() + skewMs,
     after: (delayMs, callback) => clock.after(delayMs, callback),
   };
   const random = new SeededRandom(nodeId.length);
@@ -107,7 +107,7 @@ async function startCluster(ids: readonly string[], onRemoved = (_id: string): v
 test("a joining manager replicates state, forwards changes, and uses the leader's store time", async () => {
   const network = new TestNetwork();
   const first = await runUntilSettled(start(network, testNodeId, { isBootstrap: true }));
-  const second = await runUntilSettled(start(network, 'second', { clockOffsetMs: 3_600_000 }));
+  const second = await runUntilSettled(start(network, 'second', { skewMs: 3_600_000 }));
   expect(second.view().cluster()).toBeUndefined();
   await expect(create(second, 'early')).rejects.toMatchObject({ code: 'no-leader' });
   await runUntilSettled(promote(first, 'second'));
@@ -186,6 +186,30 @@ test('marks the node of a lost leader as down after the usual heartbeat timeout'
   expect(afterMs).toBeGreaterThan(2_800);
   expect(afterMs).toBeLessThan(3_500);
   network.partitioned.clear();
+  await stop();
+});
+
+test('keeps store time running when a new leader commits the last entry of the lost one', async () => {
+  const { network, first, managers, stop } = await startCluster(['second', 'third']);
+  await runUntilSettled(create(first, 'web'));
+  // The followers store the entry, but they do not learn that it is committed.
+  network.shouldDeliver = (_from, to) => to !== testNodeId;
+  const lastWrite = Promise.allSettled([create(first, 'last')]);
+  await settle(50);
+  network.partitioned.add(testNodeId);
+  const findSuccessor = () =>
+    [...managers.values()].find((manager) => manager !== first && manager.leadership().role === 'leader');
+  for (let ticks = 0; findSuccessor() === undefined && ticks < 300; ticks++) {
+    await settle(12);
+    clock.advance(TICK_MS);
+  }
+  const successor = findSuccessor() as Manager;
+  await runUntilSettled(create(successor, 'next'));
+  expect(successor.view().get('service', 'last')).toBeDefined();
+  expect([successor.storeNow(), clockOffsetMs(successor.view())]).toEqual([clock.now(), 0]);
+  network.partitioned.clear();
+  network.shouldDeliver = () => true;
+  await runUntilSettled(lastWrite);
   await stop();
 });
 
