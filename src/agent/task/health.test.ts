@@ -72,6 +72,13 @@ test('reports the last failed check with truncated output', () => {
   expect(healthInfoFor({ Status: 'healthy', FailingStreak: 0, Log: null }).health).toBe('healthy');
 });
 
+test('reports no count for the failures of the start period', () => {
+  const Log = [{ ExitCode: 2, Output: 'no response' }];
+  expect(healthInfoFor({ Status: 'starting', FailingStreak: 0, Log }).healthReport).toBe(
+    'the health check failed during the start period, most recently with exit code 2: no response',
+  );
+});
+
 test('reports the check that made the container unhealthy, not one that its stop has killed', () => {
   const Log = [
     ...['first', 'second', 'cause'].map((Output) => ({ ExitCode: 1, Output })),

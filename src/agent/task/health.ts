@@ -76,8 +76,13 @@ function describeFailure(
 ): string {
   const text = Output.trim();
   const output = text.length <= MAX_OUTPUT_CHARACTERS ? text : `${text.slice(0, MAX_OUTPUT_CHARACTERS - 1)}…`;
-  const times = streak === 1 ? 'once' : `${streak} times in a row`;
   // A check that timed out or could not be run has no exit code. Its output explains why.
   const exitDetail = ExitCode === -1 ? '' : ` with exit code ${ExitCode}`;
-  return `the health check failed ${times}, most recently${exitDetail}${output === '' ? '' : `: ${output}`}`;
+  return `the health check failed ${describeStreak(streak)}, most recently${exitDetail}${output === '' ? '' : `: ${output}`}`;
+}
+
+function describeStreak(streak: number): string {
+  // Engines do not count the failures of the start period.
+  if (streak === 0) return 'during the start period';
+  return streak === 1 ? 'once' : `${streak} times in a row`;
 }
