@@ -15,6 +15,7 @@ class ScriptedLoop implements Loop {
   readonly calls: string[] = [];
   decide: (view: View, context: LoopContext) => readonly Transaction[] = () => [];
   reconcileInSteps?: NonNullable<Loop['reconcileInSteps']>;
+  dependsOn?: NonNullable<Loop['dependsOn']>;
   deadline: Instant | undefined;
 
   start(): undefined {
@@ -93,6 +94,25 @@ test('starts the loop on leadership and reconciles once for all commits of a tur
   write(store, [put('node', nodeObject({}, 4))]);
   await settle();
   expect(loop.calls).toEqual([]);
+});
+
+test('ignores the commits that a loop does not depend on, and keeps its deadline', async () => {
+  const { store, clock, loop, runner } = setUp();
+  loop.dependsOn = ({ id }) => id === 'node2';
+  loop.deadline = clock.now() + 1_000;
+  runner.start();
+  await settle();
+  loop.calls.length = 0;
+  write(store, [put('node', nodeObject({}, 1))]);
+  await settle();
+  expect(loop.calls).toEqual([]);
+  loop.deadline = undefined;
+  clock.advance(1_000);
+  await settle();
+  expect(loop.calls.splice(0)).toEqual(['reconcile']);
+  write(store, [put('node', nodeObject({}, 3)), put('node', nodeObject({}, 2))]);
+  await settle();
+  expect(loop.calls).toEqual(['mark node3:01,node2:01', 'reconcile']);
 });
 
 test('reconciles again only after its proposals are committed and marked', async () => {

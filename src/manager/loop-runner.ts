@@ -96,8 +96,13 @@ export class LoopRunner {
   /** Must be called for every commit, in the event loop turn that applied it. */
   onCommit(commit: Commit): void {
     if (!this.#isRunning || this.#needsStart) return;
-    this.#guard(() => this.#options.loop.mark(commit));
-    this.#wake();
+    const { loop } = this.#options;
+    let isAffected = true;
+    this.#guard(() => {
+      if (loop.dependsOn !== undefined) isAffected = commit.changes.some((changed) => loop.dependsOn?.(changed));
+      if (isAffected) loop.mark(commit);
+    });
+    if (isAffected) this.#wake();
   }
 
   #wake(): void {

@@ -56,6 +56,7 @@ export function featureLevelLoop(): Loop {
       isStarting = true;
       return undefined;
     },
+    dependsOn: ({ table }) => table === 'node' || table === 'cluster',
     mark(commit) {
       for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },

@@ -82,6 +82,7 @@ export function rootRotationLoop(): Loop {
       issuer = undefined;
       return undefined;
     },
+    dependsOn: ({ table }) => table === 'node' || table === 'cluster',
     mark(commit) {
       for (const changed of commit.changes) if (affectsRotation(changed)) marked.add(changed.id as NodeId);
     },

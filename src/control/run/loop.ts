@@ -1,6 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import { RUN_LEASE_MS, type ServiceId } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
+import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
@@ -24,7 +24,7 @@ export function runExpiryLoop(): Loop {
     return { transactions: [withPrecondition(serviceRemoval(view, service, now), unchanged('service', service))] };
   };
 
-  return keyedLoop({
+  const loop = keyedLoop({
     name: 'run-expiry',
     keys: runs,
     start(view) {
@@ -32,8 +32,13 @@ export function runExpiryLoop(): Loop {
       return eachInSteps(view.find('service', 'has', 'run'), ({ ID }) => runs.mark(ID));
     },
     mark(changed) {
-      if (changed.table === 'service' && changed.after?.Internal.Run !== undefined) runs.mark(changed.after.ID);
+      if (storesRun(changed)) runs.mark(changed.id as ServiceId);
     },
     decide,
   });
+  return { ...loop, dependsOn: storesRun };
+}
+
+function storesRun(changed: Changed): boolean {
+  return changed.table === 'service' && changed.after?.Internal.Run !== undefined;
 }

@@ -1,5 +1,5 @@
 import type { Instant, Random } from '../../base/index.ts';
-import type { Commit, Transaction, View } from '../../store/index.ts';
+import type { Changed, Commit, Transaction, View } from '../../store/index.ts';
 import type { Steps } from './steps.ts';
 
 /** Describes an object whose reconciliation threw. This indicates a bug; the quarantine confines it to that object. */
@@ -58,6 +58,11 @@ export interface Loop {
    */
   start(view: View): Steps | undefined;
   mark(commit: Commit): void;
+  /**
+   * Reports whether a change can give the loop work. A commit without such a change is not marked and causes no pass.
+   * By default, every commit causes one. A pipeline does not call this method of its loops.
+   */
+  dependsOn?(changed: Changed): boolean;
   /**
    * Reconciles the objects that are marked or due.
    *

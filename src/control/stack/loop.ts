@@ -73,6 +73,7 @@ export function stackLoop(): Loop {
       for (const state of [stacks, relocated, rejections]) state.clear();
       return eachInSteps(view.list('stack'), ({ ID }) => stacks.mark(ID));
     },
+    dependsOn: ({ table }) => table === 'stack' || table === 'volumeLocation',
     mark: (commit) => commit.changes.forEach(markChanged),
     reconcile(view, context) {
       const out: Transaction[] = [];
