@@ -33,7 +33,7 @@ import { familiarName, parseReference, withDefaultTag } from './reference.ts';
 import { parseCredentials } from './registry/credentials.ts';
 import { handleLogin, type LoginResponse } from './registry/login.ts';
 import { DEFAULT_TIMEOUTS, type HttpResponse, HttpTransport } from './registry/transport.ts';
-import type { ResolvedImage } from './resolved-image.ts';
+import type { NamedImage, ResolvedImage } from './resolved-image.ts';
 import { ContentStore } from './store/content.ts';
 
 /** Opens the image store. Removes incomplete files left by a crash, and drops corrupt images with a warning. */
@@ -72,16 +72,21 @@ export class Images {
     return found && this.#toResolvedImage(found.id);
   }
 
-  /** Returns when a tag was last built, loaded, tagged or pulled by a user, in RFC 3339 format, if that is known. */
-  namedAt(reference: string): string | undefined {
+  /** Describes the image that has this name, whose tag defaults to `latest`. Unlike `resolve`, it matches no image ID. */
+  describeName(reference: string): NamedImage | undefined {
     const { state } = this.#content;
-    const found = findImage(state, reference);
-    return found?.name && state.images.get(found.id)?.namedAt?.[nameKey(found.name)];
+    const key = nameKey(withDefaultTag(parseReference(reference)));
+    const id = state.names.get(key);
+    if (id === undefined) return undefined;
+    const { architecture, created } = this.#content.config(id);
+    const record = state.images.get(id);
+    const repoDigests = imageNames(state, id).digests.map(digestName);
+    return { id, repoDigests, architecture, created, taggedAt: record?.taggedAt, namedAt: record?.namedAt?.[key] };
   }
 
   /**
    * Pulls an image. `platform` works as in `docker pull --platform` and defaults to the host's. `isByUser` records the
-   * time for `namedAt`. A pull for a task or a build does not, because nobody has chosen to move the name.
+   * time for `describeName`. A pull for a task or a build does not, because nobody has chosen to move the name.
    */
   async pull(
     reference: string,

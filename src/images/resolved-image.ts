@@ -31,3 +31,13 @@ export interface ResolvedImage {
   /** Absolute paths of the immutable, unpacked layers, topmost first. Whiteouts are 0:0 devices, as in overlayfs. */
   readonly layers: readonly string[];
 }
+
+/** The local image that has a certain name. The times are in RFC 3339 format, and undefined if they are unknown. */
+export interface NamedImage extends Pick<ResolvedImage, 'id' | 'repoDigests'> {
+  readonly architecture: string;
+  readonly created: string | undefined;
+  /** When the image last got any name, as `docker image inspect` shows it. */
+  readonly taggedAt: string | undefined;
+  /** When a user last built, loaded, tagged or pulled this name. */
+  readonly namedAt: string | undefined;
+}

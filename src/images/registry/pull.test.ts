@@ -82,17 +82,20 @@ describe('pulling an image', () => {
     registry.addImage('v1', [buildLayer([member('file')])]);
     const name = `${registry.host}/app:v1`;
     await pull('app:v1');
-    expect(images.namedAt(name)).toBeUndefined();
+    expect(images.describeName(name)?.namedAt).toBeUndefined();
     await images.tag(name, 'other:1');
-    expect([images.namedAt(name), images.namedAt('other:1')]).toEqual([undefined, expect.any(String)]);
+    expect([images.describeName(name)?.namedAt, images.describeName('other:1')?.namedAt]).toEqual([
+      undefined,
+      expect.any(String),
+    ]);
     await images.pull(name, { signal: neverAborted, isByUser: true });
-    const pulledAt = images.namedAt(name);
+    const pulledAt = images.describeName(name)?.namedAt;
     expect(pulledAt).toEqual(expect.any(String));
     await pull('app:v1');
     await images.tag(name, 'other:2');
     await images.close();
     images = await store.open();
-    expect(images.namedAt(name)).toBe(pulledAt);
+    expect(images.describeName(name)?.namedAt).toBe(pulledAt);
   });
 
   test('does not download an image that is already present', async () => {

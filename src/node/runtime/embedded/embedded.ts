@@ -7,15 +7,7 @@ import { wallTime } from '../../../base/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
-import {
-  familiarName,
-  type ImageEvent,
-  type Images,
-  openImages,
-  parseReference,
-  proxyFromEnvironment,
-  withDefaultTag,
-} from '../../../images/index.ts';
+import { type ImageEvent, type Images, openImages, proxyFromEnvironment } from '../../../images/index.ts';
 import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { toBuffers } from '../../images/byte-streams.ts';
@@ -147,14 +139,12 @@ function imageArchives(images: Images): ImageArchives {
 function imageLookup(images: Images): ImageLookup {
   return {
     describeTag: async (reference) => {
-      // Without a tag, the store would also match the name against image ID prefixes.
-      const name = familiarName(withDefaultTag(parseReference(reference)));
-      const image = await images.resolve(name);
+      const image = images.describeName(reference);
       if (image === undefined) return undefined;
+      const { id: Id, repoDigests: RepoDigests, architecture: Architecture, created: Created = '' } = image;
       // The image's own tag time also advances when it gets another name, and it does not count pulls.
-      const inspected = images.inspect(image.id);
-      const LastTagTime = images.namedAt(name) ?? inspected.Metadata.LastTagTime;
-      return toTaggedImage({ ...inspected, Metadata: { LastTagTime } });
+      const LastTagTime = image.namedAt ?? image.taggedAt ?? '';
+      return toTaggedImage({ Id, RepoDigests, Architecture, Created, Metadata: { LastTagTime } });
     },
     registryDigest: async (reference, credentials, signal) => {
       const options = { ...(credentials && { auth: credentials.RegistryAuth }), signal };
