@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import { AuditLog, MAX_GROUPS, WINDOW_MS } from './log.ts';
+import { AuditLog, MAX_GROUPS, OPEN_MS, WINDOW_MS } from './log.ts';
 import type { AuditRecord } from './schemas.ts';
 
 const change: AuditRecord = {
@@ -26,7 +26,9 @@ async function open() {
     log: { info: vi.fn(), warn: vi.fn() },
     retention: { segmentBytes: 500, segments: 3 },
   };
-  return { ...options, audit: new AuditLog(options) };
+  const audit = new AuditLog(options);
+  onTestFinished(() => audit.close());
+  return { ...options, audit };
 }
 
 test('deletes the oldest records, but denials do not displace changes', async () => {
@@ -57,6 +59,7 @@ test('continues after a crash in the middle of a line', async () => {
   await audit.close();
   await appendFile(join(options.directory, 'succeeded/00000001.jsonl'), '{"Time":');
   const restarted = new AuditLog(options);
+  onTestFinished(() => restarted.close());
   restarted.record(change);
   expect(await all(restarted)).toEqual([change, change]);
 });
@@ -67,6 +70,16 @@ test('logs a failed write and recovers from it', async () => {
   audit.record(change);
   await expect.poll(() => log.warn).toHaveBeenCalledOnce();
   await rm(join(directory, 'succeeded'));
+  audit.record(change);
+  expect(await all(audit)).toEqual([change]);
+});
+
+test('writes a new file after the open one was deleted', async () => {
+  const { audit, directory, clock } = await open();
+  audit.record({ ...change, Object: 'deleted' });
+  await all(audit);
+  await rm(join(directory, 'succeeded/00000001.jsonl'));
+  clock.advance(OPEN_MS);
   audit.record(change);
   expect(await all(audit)).toEqual([change]);
 });

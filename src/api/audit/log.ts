@@ -9,6 +9,8 @@ const RETENTION: Retention = { segmentBytes: 512 * 1024, segments: 64 };
 export const WINDOW_MS = 60_000;
 /** The number of different aggregated requests per window. Any further ones are counted together. */
 export const MAX_GROUPS = 20;
+/** How long a file stays open for further records. It is short, because an administrator may move or delete the file. */
+export const OPEN_MS = 1_000;
 /** The number of records that can wait for a stalled disk. */
 const MAX_QUEUED = 10_000;
 
@@ -28,9 +30,11 @@ export class AuditLog {
   readonly #queue: AuditRecord[] = [];
   #written: Promise<void> = Promise.resolve();
   #cancelWindow: Cancel | undefined;
+  #cancelClose: Cancel | undefined;
 
   constructor(options: AuditLogOptions) {
-    const file = (name: string) => new SegmentedFile(join(options.directory, name), options.retention ?? RETENTION);
+    const file = (name: string) =>
+      new SegmentedFile(join(options.directory, name), options.retention ?? RETENTION, { staysOpen: true });
     this.#options = options;
     this.#files = { succeeded: file('succeeded'), failed: file('failed') };
   }
@@ -74,7 +78,20 @@ export class AuditLog {
   /** Writes all pending records and counts. */
   async close(): Promise<void> {
     this.#endWindow();
+    this.#closeFiles();
     await this.#written;
+  }
+
+  /** Closes the files after the pending writes. */
+  #closeFiles(): void {
+    this.#written = this.#written.then(async () => {
+      this.#cancelClose?.();
+      this.#cancelClose = undefined;
+      for (const file of Object.values(this.#files))
+        await file.close().catch((error: unknown) => {
+          this.#options.log.warn({ error: messageOf(error) }, 'failed to close a file of audit records');
+        });
+    });
   }
 
   #count(key: string, record: AuditRecord): void {
@@ -90,6 +107,7 @@ export class AuditLog {
 
   async #write(): Promise<void> {
     const { succeeded, failed } = this.#files;
+    this.#cancelClose ??= this.#options.clock.after(OPEN_MS, () => this.#closeFiles());
     for (const [file, records] of Map.groupBy(this.#queue.splice(0), ({ Result }) =>
       Result === 'success' || Result === 'started' ? succeeded : failed,
     )) {

@@ -1,4 +1,4 @@
-import { appendFile, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** How much a `SegmentedFile` retains. */
@@ -10,6 +10,8 @@ export interface Retention {
 export interface SegmentOptions {
   /** Whether `append` waits until its lines are on the disk. */
   readonly isDurable?: boolean;
+  /** Whether the newest segment stays open until `close`. That saves two of the three file operations of an append. */
+  readonly staysOpen?: boolean;
   /**
    * Receives the lines of a segment before it is deleted for lack of space. The lines that it returns move to a new
    * segment, so it must not keep returning all of them. If it rejects, the segment stays.
@@ -24,6 +26,7 @@ export class SegmentedFile {
   readonly #options: SegmentOptions;
   /** The segment that receives lines. It is unknown before the first write and after a failed one. */
   #tail: { readonly number: number; readonly bytes: number } | undefined;
+  #open: { readonly number: number; readonly file: FileHandle } | undefined;
 
   constructor(directory: string, retention: Retention, options: SegmentOptions = {}) {
     this.#options = options;
@@ -49,6 +52,13 @@ export class SegmentedFile {
     this.#tail = { number, bytes: bytes + (await this.#write(number, text)) };
   }
 
+  /** Closes the open segment, if there is one. The next `append` opens it again. The two must not overlap. */
+  async close(): Promise<void> {
+    const file = this.#open?.file;
+    this.#open = undefined;
+    await file?.close();
+  }
+
   /** Yields the lines of each segment, starting with the newest segment. A line can be incomplete. */
   async *read(): AsyncGenerator<string[]> {
     for (const number of await this.#numbers()) yield await this.#lines(number);
@@ -69,13 +79,24 @@ export class SegmentedFile {
     for (const number of (await this.#numbers()).reverse()) {
       if (!isExpired(await this.#lines(number))) return;
       this.#tail = undefined;
+      await this.close();
       await rm(this.#path(number));
     }
   }
 
   /** Appends text to a segment, and returns its size in bytes. */
   async #write(number: number, text: string): Promise<number> {
-    await appendFile(this.#path(number), text, { mode: 0o600, flush: this.#options.isDurable === true });
+    if (this.#open?.number !== number) await this.close();
+    this.#open ??= { number, file: await open(this.#path(number), 'a', 0o600) };
+    const { file } = this.#open;
+    let staysOpen = false;
+    try {
+      await file.appendFile(text);
+      if (this.#options.isDurable) await file.sync();
+      staysOpen = this.#options.staysOpen === true;
+    } finally {
+      if (!staysOpen) await this.close();
+    }
     return Buffer.byteLength(text);
   }
 
