@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import { type StubCall, StubEngine, sendJson } from '../../../test/support/engine/docker/stub-engine.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { type Deadlines, DockerEngine } from './index.ts';
@@ -146,14 +146,21 @@ const endsMidResponse: Failure = (response, responseBody) => {
   response.end(responseBody.slice(0, Math.max(1, responseBody.length >> 1)));
 };
 
-let stub: StubEngine;
-afterEach(() => stub.stop());
+/** The stubs stop at the end, because the tests that wait for a timeout run concurrently. */
+const stubs: StubEngine[] = [];
+afterAll(() => Promise.all(stubs.map((stub) => stub.stop())));
+
+async function startStub(options: Parameters<typeof StubEngine.start>[0]): Promise<StubEngine> {
+  const stub = await StubEngine.start(options);
+  stubs.push(stub);
+  return stub;
+}
 
 /** Starts an engine on which one call fails for as long as `state.isFailing` is set. */
 async function failing({ request, responseBody }: Call, failure: Failure, deadlines: Partial<Deadlines> = {}) {
   const state = { isFailing: true, failed: 0 };
   const fails = (call: StubCall) => state.isFailing && request.test(`${call.method} ${call.path}`);
-  stub = await StubEngine.start({
+  const stub = await startStub({
     intercept: (call, response) => {
       if (!fails(call)) return false;
       state.failed += 1;
@@ -203,20 +210,20 @@ test.each(
 });
 
 // A stream may be idle indefinitely, so its body has no deadline.
-test.each(
+test.concurrent.for(
   calls.filter(({ isStream }) => isStream !== true),
-)('times out if the engine hangs in the middle of its response to $name', async (call) => {
+)('times out if the engine hangs in the middle of its response to $name', async (call, { expect }) => {
   const { engine } = await failing(call, hangsMidResponse, short);
   await expect(call.run(engine, never())).rejects.toMatchObject(expectedTimeout(call));
 });
 
-describe.each(calls)('during $name', (call) => {
-  test('times out if the engine hangs', async () => {
-    const { engine, state } = await failing(call, hangs, short);
-    await expect(call.run(engine, never())).rejects.toMatchObject(expectedTimeout(call));
-    expect(state.failed).toBe(1);
-  });
+test.concurrent.for(calls)('times out if the engine hangs during $name', async (call, { expect }) => {
+  const { engine, state } = await failing(call, hangs, short);
+  await expect(call.run(engine, never())).rejects.toMatchObject(expectedTimeout(call));
+  expect(state.failed).toBe(1);
+});
 
+describe.each(calls)('during $name', (call) => {
   test.each([
     ['dies', dies],
     ['dies in the middle of its response', diesMidResponse],
@@ -261,7 +268,7 @@ test('an idle event stream stays open', async () => {
 
 test('a logs request detects a hung engine before its deadline', async () => {
   let isHanging = false;
-  stub = await StubEngine.start({
+  const stub = await startStub({
     intercept: () => isHanging,
     handle: (_call, response) => sendJson(response, 200, {}),
   });
@@ -290,7 +297,7 @@ test.each([
     State,
     Status,
   };
-  stub = await StubEngine.start({
+  const stub = await startStub({
     handle: ({ path }, response) => {
       if (path.startsWith('/containers/json')) sendJson(response, 200, [damaged, { Id: id }]);
       else if (path.includes('damaged')) sendJson(response, 500, { message: 'layer does not exist' });
@@ -312,7 +319,7 @@ test('containers that hang while starting do not block a list, and are inspected
     Status: 'Created',
   }));
   let hangs = true;
-  stub = await StubEngine.start({
+  const stub = await startStub({
     handle: ({ path }, response) => {
       if (path.startsWith('/containers/json')) sendJson(response, 200, [...stuck, { ...stuck[0], Id: id }]);
       else if (!(hangs && path.includes('stuck'))) sendJson(response, 200, container);
