@@ -2,18 +2,19 @@ import { defineConfig } from 'vitest/config';
 import { bundleHelpers } from './tools/bundle.ts';
 
 const shared = {
-  pool: 'threads',
+  // Many tests start programs. In a shared process, each `fork` would copy the page tables of all workers and stall them.
+  pool: 'forks',
   // These deadlines only end a test that hangs. They are generous so that the tests pass on a slow, busy machine.
   testTimeout: 300_000,
   hookTimeout: 300_000,
   expect: { poll: { timeout: 60_000 } },
-  // Test files in one thread share loaded modules, because reloading them takes longer than the tests themselves.
+  // Test files in one worker share loaded modules, because reloading them takes longer than the tests themselves.
   isolate: false,
   // Node.js loads the sources directly, which uses 25% less CPU time than loading them through Vite.
   experimental: { viteModuleRunner: false, nodeLoader: false },
 } as const;
 
-/** The simulator replaces its thread's clock, so it cannot share a thread with tests that leave real timers running. */
+/** The simulator replaces the global clock, so it cannot share a worker with tests that leave real timers running. */
 const simulator = 'test/sim/**/*.test.ts';
 
 export default defineConfig({

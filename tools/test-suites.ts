@@ -16,17 +16,17 @@ export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFil
 /** The full tier runs these suites only if they are named, because they take too long. */
 export const soakOnlySuites: readonly string[] = ['game-day'];
 
-/** Only the 200 seeds of the soak tier reach every fault and every rare branch. */
-const randomSeeds = `--seeds ${repetitions(200)}${isSoak ? ' --require-coverage' : ''}`;
+/** Only the 200 or more seeds of the soak tier reach every fault and every rare branch. */
+const randomSeeds = (count: number) => `--seeds ${repetitions(count)}${isSoak ? ' --require-coverage' : ''}`;
 
 /**
  * The arguments of `tools/sim.ts` for each simulator suite. The unit tests run the two large plans at a tenth of their
  * size.
  */
 export const simulatorSuites: ReadonlyMap<string, string> = new Map([
-  ['sim-three-managers', `${randomSeeds} --managers 3`],
+  ['sim-three-managers', `${randomSeeds(200)} --managers 3`],
   ['sim-self-test', '--self-test'],
-  ['sim-one-manager', randomSeeds],
+  ['sim-one-manager', randomSeeds(240)],
   ['sim-lifecycle', `--plan lifecycle --seeds ${repetitions(30)}`],
   ['sim-automation', `--plan automation --seeds ${repetitions(20)}`],
   ['sim-single-writer', `--plan single-writer --seeds ${repetitions(20)}`],

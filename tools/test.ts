@@ -1,6 +1,6 @@
 // Runs one of the test tiers and prints a summary.
 //
-//   npm test            types, lint, unit tests, the bundle, a few dozen simulator seeds, and test/smoke
+//   npm test            types, lint, unit tests, the bundle, some simulator seeds, and test/smoke
 //   npm run test:full   the suites in test/e2e and more simulator runs
 //   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
 //   npm run test:vm     the packages on Debian in QEMU
@@ -82,14 +82,17 @@ async function interrupt(): Promise<void> {
 }
 
 async function runFastTier(): Promise<void> {
+  // Simulations never wait, so they use the CPU time that the other unit tests leave. One worker runs all of their test
+  // files, because each further one would load and optimize the same code again.
   const simulations = runInBackground([
-    simulation('sim-one-manager', '--seeds 24'),
-    simulation('sim-three-managers', '--seeds 12 --managers 3'),
+    vitest('sim-tests', 'vitest.config.ts', ['--project=simulator', '--maxWorkers=1']),
+    simulation('sim-one-manager', '--seeds 12'),
+    simulation('sim-three-managers', '--seeds 6 --managers 3'),
   ]);
   await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
   await runInForeground({ name: 'web types', command: ['node_modules/.bin/tsc', '-p', 'web'] });
   await runInForeground({ name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] });
-  await runInForeground(vitest('unit', 'vitest.config.ts', []));
+  await runInForeground(vitest('unit', 'vitest.config.ts', ['--project=unit']));
   const hasBundle = await buildBundle();
   process.stdout.write(await simulations);
   if (canRunOnKernel(['smoke'], hasBundle)) await runInForeground(endToEnd('smoke', ['test/smoke/']));
@@ -145,9 +148,9 @@ function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean 
   return false;
 }
 
-function vitest(name: string, config: string, folders: readonly string[], reporter = 'default'): Step {
+function vitest(name: string, config: string, args: readonly string[], reporter = 'default'): Step {
   const reporters = [`--reporter=${reporter}`, '--reporter=./tools/test-report.ts'];
-  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...folders] };
+  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...args] };
 }
 
 function endToEnd(name: string, folders: readonly string[]): Step {
