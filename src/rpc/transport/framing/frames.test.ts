@@ -42,6 +42,16 @@ const frame = fc.record({
 });
 
 describe('frames', () => {
+  test('stay intact while the writer enlarges and replaces its slab', () => {
+    const sizes = fc.array(fc.oneof(fc.nat(300), fc.nat(MAX_BODY_BYTES)), { maxLength: 8 });
+    fc.assert(
+      fc.property(sizes, (bodySizes) => {
+        const frames = bodySizes.map((size, at) => ({ kind: 2, flags: 0, stream: at, body: `a${at}`.repeat(size) }));
+        expect(read([encode(frames)])).toEqual(frames);
+      }),
+    );
+  });
+
   test('are decoded intact and in order, however the bytes are split', () => {
     fc.assert(
       fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 40 }), (frames, cuts) => {

@@ -38,12 +38,19 @@ export const MAX_BODY_BYTES = 64 * 1024;
 
 /** Frames are packed into slabs of this size, so that the frames of one event loop iteration need only one write. */
 const SLAB_BYTES = 64 * 1024;
+/** The size with which a slab starts. It fits a heartbeat, an acknowledgment or a typical call. */
+const MIN_SLAB_BYTES = 256;
+const NO_SLAB: Buffer = Buffer.alloc(0);
 
-/** Encodes frames. This is a hot path, measured by the `rpc` benchmark. */
+/**
+ * Encodes frames. This is a hot path, measured by the `rpc` benchmark.
+ *
+ * The writer keeps no slab between two flushes. On a connection with little traffic, a slab would live until only a full
+ * garbage collection could free it, and thousands of such connections would cause one every few seconds.
+ */
 export class FrameWriter {
   readonly #write: (bytes: Uint8Array) => void;
-  #slab = Buffer.alloc(0);
-  #start = 0;
+  #slab = NO_SLAB;
   #end = 0;
 
   /** @param write Receives a batch of frames when a slab is full and on `flush`. It may retain the bytes. */
@@ -53,7 +60,7 @@ export class FrameWriter {
 
   /** Starts a frame. The caller must then add exactly `bodyBytes` with the methods below. */
   header(kind: number, flags: number, stream: number, bodyBytes: number): void {
-    if (this.#end + HEADER_BYTES + bodyBytes > this.#slab.length) this.#allocateSlab(HEADER_BYTES + bodyBytes);
+    if (this.#end + HEADER_BYTES + bodyBytes > this.#slab.length) this.#makeRoom(HEADER_BYTES + bodyBytes);
     const slab = this.#slab;
     const offset = this.#end;
     slab.writeUInt32BE(FIXED_BYTES + bodyBytes, offset);
@@ -81,17 +88,21 @@ export class FrameWriter {
   }
 
   flush(): void {
-    if (this.#end === this.#start) return;
-    const bytes = this.#slab.subarray(this.#start, this.#end);
-    this.#start = this.#end;
+    if (this.#end === 0) return;
+    const bytes = this.#slab.subarray(0, this.#end);
+    this.#slab = NO_SLAB;
+    this.#end = 0;
     this.#write(bytes);
   }
 
-  #allocateSlab(neededBytes: number): void {
-    this.flush();
-    this.#slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, neededBytes));
-    this.#start = 0;
-    this.#end = 0;
+  /** Enlarges the slab for another frame, or starts a new one if the slab would become too large. */
+  #makeRoom(frameBytes: number): void {
+    const isFull = this.#end > 0 && this.#end + frameBytes > SLAB_BYTES;
+    const preferredBytes = isFull ? SLAB_BYTES : Math.min(SLAB_BYTES, 4 * this.#slab.length);
+    if (isFull) this.flush();
+    const slab = Buffer.allocUnsafe(Math.max(MIN_SLAB_BYTES, preferredBytes, this.#end + frameBytes));
+    this.#slab.copy(slab, 0, 0, this.#end);
+    this.#slab = slab;
   }
 }
 
