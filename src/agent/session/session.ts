@@ -32,7 +32,8 @@ const MIN_HEARTBEAT_TIMEOUT_MS = 2000;
 const MAX_LEASE_RENEWAL_MS = 1000;
 /**
  * When endpoint updates stop for this many milliseconds, the next heartbeat is sent early. If the manager has failed in
- * the middle of an update, drains are waiting for this node. The time is longer than the pause between two broadcasts.
+ * the middle of an update, drains are waiting for this node. The time is longer than the pause between two broadcasts,
+ * unless the manager has well over a thousand nodes.
  */
 const QUIET_AFTER_RECORDS_MS = 2500;
 /** Interval between checks for a changed node description, in milliseconds. */

@@ -46,6 +46,7 @@ export class Dispatcher {
     this.drainer = new EndpointDrainer({
       ...options,
       subscribers: (network) => this.#assignments.subscribers(network),
+      sessionOf: (nodeId) => this.#sessions.get(nodeId),
       notifyDrained: (nodeId, tasks) => this.#sessions.get(nodeId)?.send({ kind: 'drained', tasks }),
     });
     this.#sessionManager = new SessionManager({
@@ -69,7 +70,7 @@ export class Dispatcher {
     this.#isRunning = true;
     this.#clusterInfo.reset();
     this.#assignments.start();
-    this.drainer.start((nodeId) => this.#sessions.has(nodeId));
+    this.drainer.start();
     this.#statuses.start();
     this.#liveness.start();
   }
@@ -129,7 +130,7 @@ export class Dispatcher {
   /** Resynchronizes every agent after a snapshot has replaced the contents of the store. */
   onRestored(): void {
     this.#assignments.start();
-    this.drainer.start((nodeId) => this.#sessions.has(nodeId));
+    this.drainer.start();
     for (const session of [...this.#sessions.values()]) {
       const node = this.#options.view.get('node', session.nodeId);
       if (node === undefined) {

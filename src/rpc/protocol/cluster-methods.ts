@@ -288,18 +288,18 @@ const networksChange = object({ index: count, networks: list(networkId) });
 export type NetworksChange = Static<typeof networksChange>;
 
 /**
- * Waits until every node with a session on the called manager has applied the change or has timed out after a few
- * seconds. Responds with the manager's latest applied index.
+ * Waits until every node with a session on the called manager has applied the change or has timed out, which takes at
+ * most 28 seconds. Responds with the manager's latest applied index.
  */
 export const networksSync = callMethod({
   name: 'networks.sync',
   callers: ['manager'],
   channel: 'control',
   // There is one call for each batch of tasks to stop. A caller that exceeds the limit retries.
-  maxConcurrent: 256,
+  maxConcurrent: 512,
   request: packed(networksChange),
   response: packed(object({ index: count })),
-  timeoutMs: 15_000,
+  timeoutMs: 30_000,
 });
 
 /** Notifies a connected node that a second host tried to connect with its identity and was rejected. */

@@ -7,7 +7,8 @@ import type { ManagerConnection } from '../../../rpc/index.ts';
 import { Session } from '../sessions/session.ts';
 import { AssignmentSender } from './sender.ts';
 
-function setUp(count: number) {
+/** `turnMs` is how long the manager's other work takes in each event loop turn. */
+function setUp(count: number, turnMs = 0) {
   const clock = new ManualClock();
   const view = cluster({ nodes: 1 });
   const sent = { messages: 0 };
@@ -15,14 +16,15 @@ function setUp(count: number) {
   const sender = new AssignmentSender({
     ...{ view, clock, log: new MemoryLog() },
     sessions: { size: count },
-    nextTurn: () => Promise.resolve(),
+    nextTurn: async () => clock.advance(turnMs),
     fence: () => ({ epoch: 1, term: 1, index: view.index }),
     recordsFor: () => ({ records: [], removedRecords: [], keptRecords: [] }),
     onFailed: (_session, reason) => expect.fail(reason),
   });
   const sessions = Array.from({ length: count }, (_, index) => {
     const nodeId = `node${index}` as NodeId;
-    return new Session({ id: nodeId, nodeId, bootId: 'boot', connection, description: {}, address: undefined });
+    const details = { bootId: 'boot', connection, description: {}, address: undefined };
+    return new Session({ ...details, id: nodeId, nodeId, uptimeNow: () => clock.now() });
   });
   for (const session of sessions) sender.sendComplete(session);
   sent.messages = 0;
@@ -49,6 +51,26 @@ test('combines the endpoint changes that follow a broadcast into one message per
   clock.advance(2_000);
   await settle();
   expect(sent.messages).toBe(2 * 100);
+});
+
+test.each([
+  'broadcasts',
+  'sends urgent updates',
+])('%s to 2,000 nodes within 2 seconds on a busy manager', async (how) => {
+  const { clock, sender, sessions, sent } = setUp(2_000, 200);
+  for (const session of sessions) {
+    if (how === 'broadcasts') sender.markRecord(session, 'demo task a', undefined);
+    else {
+      session.markRecordDirty('demo task a', undefined, 1);
+      sender.expedite(session);
+    }
+  }
+  sender.flushSoon();
+  await settle();
+  expect(sent.messages).toBe(2_000);
+  expect(clock.now()).toBeLessThan(2_000);
+  // Heartbeats must still pass between the messages.
+  expect(clock.now()).toBeGreaterThanOrEqual(3 * 200);
 });
 
 test('does not make an expedited session wait for the next broadcast', async () => {

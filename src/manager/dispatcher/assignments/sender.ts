@@ -6,24 +6,34 @@ import type { View } from '../../../store/index.ts';
 import type { RecordSet, Session } from '../sessions/session.ts';
 import { FullSyncLimiter } from './full-sync-limiter.ts';
 
-/** The number of sessions flushed per event loop turn. Each takes about 100 µs, including the write. */
-const SESSIONS_PER_TURN = 32;
+/**
+ * The number of sessions updated per event loop turn. Each takes about 100 µs, including the write. The number grows with
+ * the time that other work took since the previous turn. With a fixed number, a broadcast of a busy manager would take
+ * many seconds, and every endpoint drain waits for it.
+ */
+const MIN_SESSIONS_PER_TURN = 32;
+const MAX_SESSIONS_PER_TURN = 512;
+const SESSIONS_PER_MS_OF_OTHER_WORK = 3;
+/** A full chunk of a large transfer takes as long as the usual updates of this many sessions. */
+const SESSIONS_PER_FULL_CHUNK = 100;
 
 /**
  * After a broadcast of endpoint records, the next one waits this many milliseconds for each message that was sent.
  * Without the pause, a rolling update would keep a manager busy with tiny messages and their acknowledgments.
  */
 const BROADCAST_PAUSE_MS_PER_MESSAGE = 2;
+/** The longest pause, in milliseconds. It adds to the duration of an endpoint drain. */
+const MAX_BROADCAST_PAUSE_MS = 4_000;
 /**
  * Once this many broadcasts have followed each other without a break, the pause is longer. A message and its
  * acknowledgment cost about 0.3 ms, so a long rollout would otherwise spend a seventh of a core on them.
  */
 const SUSTAINED_BROADCASTS = 4;
 const SUSTAINED_PAUSE_MS_PER_MESSAGE = 6;
+/** This reason alone never extends a pause beyond this many milliseconds. */
+const MAX_SUSTAINED_PAUSE_MS = 2_000;
 /** A manager with at most this many sessions does not pause. */
 const MAX_UNPACED_SESSIONS = 32;
-/** The longest pause, in milliseconds. It is well below the time that an endpoint drain waits for a node. */
-const MAX_BROADCAST_PAUSE_MS = 2_000;
 
 export interface AssignmentSenderOptions {
   readonly view: View;
@@ -125,19 +135,19 @@ export class AssignmentSender {
   }
 
   async #broadcast(): Promise<void> {
-    const { view, clock, nextTurn, fence, sessions } = this.#options;
+    const { view, clock, fence, sessions } = this.#options;
     let sent = 0;
+    let allowance = MIN_SESSIONS_PER_TURN;
     for (const session of [...this.#stale]) {
       if (!this.#stale.delete(session) || !session.hasPendingChanges || this.#isBlocked(session)) continue;
       this.#guard(session, () => session.sendChanges(view, fence()));
       this.#scheduleIfPending(session);
-      if (++sent % SESSIONS_PER_TURN === 0) await nextTurn();
+      sent++;
+      if (--allowance === 0) allowance = await this.#nextAllowance();
     }
     // The pending changes went out with the nodes' own tasks, so no pause follows.
     if (sent === 0) this.#busyPauses = 0;
-    const isSustained = this.#busyPauses >= SUSTAINED_BROADCASTS;
-    const msPerMessage = isSustained ? SUSTAINED_PAUSE_MS_PER_MESSAGE : BROADCAST_PAUSE_MS_PER_MESSAGE;
-    const pauseMs = Math.min(MAX_BROADCAST_PAUSE_MS, msPerMessage * sent);
+    const pauseMs = pauseAfter(sent, this.#busyPauses >= SUSTAINED_BROADCASTS);
     if (sessions.size > MAX_UNPACED_SESSIONS && pauseMs > 0)
       this.#cancelPause = clock.after(pauseMs, () => {
         this.#cancelPause = undefined;
@@ -149,8 +159,8 @@ export class AssignmentSender {
   }
 
   async #flush(): Promise<void> {
-    const { view, nextTurn, fence } = this.#options;
-    let sent = 0;
+    const { view, fence } = this.#options;
+    let allowance = MIN_SESSIONS_PER_TURN;
     for (const session of this.#dirty) {
       this.#dirty.delete(session);
       if (this.#isBlocked(session)) continue;
@@ -158,9 +168,19 @@ export class AssignmentSender {
       const hasMore = session.hasPendingChanges;
       // Requeue the session, so that its remaining chunks are sent after all other sessions.
       if (hasMore) this.#dirty.add(session);
-      if (++sent % SESSIONS_PER_TURN === 0 || hasMore) await nextTurn();
+      allowance -= hasMore ? SESSIONS_PER_FULL_CHUNK : 1;
+      if (allowance <= 0) allowance = await this.#nextAllowance();
     }
     this.#isFlushing = false;
+  }
+
+  /** Yields to the event loop, and returns the number of sessions that may be updated before the next yield. */
+  async #nextAllowance(): Promise<number> {
+    const { clock, nextTurn } = this.#options;
+    const yieldedAt = clock.now();
+    await nextTurn();
+    const earned = Math.floor((clock.now() - yieldedAt) * SESSIONS_PER_MS_OF_OTHER_WORK);
+    return Math.min(MAX_SESSIONS_PER_TURN, Math.max(MIN_SESSIONS_PER_TURN, earned));
   }
 
   /**
@@ -197,4 +217,11 @@ export class AssignmentSender {
       this.#options.onFailed(session, `failed to send assignments to this node: ${messageOf(error)}`);
     }
   }
+}
+
+/** Returns the pause after a broadcast of this many messages, in milliseconds. */
+function pauseAfter(messages: number, isSustained: boolean): number {
+  const usualMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_MS_PER_MESSAGE * messages);
+  if (!isSustained) return usualMs;
+  return Math.max(usualMs, Math.min(MAX_SUSTAINED_PAUSE_MS, SUSTAINED_PAUSE_MS_PER_MESSAGE * messages));
 }

@@ -1,69 +1,96 @@
-import type { Cancel, Clock, RucheError } from '../../../base/index.ts';
+import type { Cancel, Clock, Instant, RucheError } from '../../../base/index.ts';
 import type { NetworkId, Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
 
-/** How long to wait for a live node to acknowledge a change. This allows for a daemon restart, even on a busy host. */
+/** How long a node may be silent while it owes an acknowledgment. This allows for a daemon restart, even on a busy host. */
 const ACK_TIMEOUT_MS = 10_000;
+/** The longest wait for a node that keeps making progress. It ends before the drain round that is waiting for the result. */
+const MAX_WAIT_MS = 28_000;
 
 /** A session that receives the endpoint records of a network. */
-export type NetworkSubscriber = Pick<Session, 'nodeId' | 'hasConfirmed' | 'sentIndex'>;
+export type NetworkSubscriber = Pick<Session, 'nodeId' | 'hasConfirmed' | 'sentIndex' | 'silentSince'>;
 
 export interface AckTrackerOptions {
   readonly nodeId: NodeId;
   readonly view: View;
   readonly clock: Clock;
+  /** Returns the process uptime. It excludes stalls, during which acknowledgments cannot be read. */
+  readonly uptimeNow: () => Instant;
   readonly log: ManagerLog;
   readonly subscribers: (network: NetworkId) => Iterable<NetworkSubscriber>;
+  /** Returns the node's open session with this manager. */
+  readonly sessionOf: (nodeId: NodeId) => NetworkSubscriber | undefined;
 }
 
 interface Waiter {
   readonly change: NetworksChange;
+  /** The uptime at which the wait began. */
+  readonly startedAt: Instant;
+  /** The time on the clock at which the wait ends, whatever the nodes do. */
+  readonly latestEnd: Instant;
   /** The nodes that have not acknowledged yet. Undefined until this manager has applied the change itself. */
   missing: Set<NodeId> | undefined;
   readonly resolve: (index: number) => void;
   readonly reject: (reason: RucheError) => void;
-  readonly cancelTimer: Cancel;
+  cancelTimer: Cancel;
 }
 
 /**
  * Tracks whether this manager's nodes have applied a network change to their kernels. Nodes are counted only while a
- * caller is waiting, and only if they were sent the change. A node that times out is not waited for again until it has
- * acknowledged everything that it was sent.
+ * caller is waiting, and only if they receive the change.
+ *
+ * A node times out for its own silence only. The time that this manager takes to apply and send the change does not count,
+ * and neither does the time in which the node acknowledges earlier updates. Such a node works, and it still sends traffic to
+ * the endpoint. A node that times out is not waited for again until it has acknowledged everything that it was sent.
  */
 export class AckTracker {
   readonly #options: AckTrackerOptions;
   readonly #waiters = new Set<Waiter>();
-  /** Nodes whose last session was with this manager, until the store shows a different session owner. */
-  readonly #disconnected = new Set<NodeId>();
+  /** The inverse of the waiters' `missing` sets, so that an acknowledgment visits only the waiters that need it. */
+  readonly #waitersByNode = new Map<NodeId, Set<Waiter>>();
+  /** The nodes that the store assigns to this manager although they have no session, and the uptime since which that is so. */
+  readonly #disconnected = new Map<NodeId, Instant>();
   readonly #timedOut = new Set<NodeId>();
 
   constructor(options: AckTrackerOptions) {
     this.#options = options;
   }
 
-  /** Resolves with the store index once all of this manager's nodes have acknowledged the change or timed out. */
+  /**
+   * Resolves with the store index once all of this manager's nodes have acknowledged the change or timed out.
+   *
+   * @throws {RucheError} `no-leader` if this manager does not apply the change in time, or stops.
+   */
   waitForAll(change: NetworksChange): Promise<number> {
+    const { clock, uptimeNow } = this.#options;
     return new Promise((resolve, reject) => {
-      const cancelTimer = this.#options.clock.after(ACK_TIMEOUT_MS, () => this.#onTimeout(waiter));
-      const waiter: Waiter = { change, missing: undefined, resolve, reject, cancelTimer };
+      const waiter: Waiter = {
+        change,
+        startedAt: uptimeNow(),
+        latestEnd: clock.now() + MAX_WAIT_MS,
+        missing: undefined,
+        resolve,
+        reject,
+        cancelTimer: clock.after(ACK_TIMEOUT_MS, () => this.#checkDeadlines(waiter)),
+      };
       this.#waiters.add(waiter);
-      this.#check(waiter);
+      this.#findMissingIfApplied(waiter);
     });
   }
 
   /** Must be called after all changes of a commit have been processed. */
   onCommit(): void {
-    for (const waiter of this.#waiters) this.#check(waiter);
+    for (const waiter of this.#waiters) this.#findMissingIfApplied(waiter);
   }
 
   onApplied(session: NetworkSubscriber): void {
     const { nodeId } = session;
     if (session.hasConfirmed(session.sentIndex)) this.#timedOut.delete(nodeId);
-    for (const waiter of this.#waiters)
-      if (session.hasConfirmed(waiter.change.index)) this.#stopWaitingFor(waiter, nodeId);
+    for (const waiter of this.#waitersByNode.get(nodeId) ?? [])
+      if (session.hasConfirmed(waiter.change.index)) this.#stopWaiting(waiter, nodeId);
   }
 
   onSessionOpened(nodeId: NodeId): void {
@@ -71,16 +98,24 @@ export class AckTracker {
     this.#timedOut.delete(nodeId);
   }
 
-  /** Records that a node's session has closed. The node's state is unknown until it opens another session. */
   onSessionClosed(nodeId: NodeId): void {
-    this.#disconnected.add(nodeId);
+    this.onNodeChanged(nodeId, this.#options.view.get('node', nodeId));
   }
 
-  /** Stops waiting for a disconnected node once this manager is no longer its session owner. */
-  onNodeChanged(nodeId: NodeId, after: Node | undefined): void {
-    if (after?.Internal.SessionOwner === this.#options.nodeId) return;
-    if (!this.#disconnected.delete(nodeId)) return;
-    for (const waiter of this.#waiters) this.#stopWaitingFor(waiter, nodeId);
+  /**
+   * Decides whether this manager answers for a node that has no session with it. That depends only on the stored session
+   * owner. If a session ends before it is recorded, the node may already have moved on, and no later change would say so.
+   */
+  onNodeChanged(nodeId: NodeId, node: Node | undefined): void {
+    const { nodeId: self, sessionOf, uptimeNow } = this.#options;
+    if (sessionOf(nodeId) !== undefined) return;
+    if (node?.Internal.SessionOwner === self) {
+      if (!this.#disconnected.has(nodeId)) this.#disconnected.set(nodeId, uptimeNow());
+      return;
+    }
+    this.#disconnected.delete(nodeId);
+    this.#timedOut.delete(nodeId);
+    this.#stopAllWaiting(nodeId);
   }
 
   clear(): void {
@@ -89,30 +124,43 @@ export class AckTracker {
       waiter.reject(storeError('no-leader'));
     }
     this.#waiters.clear();
+    this.#waitersByNode.clear();
     this.#disconnected.clear();
     this.#timedOut.clear();
   }
 
-  #check(waiter: Waiter): void {
-    const { change, missing } = waiter;
-    if (missing === undefined && this.#options.view.index >= change.index) waiter.missing = this.#findMissing(change);
+  #findMissingIfApplied(waiter: Waiter): void {
+    if (waiter.missing !== undefined || this.#options.view.index < waiter.change.index) return;
+    waiter.missing = this.#findMissing(waiter.change);
+    for (const nodeId of waiter.missing) {
+      const waiters = this.#waitersByNode.get(nodeId) ?? new Set();
+      this.#waitersByNode.set(nodeId, waiters.add(waiter));
+    }
     this.#resolveIfComplete(waiter);
   }
 
   /** Returns the nodes on the changed networks that have not acknowledged, including disconnected ones. */
   #findMissing({ index, networks }: NetworksChange): Set<NodeId> {
-    const { view } = this.#options;
+    const { view, subscribers } = this.#options;
     const isAttached = (id: NodeId) =>
       view.get('node', id)?.Internal.Attachments?.some(({ Network }) => networks.includes(Network)) === true;
-    const missing = new Set([...this.#disconnected].filter(isAttached));
+    const missing = new Set([...this.#disconnected.keys()].filter(isAttached));
     for (const network of networks)
-      for (const session of this.#options.subscribers(network))
-        if (!session.hasConfirmed(index)) missing.add(session.nodeId);
-    return missing.difference(this.#timedOut);
+      for (const session of subscribers(network)) if (!session.hasConfirmed(index)) missing.add(session.nodeId);
+    for (const nodeId of this.#timedOut) missing.delete(nodeId);
+    return missing;
   }
 
-  #stopWaitingFor(waiter: Waiter, nodeId: NodeId): void {
-    if (waiter.missing?.delete(nodeId) === true) this.#resolveIfComplete(waiter);
+  #stopAllWaiting(nodeId: NodeId): void {
+    for (const waiter of this.#waitersByNode.get(nodeId) ?? []) this.#stopWaiting(waiter, nodeId);
+  }
+
+  #stopWaiting(waiter: Waiter, nodeId: NodeId): void {
+    const waiters = this.#waitersByNode.get(nodeId);
+    waiters?.delete(waiter);
+    if (waiters?.size === 0) this.#waitersByNode.delete(nodeId);
+    waiter.missing?.delete(nodeId);
+    this.#resolveIfComplete(waiter);
   }
 
   #resolveIfComplete(waiter: Waiter): void {
@@ -121,16 +169,44 @@ export class AckTracker {
     waiter.resolve(this.#options.view.index);
   }
 
-  #onTimeout(waiter: Waiter): void {
-    this.#waiters.delete(waiter);
-    if (waiter.missing === undefined) {
+  /** Gives up on the nodes whose time is over, and schedules the next check if others remain. */
+  #checkDeadlines(waiter: Waiter): void {
+    const { clock } = this.#options;
+    const { missing } = waiter;
+    if (missing === undefined) {
       // This manager has not applied the change yet, so it is lagging behind the leader.
+      this.#waiters.delete(waiter);
       waiter.reject(storeError('no-leader'));
       return;
     }
-    const nodes = [...waiter.missing];
-    this.#options.log.warn({ nodes }, 'timed out waiting for nodes to acknowledge a network change');
-    for (const nodeId of nodes) this.#timedOut.add(nodeId);
-    waiter.resolve(this.#options.view.index);
+    let nextCheckMs = waiter.latestEnd - clock.now();
+    const silent: NodeId[] = [];
+    for (const nodeId of missing) {
+      const remainingMs = this.#remainingMs(waiter, nodeId);
+      if (remainingMs <= 0) silent.push(nodeId);
+      else nextCheckMs = Math.min(nextCheckMs, remainingMs);
+    }
+    this.#giveUpOn(silent, 'the nodes are silent');
+    if (nextCheckMs <= 0) this.#giveUpOn([...missing], 'the nodes are too far behind');
+    else if (missing.size > 0)
+      waiter.cancelTimer = clock.after(Math.ceil(nextCheckMs), () => this.#checkDeadlines(waiter));
+  }
+
+  /** Returns how much longer the waiter lets the node be silent. */
+  #remainingMs({ startedAt }: Waiter, nodeId: NodeId): number {
+    const { sessionOf, uptimeNow } = this.#options;
+    const silentSince = sessionOf(nodeId)?.silentSince ?? this.#disconnected.get(nodeId);
+    // The node has acknowledged everything, and the change is still waiting for a broadcast.
+    if (silentSince === undefined) return ACK_TIMEOUT_MS;
+    return Math.max(startedAt, silentSince) + ACK_TIMEOUT_MS - uptimeNow();
+  }
+
+  #giveUpOn(nodes: readonly NodeId[], reason: string): void {
+    if (nodes.length === 0) return;
+    this.#options.log.warn({ nodes, reason }, 'timed out waiting for nodes to acknowledge a network change');
+    for (const nodeId of nodes) {
+      this.#timedOut.add(nodeId);
+      this.#stopAllWaiting(nodeId);
+    }
   }
 }

@@ -4,9 +4,12 @@ import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
+import type { ManagerContact } from './manager-contact.ts';
 
-/** A round ends after this time even if responses are missing. Each manager times out its own nodes earlier. */
+/** A round times out once nothing that it waits for has shown a sign of life for this long. */
 const ROUND_TIMEOUT_MS = 12_000;
+/** The interval at which a round checks its timeout and probes the managers that have not responded. */
+const CHECK_INTERVAL_MS = 4_000;
 /** However often its timeout restarts, a round ends after this time. The agents' `DRAIN_TIMEOUT_MS` must be longer. */
 const MAX_ROUND_MS = 30_000;
 /** The delay before retrying a query to an unreachable manager. */
@@ -18,11 +21,16 @@ export type QueryManager = (manager: NodeId, change: NetworksChange, signal: Abo
 export interface DrainRoundOptions {
   readonly view: View;
   readonly clock: Clock;
+  /** Returns the process uptime. It excludes stalls, during which responses cannot be read. */
+  readonly uptimeNow: () => Instant;
   readonly log: ManagerLog;
   readonly change: NetworksChange;
   readonly query: QueryManager;
   /** Managers that are not waited for. The round updates this set. */
   readonly unresponsive: UnresponsiveManagers;
+  readonly contact: ManagerContact;
+  /** Returns the uptime at which any node that had lost its manager last found a new one. */
+  readonly lastReconnectAt: () => Instant;
   /** Called with the nodes without a manager that did not find one before the round timed out. */
   readonly onNodesTimedOut: (nodes: readonly NodeId[]) => void;
   /** Called once, when all nodes have applied the change or the round has timed out. */
@@ -36,11 +44,13 @@ export class DrainRound {
   readonly #controller = new AbortController();
   /** The managers that must still respond, each with the ID of its latest query. */
   readonly #pendingManagers = new Map<NodeId, number>();
-  /** Pending managers that have gained nodes since their latest query was sent. */
+  /** Managers that have gained nodes since their latest query was sent. */
   readonly #outdatedManagers = new Set<NodeId>();
   /** Nodes that must still reconnect to a manager. */
   readonly #pendingNodes = new Set<NodeId>();
   readonly #latestEnd: Instant;
+  /** The uptime at which the round or its timeout last started. */
+  #restartedAt: Instant;
   #cancelTimer: Cancel;
   #queryCount = 0;
   /**
@@ -54,7 +64,8 @@ export class DrainRound {
     this.#networks = new Set(options.change.networks);
     this.#requiredIndex = options.change.index;
     this.#latestEnd = options.clock.now() + MAX_ROUND_MS;
-    this.#cancelTimer = options.clock.after(ROUND_TIMEOUT_MS, () => this.#onTimeout());
+    this.#restartedAt = options.uptimeNow();
+    this.#cancelTimer = options.clock.after(CHECK_INTERVAL_MS, () => this.#checkTimeout());
   }
 
   /** Returns whether the node is attached to one of the changed networks. */
@@ -67,10 +78,7 @@ export class DrainRound {
    * not respond, but a node cannot respond to a change that no manager was able to send it.
    */
   restartTimeout(): void {
-    const { clock } = this.#options;
-    const remainingMs = Math.max(0, this.#latestEnd - clock.now());
-    this.#cancelTimer();
-    this.#cancelTimer = clock.after(Math.min(ROUND_TIMEOUT_MS, remainingMs), () => this.#onTimeout());
+    this.#restartedAt = this.#options.uptimeNow();
   }
 
   waitForNode(nodeId: NodeId): void {
@@ -86,13 +94,9 @@ export class DrainRound {
     this.#outdatedManagers.delete(manager);
   }
 
-  /**
-   * Queries a manager that has gained a node. If a query is in progress, one more is sent after it, because thousands of
-   * nodes may move at the same time.
-   */
+  /** Records that a manager has gained a node, so that `advance` queries it once more. */
   queryAgain(manager: NodeId): void {
-    if (this.#pendingManagers.has(manager)) this.#outdatedManagers.add(manager);
-    else this.query(manager);
+    this.#outdatedManagers.add(manager);
   }
 
   /** Queries a manager. This supersedes any earlier query to the same manager. */
@@ -109,8 +113,7 @@ export class DrainRound {
         unresponsive.delete(manager);
         if (this.#pendingManagers.get(manager) === queryId) this.#pendingManagers.delete(manager);
         this.#requiredIndex = Math.max(this.#requiredIndex, index);
-        if (this.#outdatedManagers.has(manager)) this.query(manager);
-        this.finishIfComplete();
+        this.advance();
       },
       () => {
         const isNewest = this.#pendingManagers.get(manager) === queryId;
@@ -120,12 +123,14 @@ export class DrainRound {
     );
   }
 
-  finishIfComplete(): void {
-    const isComplete =
-      this.#pendingManagers.size === 0 &&
-      this.#pendingNodes.size === 0 &&
-      this.#options.view.index >= this.#requiredIndex;
-    if (isComplete && !this.#controller.signal.aborted) this.#finish();
+  /**
+   * Repeats the outdated queries, and ends the round if nothing is missing. Thousands of nodes may move at the same time,
+   * so a query is repeated only when all of them have a manager and the previous query has ended.
+   */
+  advance(): void {
+    if (this.#pendingNodes.size > 0 || this.#controller.signal.aborted) return;
+    for (const manager of this.#outdatedManagers) if (!this.#pendingManagers.has(manager)) this.query(manager);
+    if (this.#pendingManagers.size === 0 && this.#options.view.index >= this.#requiredIndex) this.#finish();
   }
 
   /** Ends the round without calling `onComplete`. */
@@ -136,6 +141,29 @@ export class DrainRound {
 
   #retry(manager: NodeId, queryId: number): void {
     if (this.#pendingManagers.get(manager) === queryId) this.query(manager);
+  }
+
+  #checkTimeout(): void {
+    const { clock, uptimeNow, contact } = this.#options;
+    const timeoutMs = this.#lastSignOfLife() + ROUND_TIMEOUT_MS - uptimeNow();
+    const remainingMs = Math.ceil(Math.min(timeoutMs, this.#latestEnd - clock.now()));
+    if (remainingMs <= 0) {
+      this.#onTimeout();
+      return;
+    }
+    for (const manager of this.#pendingManagers.keys()) contact.probe(manager);
+    this.#cancelTimer = clock.after(Math.min(CHECK_INTERVAL_MS, remainingMs), () => this.#checkTimeout());
+  }
+
+  /**
+   * Returns the uptime from which the timeout runs. A manager that responds to probes times out its own nodes. While other
+   * nodes keep reconnecting, a node without a manager is probably still waiting for its turn.
+   */
+  #lastSignOfLife(): Instant {
+    const { contact, lastReconnectAt } = this.#options;
+    const times = [...this.#pendingManagers.keys()].map((manager) => contact.respondedAt(manager));
+    if (this.#pendingNodes.size > 0) times.push(lastReconnectAt());
+    return Math.max(this.#restartedAt, ...times);
   }
 
   #onTimeout(): void {

@@ -42,11 +42,15 @@ function setup() {
 
   /** The index up to which each node has applied its updates. */
   const applied = new Map(Object.keys(initialOwners).map((id) => [id, store.index]));
+  /** What a node's session reports as `silentSince`. By default, the node has been silent for a long time. */
+  const silentSince = new Map<string, number | undefined>();
+  const log = new MemoryLog();
   const notified: string[] = [];
   const queries: string[] = [];
   const sessionOf = (id: string) => ({
     nodeId: id as NodeId,
     sentIndex: store.index,
+    silentSince: silentSince.has(id) ? silentSince.get(id) : Number.NEGATIVE_INFINITY,
     hasConfirmed: (index: number) => (applied.get(id) ?? 0) >= Math.min(index, store.index),
   });
   const owners = new Map(Object.entries(initialOwners));
@@ -58,7 +62,8 @@ function setup() {
   const managers = new Map<NodeId, EndpointDrainer>();
   for (const nodeId of [m1, m2]) {
     const drainer = new EndpointDrainer({
-      ...{ nodeId, view: store, clock, log: new MemoryLog() },
+      ...{ nodeId, view: store, clock, log, uptimeNow: () => clock.now() },
+      sessionOf: (id) => (owners.get(id) === nodeId ? sessionOf(id) : undefined),
       subscribers: (network) =>
         [...owners].flatMap(([id, owner]) => (owner === nodeId && isSubscribed(id, network) ? [sessionOf(id)] : [])),
       managers: () => listed.map((id) => ({ nodeId: id, address: '' })),
@@ -71,7 +76,7 @@ function setup() {
       notifyDrained: (id, tasks) => notified.push(`${id}: ${tasks.join(' ')}`),
     });
     managers.set(nodeId, drainer);
-    drainer.start((id) => owners.get(id) === nodeId);
+    drainer.start();
   }
   store.onCommit(({ changes }) => {
     for (const [nodeId, drainer] of managers) {
@@ -103,6 +108,9 @@ function setup() {
     managers.get(m1)?.onManagersChanged();
   };
   return {
+    clock,
+    log,
+    silentSince,
     setManagers,
     store,
     change: updateTask,
@@ -373,6 +381,66 @@ test('ends a drain after 30 seconds, however often a node changes its manager', 
     await advance(5_000);
   }
   expect(notified).toEqual(['node1: a']);
+});
+
+test('waits beyond the timeout for a manager whose node is still making progress', async () => {
+  const { change, acknowledge, advance, clock, log, silentSince, notified } = setup();
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  for (let seconds = 0; seconds < 24; seconds++) {
+    silentSince.set('node3', clock.now());
+    await advance(1_000);
+  }
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect([notified, log.events]).toEqual([['node1: a'], []]);
+});
+
+test('ends the wait for a manager that fails after it has responded to a probe', async () => {
+  const { change, acknowledge, advance, reachable, silentSince, notified } = setup();
+  silentSince.set('node3', undefined);
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  await advance(4_000);
+  reachable.delete(m2);
+  await advance(11_999);
+  expect(notified).toEqual([]);
+  await advance(1);
+  expect(notified).toEqual(['node1: a']);
+});
+
+test('waits for a node without a manager while the nodes of other networks keep reconnecting', async () => {
+  const { change, acknowledge, advance, owners, updateNode, log, notified } = setup();
+  for (const id of ['node2', 'node3']) owners.delete(id);
+  updateNode('node2', { Attachments: [] }, 'unknown');
+  updateNode('node3', {}, 'unknown');
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1');
+  await advance(10_000);
+  owners.set('node2', m1);
+  updateNode('node2', { Attachments: [], SessionOwner: m1 });
+  await advance(11_000);
+  expect(notified).toEqual([]);
+  owners.set('node3', m1);
+  updateNode('node3', { SessionOwner: m1 });
+  await acknowledge('node1', 'node2', 'node3');
+  expect([notified, log.events]).toEqual([['node1: a'], []]);
+});
+
+test('repeats a query only when the last node without a manager has found one', async () => {
+  const { change, acknowledge, owners, updateNode, notified, queries } = setup();
+  owners.delete('node3');
+  for (const id of ['node2', 'node3']) updateNode(id, {}, 'unknown');
+  change('a', { DesiredState: 'shutdown' });
+  await acknowledge('node1', 'node2');
+  for (const id of ['node2', 'node3']) {
+    expect(queries).toEqual([]);
+    owners.set(id, m2);
+    updateNode(id, { SessionOwner: m2 });
+    await acknowledge(id);
+  }
+  await acknowledge('node1');
+  expect([queries, notified]).toEqual([['m1 queries m2'], ['node1: a']]);
 });
 
 const onNetwork = (id: string) => ({ NetworksAttachments: [{ Network: id as NetworkId, Addresses: [] }] });

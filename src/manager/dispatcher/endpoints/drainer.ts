@@ -1,4 +1,4 @@
-import type { Cancel } from '../../../base/index.ts';
+import type { Cancel, Instant } from '../../../base/index.ts';
 import {
   compareStates,
   isTerminal,
@@ -13,11 +13,12 @@ import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
 import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
 import { DrainRound, type QueryManager } from './drain-round.ts';
+import { ManagerContact } from './manager-contact.ts';
 import { findIngressId } from './records.ts';
 
 /**
  * Up to this many rounds, tasks share a round only if they have the same networks, so that no task waits for the nodes
- * of another network. Beyond it, at most two rounds start per interval. A query lasts at most 10 seconds, so the queries
+ * of another network. Beyond it, at most two rounds start per interval. A round lasts at most 30 seconds, so the queries
  * normally stay below the limit of concurrent `networks.sync` calls.
  */
 const MAX_SEPARATE_ROUNDS = 96;
@@ -55,6 +56,9 @@ export class EndpointDrainer {
   /** The number of nodes of each session owner. Owners without nodes are absent. */
   readonly #ownedCounts = new Map<NodeId, number>();
   readonly #unresponsive: UnresponsiveManagers;
+  readonly #contact: ManagerContact;
+  /** The uptime at which a node that had lost its manager last found a new one. */
+  #lastReconnectAt: Instant = Number.NEGATIVE_INFINITY;
   #managers: ReadonlySet<NodeId> = new Set();
   /** The tasks whose round has not started yet, grouped by their networks. */
   readonly #waiting = new Map<string, DrainGroup>();
@@ -70,20 +74,18 @@ export class EndpointDrainer {
       // Probe with the current index, because a lagging manager would delay task shutdown just like an unreachable one.
       probe: (manager, signal) => this.#query(manager, { index: options.view.index, networks: [] }, signal),
     });
+    this.#contact = new ManagerContact({
+      uptimeNow: options.uptimeNow,
+      // Even a lagging manager responds to index 0 immediately, as long as it has a leader.
+      probe: (manager, signal) => this.#query(manager, { index: 0, networks: [] }, signal),
+    });
   }
 
-  /**
-   * Rebuilds the state by scanning all nodes. `hasSession` returns whether a node has a live session with this manager.
-   * The store may still list this manager as the owner of sessions from before a restart.
-   */
-  start(hasSession: (nodeId: NodeId) => boolean): void {
-    const { nodeId, view } = this.#options;
+  /** Rebuilds the state by scanning all nodes. */
+  start(): void {
     this.clear();
     this.#managers = this.#managerIds();
-    for (const node of view.list('node')) {
-      this.onNodeChanged(undefined, node);
-      if (node.Internal.SessionOwner === nodeId && !hasSession(node.ID)) this.onSessionClosed(node.ID);
-    }
+    for (const node of this.#options.view.list('node')) this.onNodeChanged(undefined, node);
   }
 
   /** Handles a manager's drain query. See `AckTracker.waitForAll`. */
@@ -130,6 +132,8 @@ export class EndpointDrainer {
     const id = (after ?? before)?.ID;
     if (id === undefined) return;
     const [from, to] = [before?.Internal.SessionOwner, after?.Internal.SessionOwner];
+    const hasFoundManager = before?.Status.State === 'unknown' && from === undefined && to !== undefined;
+    if (hasFoundManager) this.#lastReconnectAt = this.#options.uptimeNow();
     this.#trackNode(id, after, from !== to);
     if (from !== to) this.#countMove(from, to);
     this.#acks.onNodeChanged(id, after);
@@ -148,14 +152,16 @@ export class EndpointDrainer {
       const { SessionOwner } = node.Internal;
       if (SessionOwner !== undefined && changed.has(SessionOwner)) this.#trackNode(node.ID, node, true);
     }
-    for (const round of this.#rounds)
+    for (const round of this.#rounds) {
       for (const removed of before.difference(current)) round.stopWaitingForManager(removed);
+      round.advance();
+    }
   }
 
   /** Must be called after all changes of a commit have been processed. */
   onCommit(): void {
     this.#acks.onCommit();
-    for (const round of this.#rounds) round.finishIfComplete();
+    for (const round of this.#rounds) round.advance();
   }
 
   clear(): void {
@@ -165,6 +171,7 @@ export class EndpointDrainer {
     this.#unowned.clear();
     this.#ownedCounts.clear();
     this.#unresponsive.clear();
+    this.#contact.clear();
     this.#waiting.clear();
     this.#cancelInterval?.();
     this.#cancelInterval = undefined;
@@ -263,6 +270,8 @@ export class EndpointDrainer {
       query: (...request) => this.#query(...request),
       change,
       unresponsive: this.#unresponsive,
+      contact: this.#contact,
+      lastReconnectAt: () => this.#lastReconnectAt,
       onNodesTimedOut: (nodes) => {
         for (const id of nodes) this.#unowned.set(id, 'timed out');
       },
@@ -277,7 +286,7 @@ export class EndpointDrainer {
       if (node !== undefined && round.affects(node)) round.waitForNode(id);
     }
     for (const manager of this.#managers) if (this.#mayHaveNodes(manager)) round.query(manager);
-    round.finishIfComplete();
+    round.advance();
   }
 }
 

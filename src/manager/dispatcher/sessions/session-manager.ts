@@ -34,11 +34,15 @@ export class SessionManager {
   }
 
   /** Opens a session for an authorized node. It replaces the node's previous session. */
-  open(node: Node, details: Omit<SessionOptions, 'id' | 'nodeId'>, peerAddress: string | undefined): Session {
-    const { sessions, liveness, clusterInfo, random, log, maxChunkTasks, fence } = this.#options;
+  open(
+    node: Node,
+    details: Omit<SessionOptions, 'id' | 'nodeId' | 'uptimeNow'>,
+    peerAddress: string | undefined,
+  ): Session {
+    const { sessions, liveness, clusterInfo, random, log, maxChunkTasks, fence, uptimeNow } = this.#options;
     const nodeId = node.ID;
     sessions.get(nodeId)?.close(SUPERSEDED, false);
-    const session = new Session({ ...details, id: newId(random), nodeId, maxChunkTasks });
+    const session = new Session({ ...details, id: newId(random), nodeId, maxChunkTasks, uptimeNow });
     sessions.set(session);
     liveness.onSessionOpened(session);
     log.info({ nodeId, sessionId: session.id, address: peerAddress }, 'session opened');

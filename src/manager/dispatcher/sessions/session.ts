@@ -1,3 +1,4 @@
+import type { Instant } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
 import {
   compareStates,
@@ -46,6 +47,7 @@ export interface SessionOptions {
   /** The node's address without a port: the advertised address, or else the source address of the connection. */
   readonly address: string | undefined;
   readonly heldRecords?: HeldRecords | undefined;
+  readonly uptimeNow: () => Instant;
   /** Overrides the maximum number of tasks in one assignments message. */
   readonly maxChunkTasks?: number | undefined;
 }
@@ -59,6 +61,8 @@ export class Session {
   /** The most recent node description from the agent. */
   description: NodeDescription;
   #applied: Fence | undefined;
+  #silentSince: Instant | undefined;
+  readonly #uptimeNow: () => Instant;
   /** The Raft index of the newest entry that changed the endpoint records for this node. */
   #networkIndex = 0;
   /** The heartbeat period last sent to the agent, which learns of a new period with its next heartbeat. */
@@ -86,8 +90,10 @@ export class Session {
   #fence: Fence | undefined;
   #heldRecords: HeldRecords | undefined;
 
-  constructor({ id, nodeId, bootId, connection, description, address, heldRecords, maxChunkTasks }: SessionOptions) {
+  constructor(options: SessionOptions) {
+    const { id, nodeId, bootId, connection, description, address, heldRecords, maxChunkTasks } = options;
     this.#heldRecords = heldRecords;
+    this.#uptimeNow = options.uptimeNow;
     this.id = id;
     this.nodeId = nodeId;
     this.bootId = bootId;
@@ -159,7 +165,18 @@ export class Session {
 
   /** Records an acknowledgment. Acknowledgments can arrive out of order, so only the newest is kept. */
   recordApplied(fence: Fence): void {
-    if (fence.index >= (this.#applied?.index ?? 0)) this.#applied = fence;
+    const previousIndex = this.#applied?.index ?? -1;
+    if (fence.index >= previousIndex) this.#applied = fence;
+    if (fence.index >= this.sentIndex) this.#silentSince = undefined;
+    else if (fence.index > previousIndex) this.#silentSince = this.#uptimeNow();
+  }
+
+  /**
+   * The uptime since which the agent has owed an acknowledgment without sending a newer one. It is undefined if the agent
+   * has acknowledged everything that it was sent.
+   */
+  get silentSince(): Instant | undefined {
+    return this.#silentSince;
   }
 
   /**
@@ -225,6 +242,7 @@ export class Session {
       this.#payloads.updateTask(view, task.ID, task);
     }
     this.#fence = fence;
+    this.#silentSince ??= this.#uptimeNow();
     this.#networkIndex = fence.index;
     this.#fullSetCount += 1;
     this.#queue.sendComplete(
@@ -279,6 +297,7 @@ export class Session {
     };
     if (Object.values(content).every(({ length }) => length === 0)) return;
     this.#fence = fence;
+    this.#silentSince ??= this.#uptimeNow();
     this.#queue.sendIncrement(content, fence, appliesTo);
   }
 
