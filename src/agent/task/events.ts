@@ -90,7 +90,7 @@ export interface TaskMachine {
   readonly probes: ProbeStatuses | undefined;
   readonly healthDeadline: Instant | undefined;
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
-  readonly drain: { readonly until: Instant } | 'complete' | undefined;
+  readonly drain: { readonly until: Instant; readonly hasRestarted?: true } | 'complete' | undefined;
   /**
    * Only an exclusive task has a lease. Its end is final. Steps with a token below `firstToken` began before that, so they
    * are canceled.

@@ -40,7 +40,7 @@ export function isServing({ policy, status, container, isRemoved }: TaskMachine)
   return policy.isLoadBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
 }
 
-type Draining = TaskMachine & { readonly drain: { readonly until: Instant } };
+type Draining = TaskMachine & { readonly drain: Extract<TaskMachine['drain'], object> };
 
 /** Returns whether stopping the container is waiting for the endpoint drain. */
 export function isDraining(machine: TaskMachine): machine is Draining {

@@ -365,6 +365,13 @@ describe('a load-balanced task', () => {
     expect(stopping.wait(1).step).toBe('stop');
   });
 
+  test('gives a new manager the whole time for its drain, but only once', () => {
+    const stopping = task().dispatch({ kind: 'desired', state: 'shutdown' });
+    stopping.wait(DRAIN_TIMEOUT_MS - 1).dispatch({ kind: 'managerReached' });
+    expect(stopping.wait(DRAIN_TIMEOUT_MS - 1).step).toBeUndefined();
+    expect(stopping.dispatch({ kind: 'managerReached' }).wait(1).step).toBe('stop');
+  });
+
   test('stops immediately if it is already drained, unhealthy or unassigned', () => {
     expect(task().dispatch({ kind: 'drained' }).dispatch({ kind: 'desired', state: 'shutdown' }).step).toBe('stop');
     expect(task().dispatch({ kind: 'inspected', container: { ...running, health: 'unhealthy' } }).step).toBe('stop');

@@ -27,7 +27,7 @@ import {
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
 /**
  * Maximum time that a stopping task waits for its endpoint drain. It only applies if no manager responds, so it must be
- * longer than a drain during which a manager fails. Managers stop waiting after 12 s, or after at most 30 s in that case.
+ * longer than any drain. Managers stop waiting after at most 30 s.
  */
 export const DRAIN_TIMEOUT_MS = 32_000;
 /** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
@@ -168,12 +168,19 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       if (machine.lease?.phase !== 'held' || event.until <= machine.lease.until) return machine;
       return { ...machine, lease: { phase: 'held', until: event.until } };
     case 'managerReached':
-      return machine.offlineRestart?.phase === 'waiting' ? { ...machine, offlineRestart: undefined } : machine;
+      return applyManagerReached(machine, now);
     case 'assignmentsComplete':
       return { ...machine, retryAt: undefined };
     case 'wake':
       return applyWake(machine, now);
   }
+}
+
+function applyManagerReached(machine: TaskMachine, now: Instant): TaskMachine {
+  // The manager starts the drain again. The deadline follows only once, so that a flapping node still stops its tasks.
+  if (isDraining(machine) && machine.drain.hasRestarted === undefined)
+    return { ...machine, drain: { until: now + DRAIN_TIMEOUT_MS, hasRestarted: true } };
+  return machine.offlineRestart?.phase === 'waiting' ? { ...machine, offlineRestart: undefined } : machine;
 }
 
 function applyListed(
