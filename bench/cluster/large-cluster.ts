@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../src/base/index.ts';
 import { callApi } from '../../src/client/index.ts';
+import { runBatch } from '../../src/lab/command.ts';
 import { lastLogLine } from '../../src/lab/hosts.ts';
 import {
   ensureLab,
@@ -16,9 +17,11 @@ import {
   planHosts,
   removeLab,
 } from '../../src/lab/index.ts';
+import { hostNamespace } from '../../src/lab/plan/names.ts';
 import { planPools, poolPaths } from '../../src/lab/plan/simulated.ts';
 import { ensureSimulatedWorkers } from '../../src/lab/simulated/launch.ts';
 import { writeLab } from '../../src/lab/state.ts';
+import { PROBE } from '../../src/network/plan/peer-probes.ts';
 import { findByArguments } from '../../src/os/index.ts';
 import { cpuMs } from '../managers/processes.ts';
 
@@ -93,6 +96,23 @@ export class LargeCluster {
       signal: this.signal,
       onProgress: (_step, count, total) => logProgress(`${count} of ${total} workers connected`),
     });
+  }
+
+  /**
+   * Makes each manager's host answer the probes of the data path, as a worker's kernel would. Simulated workers have no
+   * kernel, so the managers would otherwise report all of them as unreachable.
+   */
+  async answerPeerProbes(): Promise<void> {
+    // The daemon would insert rules that accept its traffic into a chain of the type `filter`.
+    const text = `table ip simulated_workers {
+  chain answer_probes {
+    type route hook output priority raw;
+    ip saddr ${PROBE.source} tcp dport ${PROBE.port} reject with tcp reset
+  }
+}
+`;
+    for (const host of this.managers)
+      await runBatch({ program: 'nft', namespace: hostNamespace(this.#lab, host), text });
   }
 
   /** Runs a docker command whose arguments are separated by spaces, and returns the lines of its output. */

@@ -211,6 +211,8 @@ class Scenario {
     const workerTimeouts = await cluster.total('undrainedTasks');
     const lostSessions = (await cluster.workerWarnings()).filter(({ msg }) => msg === 'session lost');
     const withLiveManager = lostSessions.filter(({ manager }) => alive.has(manager)).length;
+    const longestDrainMs = Math.max(...(await cluster.pools()).map((pool) => pool.longestDrainMs));
+    yield this.#result('longest endpoint drain', 'ms', [longestDrainMs]);
     yield this.#result('drain timeouts, managers', 'events', [managerTimeouts]);
     yield this.#result('drain timeouts, workers', 'events', [workerTimeouts]);
     yield this.#result('lost sessions, killed leader', 'events', [lostSessions.length - withLiveManager]);

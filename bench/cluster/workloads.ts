@@ -16,6 +16,8 @@ export interface Workload {
 
 export const ROLLED_ENV = 'VERSION=2';
 
+/** Simulated workers pull nothing. With a tag, the managers would keep querying a registry that the lab cannot reach. */
+const IMAGE = `nginx@sha256:${'0'.repeat(64)}`;
 const CONSTRAINT = `engine.labels.${SIMULATED_LABEL}==true`;
 const STACK = 'app';
 const FIRST_PUBLISHED_PORT = 20_000;
@@ -31,7 +33,7 @@ export function plainWorkload({ replicas, parallelism }: Size): Workload {
     prepare: () => Promise.resolve(),
     create: (cluster) =>
       cluster.docker(
-        `service create --detach --no-resolve-image --name web ${options} --constraint ${CONSTRAINT} nginx`,
+        `service create --detach --no-resolve-image --name web ${options} --constraint ${CONSTRAINT} ${IMAGE}`,
       ),
     update: (cluster) => cluster.docker(`service update --detach --no-resolve-image --env-add ${ROLLED_ENV} web`),
   };
@@ -45,7 +47,7 @@ export function overlayWorkload(size: Size): Workload {
   const service = (index: number, environment: string) => {
     const replicas = Math.min(size['service-size'], size.replicas - index * size['service-size']);
     return {
-      image: 'nginx',
+      image: IMAGE,
       environment: [environment],
       networks: [`net${index}`],
       ports: index < publishedCount ? [`${FIRST_PUBLISHED_PORT + index}:80`] : [],
@@ -76,6 +78,7 @@ export function overlayWorkload(size: Size): Workload {
     name: 'overlay',
     published: indexes.slice(0, publishedCount).map((index) => `${STACK}_web${index}`),
     prepare: async (cluster) => {
+      await cluster.answerPeerProbes();
       await cluster.docker('network rm ingress', { input: 'y\n' });
       await cluster.docker('network create --driver overlay --ingress --subnet 10.255.0.0/16 ingress');
     },

@@ -10,8 +10,8 @@ export class SimulatedKernel {
   recordCount = 0;
   /** The part of `recordCount` that belongs to the ingress network. */
   ingressRecordCount = 0;
-  /** The networks for which a record has been received. */
-  readonly #receivedNetworks = new Set<NetworkId>();
+  /** The networks for which a record has been received, except the ingress network and those in `#taskNetworks`. */
+  readonly #foreignNetworks = new Set<NetworkId>();
   /** The networks that a task of this worker has been attached to. */
   readonly #taskNetworks = new Set<NetworkId>();
   readonly #ingressServices: Set<ServiceId>;
@@ -24,13 +24,16 @@ export class SimulatedKernel {
 
   apply({ tasks, records = [], removedRecords = [] }: Assignments): void {
     for (const { NetworksAttachments = [] } of tasks)
-      for (const { Network } of NetworksAttachments) this.#taskNetworks.add(Network);
+      for (const { Network } of NetworksAttachments) {
+        this.#taskNetworks.add(Network);
+        this.#foreignNetworks.delete(Network);
+      }
     this.recordCount += records.length + removedRecords.length;
     for (const record of records) {
-      this.#receivedNetworks.add(record.Network);
       if (record.Kind === 'network' && record.Ingress) this.#ingress = record.Network;
       else if (record.Kind === 'task' && record.Network === this.#ingress) this.#ingressServices.add(record.ServiceID);
       if (record.Network === this.#ingress) this.ingressRecordCount++;
+      else if (!this.#taskNetworks.has(record.Network)) this.#foreignNetworks.add(record.Network);
     }
     // Every key starts with the ID of its network.
     for (const key of removedRecords)
@@ -39,6 +42,6 @@ export class SimulatedKernel {
 
   /** The number of networks, other than the ingress network, that sent records although no local task has used them. */
   get foreignNetworkCount(): number {
-    return [...this.#receivedNetworks].filter((id) => id !== this.#ingress && !this.#taskNetworks.has(id)).length;
+    return this.#foreignNetworks.size;
   }
 }

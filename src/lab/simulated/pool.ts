@@ -49,6 +49,8 @@ export interface PoolStatus {
   readonly runningTasks: number;
   /** The tasks that were stopped because the managers did not confirm their drain in time. */
   readonly undrainedTasks: number;
+  /** The longest time from a task's shutdown until its worker learned that it was drained, in milliseconds. */
+  readonly longestDrainMs: number;
   /** The size of the session messages that all workers have received, and the most that one worker has received. */
   readonly receivedBytes: number;
   readonly maxReceivedBytes: number;
@@ -159,6 +161,7 @@ function statusOf(workers: readonly SimulatedWorker[], { ingressServices }: Work
     startedTasks: sum(({ tasks }) => tasks.startedCount),
     runningTasks: sum(({ tasks }) => tasks.runningCount),
     undrainedTasks: sum(({ tasks }) => tasks.undrainedCount),
+    longestDrainMs: Math.max(0, ...workers.map(({ tasks }) => tasks.longestDrainMs)),
     receivedBytes: sum(({ receivedBytes }) => receivedBytes),
     maxReceivedBytes: Math.max(0, ...workers.map(({ receivedBytes }) => receivedBytes)),
     receivedRecords: sum(({ kernel }) => kernel.recordCount),

@@ -38,6 +38,20 @@ describe('a simulated task', () => {
     expect(states).toEqual(['preparing', 'running', 'complete']);
   });
 
+  test('restarts the timeout of its drain for the first new session only', () => {
+    const { clock, tasks, assign } = setUp(onNetwork);
+    assign('running');
+    clock.advance(START_MS);
+    assign('shutdown');
+    for (let session = 0; session < 2; session++) {
+      clock.advance(DRAIN_TIMEOUT_MS - 1);
+      tasks.onSessionOpened();
+    }
+    expect(tasks.runningCount).toBe(1);
+    clock.advance(1);
+    expect(tasks.undrainedCount).toBe(1);
+  });
+
   test.each(['is drained', 'times out'])('keeps running on a network until its endpoint %s', (outcome) => {
     const { clock, states, tasks, assign } = setUp(onNetwork);
     assign('running');
@@ -49,5 +63,6 @@ describe('a simulated task', () => {
     else clock.advance(1);
     expect(states.at(-1)).toBe('shutdown');
     expect(tasks.undrainedCount).toBe(outcome === 'times out' ? 1 : 0);
+    expect(tasks.longestDrainMs).toBe(outcome === 'is drained' ? DRAIN_TIMEOUT_MS - 1 : 0);
   });
 });

@@ -1,5 +1,5 @@
 import { DRAIN_TIMEOUT_MS, type StatusOutbox } from '../../agent/index.ts';
-import { type Cancel, type Clock, type Random, wallTime } from '../../base/index.ts';
+import { type Cancel, type Clock, type Instant, type Random, wallTime } from '../../base/index.ts';
 import {
   type ContainerId,
   compareStates,
@@ -24,6 +24,9 @@ interface Entry {
   status: TaskStatus;
   /** Whether the managers have confirmed that no load balancer uses the task anymore. */
   isDrained: boolean;
+  /** When the task began to wait for that confirmation. */
+  drainingSince?: Instant;
+  hasRestartedDrain?: true;
   /** Cancels the transition that the task is waiting for. */
   cancel: Cancel | undefined;
 }
@@ -43,6 +46,8 @@ export class SimulatedTasks {
   startedCount = 0;
   /** The number of tasks that were stopped without the managers' confirmation of their drain. */
   undrainedCount = 0;
+  /** The longest time that a task has waited for the confirmation of its drain, in milliseconds. */
+  longestDrainMs = 0;
   readonly #options: SimulatedTasksOptions;
   readonly #entries = new Map<TaskId, Entry>();
 
@@ -73,8 +78,19 @@ export class SimulatedTasks {
   onDrained(id: TaskId): void {
     const entry = this.#entries.get(id);
     if (entry === undefined) return;
+    if (!entry.isDrained && entry.drainingSince !== undefined)
+      this.longestDrainMs = Math.max(this.longestDrainMs, this.#options.clock.now() - entry.drainingSince);
     entry.isDrained = true;
     if (shouldStop(entry.assigned)) this.#advance(entry);
+  }
+
+  /** Restarts the timeout of each drain once, as a real agent does. */
+  onSessionOpened(): void {
+    for (const entry of this.#entries.values()) {
+      if (entry.drainingSince === undefined || entry.hasRestartedDrain) continue;
+      entry.hasRestartedDrain = true;
+      this.#advance(entry);
+    }
   }
 
   get runningCount(): number {
@@ -91,8 +107,10 @@ export class SimulatedTasks {
     if (isTerminal(State)) return;
     if (shouldStop(entry.assigned)) {
       const isServing = State === 'running' && NetworksAttachments.length > 0 && !entry.isDrained;
-      if (isServing) this.#after(entry, DRAIN_TIMEOUT_MS, 'shutdown', 'shutdown');
-      else this.#report(entry, 'shutdown', 'shutdown');
+      if (isServing) {
+        entry.drainingSince ??= this.#options.clock.now();
+        this.#after(entry, DRAIN_TIMEOUT_MS, 'shutdown', 'shutdown');
+      } else this.#report(entry, 'shutdown', 'shutdown');
     } else if (State === 'running') {
       if (DesiredState === 'complete') this.#after(entry, JOB_MS, 'complete', 'finished');
     } else {

@@ -158,6 +158,7 @@ export class SimulatedWorker {
       onOpened: () => {
         this.state = 'connected';
         this.sessionCount++;
+        this.tasks.onSessionOpened();
         this.#firstSession.resolve();
       },
       onClusterInfo: (info) => this.#onClusterInfo(info),
