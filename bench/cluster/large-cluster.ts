@@ -99,13 +99,13 @@ export class LargeCluster {
   }
 
   /**
-   * Makes each manager's host answer the probes of the data path, as a worker's kernel would. Simulated workers have no
+   * Makes each manager's host respond to the probes of the data path, as a worker's kernel would. Simulated workers have no
    * kernel, so the managers would otherwise report all of them as unreachable.
    */
-  async answerPeerProbes(): Promise<void> {
+  async respondToPeerProbes(): Promise<void> {
     // The daemon would insert rules that accept its traffic into a chain of the type `filter`.
     const text = `table ip simulated_workers {
-  chain answer_probes {
+  chain probes {
     type route hook output priority raw;
     ip saddr ${PROBE.source} tcp dport ${PROBE.port} reject with tcp reset
   }

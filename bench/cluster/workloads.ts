@@ -78,7 +78,7 @@ export function overlayWorkload(size: Size): Workload {
     name: 'overlay',
     published: indexes.slice(0, publishedCount).map((index) => `${STACK}_web${index}`),
     prepare: async (cluster) => {
-      await cluster.answerPeerProbes();
+      await cluster.respondToPeerProbes();
       await cluster.docker('network rm ingress', { input: 'y\n' });
       await cluster.docker('network create --driver overlay --ingress --subnet 10.255.0.0/16 ingress');
     },

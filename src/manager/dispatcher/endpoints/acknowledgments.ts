@@ -103,7 +103,7 @@ export class AckTracker {
   }
 
   /**
-   * Decides whether this manager answers for a node that has no session with it. That depends only on the stored session
+   * Decides whether this manager waits for a node that has no session with it. That depends only on the stored session
    * owner. If a session ends before it is recorded, the node may already have moved on, and no later change would say so.
    */
   onNodeChanged(nodeId: NodeId, node: Node | undefined): void {

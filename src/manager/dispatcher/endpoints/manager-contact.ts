@@ -10,7 +10,7 @@ export interface ManagerContactOptions {
   readonly probe: (manager: NodeId, signal: AbortSignal) => Promise<unknown>;
 }
 
-/** Tells a manager that is still waiting for its nodes from one that has failed. Neither responds to a drain query. */
+/** Distinguishes a manager that is still waiting for its nodes from one that has failed. Neither responds to a drain query. */
 export class ManagerContact {
   readonly #options: ManagerContactOptions;
   readonly #probedAt = new Map<NodeId, Instant>();

@@ -60,7 +60,7 @@ export class FrameWriter {
 
   /** Starts a frame. The caller must then add exactly `bodyBytes` with the methods below. */
   header(kind: number, flags: number, stream: number, bodyBytes: number): void {
-    if (this.#end + HEADER_BYTES + bodyBytes > this.#slab.length) this.#makeRoom(HEADER_BYTES + bodyBytes);
+    if (this.#end + HEADER_BYTES + bodyBytes > this.#slab.length) this.#growSlab(HEADER_BYTES + bodyBytes);
     const slab = this.#slab;
     const offset = this.#end;
     slab.writeUInt32BE(FIXED_BYTES + bodyBytes, offset);
@@ -96,7 +96,7 @@ export class FrameWriter {
   }
 
   /** Enlarges the slab for another frame, or starts a new one if the slab would become too large. */
-  #makeRoom(frameBytes: number): void {
+  #growSlab(frameBytes: number): void {
     const isFull = this.#end > 0 && this.#end + frameBytes > SLAB_BYTES;
     const preferredBytes = isFull ? SLAB_BYTES : Math.min(SLAB_BYTES, 4 * this.#slab.length);
     if (isFull) this.flush();
