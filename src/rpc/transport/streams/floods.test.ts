@@ -44,6 +44,8 @@ function rawPeer() {
 async function retainedBytes(): Promise<number> {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc');
+  // Frames that wait for the next flush keep blocks of Node's buffer pool alive.
+  await waitForDelivery();
   // The first collection hands buffers to a background thread to free, and the second waits for that thread.
   collect();
   await waitForDelivery();
