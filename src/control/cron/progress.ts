@@ -1,16 +1,8 @@
 import { formatMs, type Instant } from '../../base/index.ts';
-import {
-  type CronRun,
-  endedOnItsOwn,
-  labelValue,
-  maxConcurrent,
-  type NodeId,
-  nameOf,
-  type Task,
-} from '../../model/index.ts';
+import { type CronRun, endedOnItsOwn, labelValue, maxConcurrent, type NodeId, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { mayRunGlobal } from '../restart/index.ts';
-import { isLive, newestOf, type SlotRef } from '../tasks/index.ts';
+import { describeLostTask, isLive, newestOf, type SlotRef } from '../tasks/index.ts';
 import type { RunResult, ScheduledJob } from './runs.ts';
 
 export type RunProgress =
@@ -74,7 +66,5 @@ function describeFailure(view: View, tasks: readonly Task[]): Pick<RunResult, 'M
   const task = newestOf(tasks);
   if (task === undefined) return {};
   if (endedOnItsOwn(task)) return { Message: task.Status.Err ?? task.Status.Message, TaskID: task.ID };
-  const node = view.get('node', task.NodeID ?? '');
-  const place = node === undefined ? 'its node' : `node ${nameOf('node', node)}`;
-  return { Message: `${place} became unavailable before the task ended`, TaskID: task.ID };
+  return { Message: describeLostTask(view, task), TaskID: task.ID };
 }

@@ -15,7 +15,15 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, mayRunGlobal } from '../restart/index.ts';
-import { isDirty, isInCurrentIteration, isKnownReady, isLive, newestOf, slotKeyOf } from '../tasks/index.ts';
+import {
+  describeLostTask,
+  isDirty,
+  isInCurrentIteration,
+  isKnownReady,
+  isLive,
+  newestOf,
+  slotKeyOf,
+} from '../tasks/index.ts';
 import { isPaused, isRolling } from '../update/index.ts';
 
 /**
@@ -79,7 +87,7 @@ export function assessService(view: View, service: Service, since: Instant, now:
 
   if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
   const failed = updated.find(({ stage }) => stage === 'failed');
-  if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeTask(failed.task) };
+  if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeFailedTask(view, failed.task) };
   if (Canary?.IsWaiting)
     return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };
   if (Canary !== undefined) return { ...counts, state: 'pending', message: 'starting the canary' };
@@ -148,6 +156,11 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
 function hasStarted({ Status: { State, Message, Probes } }: Task): boolean {
   if (State === 'running') return Probes !== undefined;
   return State === 'starting' && (Probes !== undefined || Message.includes('health'));
+}
+
+function describeFailedTask(view: View, task: Task): { message: string; taskId: TaskId } {
+  const isLost = !endedOnItsOwn(task) && task.Status.Err === undefined;
+  return isLost ? { message: describeLostTask(view, task), taskId: task.ID } : describeTask(task);
 }
 
 function describeTask({ ID, Status }: Task): { message: string; taskId: TaskId } {

@@ -196,6 +196,20 @@ describe('a failure', () => {
     expect(world.running(world.named('web').ID)).toHaveLength(1);
   });
 
+  test('names the lost node of a job that is not retried', () => {
+    const world = deployedShop();
+    world.start(shop({ migrate: 'job:2' }));
+    world.run(2);
+    const [task] = world.running(world.named('migrate').ID);
+    const node = world.node(task?.NodeID ?? expect.unreachable('the job is not running'));
+    world.loseNode(node.ID);
+    world.run(1);
+    expect(world.record.Failure).toMatchObject({
+      Service: 'shop_migrate',
+      Message: `node ${node.Description?.Hostname} became unavailable before the task ended`,
+    });
+  });
+
   test('of a first deployment leaves its services, and the same file fails again', () => {
     const world = new StackWorld();
     const broken = shop({ migrate: 'job:bad' });
