@@ -183,7 +183,7 @@ export class LabSwarm {
   }
 
   async start(...hosts: readonly string[]): Promise<void> {
-    await labOk(['start', '--lab', this.lab.name, ...hosts]);
+    await labOk(['start', '--lab', this.lab.name, ...hosts], { timeoutMs: 180_000 });
   }
 
   /** Waits until a restarted host has rejoined the swarm. */

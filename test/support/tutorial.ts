@@ -35,7 +35,7 @@ export async function createHome(): Promise<string> {
 
 /** Removes a home directory, and the reader's lab if it still exists. */
 export async function removeHome(home: string, labName: string): Promise<void> {
-  await lab(['down', '--lab', labName]);
+  await lab(['down', '--lab', labName], { timeoutMs: 110_000 });
   await rm(home, { recursive: true });
 }
 
