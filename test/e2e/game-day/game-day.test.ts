@@ -48,21 +48,14 @@ test('the shop loses no write and recovers without help while nodes fail at rand
     loadEnded.abort();
     customers.close();
   });
-  const load = customers.run(loadEnded.signal);
-  const injections = planFaults(SEED, MINUTES * MINUTE_MS).map((sequence) => injectFaults(shop, sequence));
-  const [sequences, releases, usage] = await Promise.all([
-    Promise.all(injections).finally(() => faultsEnded.abort()),
-    keepReleasing(shop, new SeededRandom(SEED), faultsEnded.signal),
-    sampleUsage(shop, faultsEnded.signal),
-    alternateLoad(customers, faultsEnded.signal),
-    // A client waits for a paused manager, so a second one keeps writing to the others.
-    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
-    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
-  ]);
-  const faults = sequences.flat();
+  const faults: verdicts.InjectedFault[] = [];
+  const releases: verdicts.Release[] = [];
+  const series = new Map<string, verdicts.Series>();
   const { acknowledged, failures } = customers;
   const blame = (failure: verdicts.FailedRequest) => verdicts.blame(failure, faults, databaseHost);
+  // A run that ends early gets its report too.
   onTestFinished(async () => {
+    const usage = [...series.values()];
     await writeFile(`${OUTPUT_DIRECTORY}/records.json`, JSON.stringify({ faults, failures, releases, usage }));
     const lines = [
       `SEED=${SEED}: ${faults.length} faults, ${releases.length} releases, ${acknowledged.length} acknowledged orders`,
@@ -77,12 +70,24 @@ test('the shop loses no write and recovers without help while nodes fail at rand
     log(lines.join('\n'));
   });
 
+  const load = customers.run(loadEnded.signal);
+  const injections = planFaults(SEED, MINUTES * MINUTE_MS).map((sequence) => injectFaults(shop, sequence, faults));
+  await Promise.all([
+    Promise.all(injections).finally(() => faultsEnded.abort()),
+    keepReleasing(shop, new SeededRandom(SEED), releases, faultsEnded.signal),
+    sampleUsage(shop, series, faultsEnded.signal),
+    alternateLoad(customers, faultsEnded.signal),
+    // A client waits for a paused manager, so a second one keeps writing to the others.
+    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
+    registers.runClient(faultsEnded.signal, REGISTER_PAUSE_MS),
+  ]);
+
   // These checks are soft, so that one long run shows all of its problems.
   expect.soft(verdicts.releaseViolations(releases)).toEqual([]);
   if (MINUTES >= MIN_MINUTES_FOR_LEAKS)
     expect
       .soft(
-        usage.filter(verdicts.keepsGrowing).map(({ name }) => name),
+        [...series.values()].filter(verdicts.keepsGrowing).map(({ name }) => name),
         'resources that keep growing',
       )
       .toEqual([]);

@@ -56,26 +56,29 @@ async function pauseNode(swarm: LabSwarm, name: string): Promise<() => Promise<v
   };
 }
 
-/** Injects a sequence of faults one after another, and returns when the last one has ended. */
-export async function injectFaults(shop: Shop, sequence: readonly PlannedFault[]): Promise<InjectedFault[]> {
+/** Injects a sequence of faults one after another, and adds each to `injected` when it starts. */
+export async function injectFaults(
+  shop: Shop,
+  sequence: readonly PlannedFault[],
+  injected: InjectedFault[],
+): Promise<void> {
   const { swarm } = shop;
   const beganAt = Date.now();
-  const injected: InjectedFault[] = [];
   for (const fault of sequence) {
     await delay(Math.max(0, beganAt + fault.atMs - Date.now()));
     const { kind, durationMs } = fault;
     const host = await chooseVictim(shop, fault);
     // This throws if the daemon has crashed. The end of the fault would otherwise start it again, and hide the crash.
     if (isRestart(kind)) await swarm.daemonPid(host);
-    const startedAt = Date.now();
+    const record = { kind, host, startedAt: Date.now(), endedAt: Number.POSITIVE_INFINITY };
+    injected.push(record);
     log(`fault: ${kind} of ${host} (target: ${fault.target}) for ${durationMs} ms`);
     const end = await injectors[kind](swarm, host);
     await delay(durationMs);
     await end();
     log(`fault ended: ${kind} of ${host}`);
-    injected.push({ kind, host, startedAt, endedAt: Date.now() });
+    record.endedAt = Date.now();
   }
-  return injected;
 }
 
 const isRestart = (kind: FaultKind) => RESTARTS.some((restart) => restart === kind);

@@ -12,16 +12,19 @@ const PAUSE_MS = 20_000;
 /** A deployment fails after 10 minutes without progress, and then it rolls back. */
 const DEPLOYMENT_TIMEOUT_MS = 900_000;
 
-/** Releases one version after another through random managers, until the signal is aborted. Some versions are broken. */
-export async function keepReleasing(shop: Shop, random: Random, signal: AbortSignal): Promise<Release[]> {
+/** Releases versions through random managers and adds them to `releases`, until the signal is aborted. Some are broken. */
+export async function keepReleasing(
+  shop: Shop,
+  random: Random,
+  releases: Release[],
+  signal: AbortSignal,
+): Promise<void> {
   const { managers } = shop.swarm;
-  const releases: Release[] = [];
   for (let version = 2; !signal.aborted; version++) {
     const manager = managers[random.below(managers.length)] ?? '';
     releases.push(await release(shop, manager, version, { isBroken: version % BROKEN_RELEASE_INTERVAL === 0 }));
     await delay(random.below(PAUSE_MS));
   }
-  return releases;
 }
 
 /** Builds and deploys a version. It waits for the end of the deployment, even if the command loses its manager. */

@@ -11,11 +11,14 @@ const INTERVAL_MS = 10_000;
 const TOLERANCES = { 'memory (MiB)': 4, descriptors: 2, 'disk (MiB)': 2 };
 
 /**
- * Samples the use of resources until the signal is aborted. Memory and descriptors count only on the spared hosts, because
+ * Adds samples of resource use to `series` until the signal is aborted. Memory and descriptors count only on the spared hosts, because
  * a restart resets them. Files survive a restart, so they count on all hosts.
  */
-export async function sampleUsage({ swarm, sparedHosts }: Shop, signal: AbortSignal): Promise<Series[]> {
-  const series = new Map<string, Series>();
+export async function sampleUsage(
+  { swarm, sparedHosts }: Shop,
+  series: Map<string, Series>,
+  signal: AbortSignal,
+): Promise<void> {
   const record = (owner: string, resource: keyof typeof TOLERANCES, value: number) => {
     const name = `${owner} ${resource}`;
     const values = [...(series.get(name)?.values ?? []), value];
@@ -37,7 +40,6 @@ export async function sampleUsage({ swarm, sparedHosts }: Shop, signal: AbortSig
       record(host.name, 'disk (MiB)', await diskMib(hostPaths(swarm.lab, host).state));
     await delay(INTERVAL_MS);
   }
-  return [...series.values()];
 }
 
 const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
