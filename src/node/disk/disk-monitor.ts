@@ -115,7 +115,7 @@ export class DiskMonitor {
   }
 }
 
-async function measureDisk(path: string): Promise<DiskUsage> {
+export async function measureDisk(path: string): Promise<DiskUsage> {
   const { bsize, blocks, bavail, files, ffree } = await statfs(path);
   return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
 }

@@ -1,4 +1,3 @@
-import { statfs } from 'node:fs/promises';
 import type { ImagesPort } from '../../api/index.ts';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
@@ -8,6 +7,7 @@ import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
+import { measureDisk } from '../disk/disk-monitor.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
 import { findShortage } from '../disk/thresholds.ts';
 import { ImageReplicas, isMiss } from '../images/image-replicas.ts';
@@ -175,8 +175,7 @@ export class MemberImages implements ImagesPort {
   /** Copies stop at the level at which disk pressure ends, so they never cause it. */
   async #hasSpace(): Promise<boolean> {
     const { context, directory } = this.#options;
-    const { bsize, blocks, bavail, files, ffree } = await statfs(directory);
-    const usage = { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
+    const usage = await measureDisk(directory);
     return usage.freeBytes >= MIN_FREE_BYTES && findShortage(usage, context.configuration, true) === undefined;
   }
 

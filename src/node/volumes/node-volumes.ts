@@ -35,7 +35,7 @@ export async function openNodeVolumes(
 ): Promise<NodeVolumes> {
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
-  const host = await VolumeHost.open(node, stateDirectory, clock, log);
+  const host = await VolumeHost.open(node, stateDirectory, { clock, thresholds: context.configuration }, log);
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
   const requireSwarm = () => {

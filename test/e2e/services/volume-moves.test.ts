@@ -196,8 +196,9 @@ describe('volume moves', { timeout: 400_000 }, () => {
   });
 
   test.each([
-    ['space', 'size=1m', 'the data needs'],
-    ['inodes', 'nr_inodes=50', 'No space left on device'],
+    ['space', 'size=1m', /the data needs/],
+    // So few inodes can run out between two checks of the disk.
+    ['inodes', 'nr_inodes=50', /almost out of inodes|No space left on device/],
   ])('leave the task running if the target runs out of %s', async (name, limit, reason) => {
     await createService(name, `--mount src=${name},dst=/data --label ruche.volume.nodes=node4`);
     await ruche(`exec -n ${name} sh -c`, ['cd /data; touch $(seq 100); head -c 2000000 /dev/urandom > 1']);
@@ -207,7 +208,7 @@ describe('volume moves', { timeout: 400_000 }, () => {
     await succeed('nsenter', [...onTarget, 'mount', '-t', 'tmpfs', '-o', limit, 'small', volumes]);
     onTestFinished(async () => void (await succeed('nsenter', [...onTarget, 'umount', volumes])));
     const { status, stderr } = await tryRuche(`volume move ${name} node3`);
-    expect([status, stderr]).toEqual([1, expect.stringContaining(reason)]);
+    expect([status, stderr]).toEqual([1, expect.stringMatching(reason)]);
     expect(await runningTask(name)).toEqual(before);
     await waitForCleanup('node3');
     await docker(`service rm ${name}`);

@@ -4,9 +4,9 @@
  * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
  * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
  */
-import { mkdir, rename, stat, statfs } from 'node:fs/promises';
+import { mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { formatBytes, messageOf, RucheError } from '../../../base/index.ts';
+import { messageOf, RucheError } from '../../../base/index.ts';
 import type { VolumeReference } from '../../../model/index.ts';
 import {
   execOutput,
@@ -28,6 +28,7 @@ import {
 import { compare, unpack } from './archive.ts';
 import { findDirectory, type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
 import { digest, measure, receive } from './rsync.ts';
+import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
@@ -40,6 +41,7 @@ const keptVolume = (staging: Staging): VolumeReference => ({ ...staging.volume, 
 /** Unpacks an archive of about `sizeBytes` beside a volume, and syncs it. It replaces what an earlier attempt has staged. */
 export async function stage(
   engines: HostEngines,
+  limits: SpaceLimits,
   staging: Staging & { readonly sizeBytes: number },
   input: Input,
   signal: AbortSignal,
@@ -49,16 +51,10 @@ export async function stage(
   const staged = stagedVolume(staging);
   await engines.volumes.remove(staged.Name);
   const directory = await create(engines, staged, signal);
-  await requireSpace(directory, staging.sizeBytes);
-  await unpack(directory, input, signal);
+  await requireSpace(limits, directory, staging.sizeBytes);
+  using space = watchSpace(limits, directory, signal);
+  await unpack(directory, input, space.signal);
   await syncFileSystem(directory, signal);
-}
-
-/** A full disk would also stop the tasks that run on the node. */
-async function requireSpace(directory: string, sizeBytes: number): Promise<void> {
-  const { bavail, bsize } = await statfs(directory);
-  if (bavail * bsize < sizeBytes)
-    throw refused(`the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(bavail * bsize)} are free`);
 }
 
 async function syncFileSystem(directory: string, signal: AbortSignal): Promise<void> {
@@ -68,6 +64,7 @@ async function syncFileSystem(directory: string, signal: AbortSignal): Promise<v
 /** Runs the receiving end of rsync on the staged volume. It continues with what earlier passes have left there. */
 export async function* receiveStaged(
   engines: HostEngines,
+  limits: SpaceLimits,
   request: SyncRequest,
   input: Input,
   signal: AbortSignal,
@@ -77,10 +74,11 @@ export async function* receiveStaged(
   await findDirectory(engines, request.volume, signal);
   const staged = stagedVolume(request);
   const directory = await (pass === 'live' ? create : requireDirectory)(engines, staged, signal);
-  if (sizeBytes !== undefined) await requireSpace(directory, sizeBytes - (await measure(directory, signal)));
+  if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes - (await measure(directory, signal)));
   // A verification writes nothing, so the sync of the previous pass can overlap with it.
   const earlySync = isReadOnlyPass(pass) ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
-  const difference = yield* receive(directory, pass, input, signal);
+  using space = isReadOnlyPass(pass) ? undefined : watchSpace(limits, directory, signal);
+  const difference = yield* receive(directory, pass, input, space?.signal ?? signal);
   if (difference !== undefined) return { difference };
   const [synced] = (await earlySync) ?? [];
   if (synced?.status === 'rejected') throw synced.reason;

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
-import { succeed } from '../../../../test/support/command.ts';
+import { succeed, waitFor } from '../../../../test/support/command.ts';
 import { skipUnless } from '../../../../test/support/skip.ts';
 import type { ManagerPort } from '../../../api/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
@@ -22,6 +22,7 @@ import { resultOf } from '../streams.ts';
 import { PAUSE_LEASE_MS, type SyncPass, type VolumeRequest } from '../transport/operations.ts';
 import { VolumeTransport } from '../transport/transport.ts';
 import type { HostEngines } from './directories.ts';
+import { SPACE_CHECK_MS } from './space.ts';
 import { VolumeHost } from './volume-host.ts';
 
 const volume = { Name: 'shop_data', Labels: {} };
@@ -56,7 +57,9 @@ async function open() {
   await writeFile(join(pathOf(volume.Name), 'old'), 'old');
   const clock = new ManualClock();
   const log = { debug: unused, info: unused, warn: unused, error: unused };
-  const reopen = () => VolumeHost.open(engines, root, clock, log);
+  // The result must not depend on the free space of the machine, so there is no threshold unless a test sets one.
+  const thresholds = { diskPressurePercent: 100, diskPressureBytes: 0 };
+  const reopen = () => VolumeHost.open(engines, root, { clock, thresholds }, log);
   const host = await reopen();
   const run = (request: VolumeRequest, input: AsyncIterable<Uint8Array> = Readable.from([])) =>
     resultOf(host.run(request, input, never));
@@ -65,7 +68,7 @@ async function open() {
     const receipt = String(await run({ operation: 'verify', ...staging }, archive()));
     return () => run({ operation: 'swap', operationId: 'op', volumes: [{ volume, receipt }] });
   };
-  return { root, pathOf, State, clock, engines, host, reopen, run, stage };
+  return { root, pathOf, State, clock, thresholds, engines, host, reopen, run, stage };
 }
 
 const archiveOf =
@@ -125,6 +128,33 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
   test('refuses an archive that does not fit', async () => {
     const { run } = await open();
     await expect(run({ operation: 'stage', sizeBytes: 2 ** 52, ...staging }, newData())).rejects.toThrow('are free');
+  });
+
+  test('refuses an archive that fits, but would cause disk pressure', async () => {
+    const { run, thresholds } = await open();
+    thresholds.diskPressureBytes = Number.MAX_SAFE_INTEGER;
+    await expect(run({ operation: 'stage', sizeBytes: 1, ...staging }, newData())).rejects.toThrow('disk pressure');
+  });
+
+  test.each([
+    { operation: 'stage', sizeBytes: 1, ...staging },
+    { operation: 'receive', pass: 'live', sizeBytes: 1, ...staging },
+  ] as const)('stops the operation $operation when the disk runs low, whatever size was announced', async (request) => {
+    const { run, thresholds, clock } = await open();
+    const started = Promise.withResolvers<void>();
+    async function* endless(): AsyncGenerator<Uint8Array> {
+      started.resolve();
+      yield await new Promise<Uint8Array>(() => undefined);
+    }
+    const errors: string[] = [];
+    run(request, endless()).catch((error: Error) => errors.push(error.message));
+    await started.promise;
+    thresholds.diskPressureBytes = Number.MAX_SAFE_INTEGER;
+    await waitFor('the operation fails', async () => {
+      clock.advance(SPACE_CHECK_MS);
+      return errors.length > 0;
+    });
+    expect(errors).toEqual([expect.stringContaining('almost out of space')]);
   });
 
   test('keeps a hostile archive from reaching the host', async () => {

@@ -17,6 +17,7 @@ import { type HostEngines, inspectUsers, requireDirectory } from './directories.
 import { dump } from './dump.ts';
 import { Pauses } from './pauses.ts';
 import { digest, measure, send } from './rsync.ts';
+import type { SpaceLimits } from './space.ts';
 import { digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
@@ -30,23 +31,25 @@ type Reader<T> = (directory: string) => AsyncGenerator<Uint8Array, T> | Promise<
 export class VolumeHost {
   readonly #engines: HostEngines;
   readonly #clock: Clock;
+  readonly #limits: SpaceLimits;
   readonly #pauses: Pauses;
   readonly #log: Log;
   /** The running step of each staging operation. */
   readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
   #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
 
-  private constructor(engines: HostEngines, clock: Clock, pauses: Pauses, log: Log) {
+  private constructor(engines: HostEngines, limits: SpaceLimits, pauses: Pauses, log: Log) {
     this.#engines = engines;
-    this.#clock = clock;
+    this.#clock = limits.clock;
+    this.#limits = limits;
     this.#pauses = pauses;
     this.#log = log;
   }
 
-  static async open(engines: HostEngines, stateDirectory: string, clock: Clock, log: Log): Promise<VolumeHost> {
+  static async open(engines: HostEngines, stateDirectory: string, limits: SpaceLimits, log: Log): Promise<VolumeHost> {
     const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
     await pauses.recover();
-    return new VolumeHost(engines, clock, pauses, log);
+    return new VolumeHost(engines, limits, pauses, log);
   }
 
   close(): Promise<void> {
@@ -72,11 +75,15 @@ export class VolumeHost {
       case 'send':
         return yield* this.#send(request.volume, request.pass, input, signal);
       case 'receive':
-        return yield* this.#step(request.operationId, signal, (inner) => receiveStaged(engines, request, input, inner));
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          receiveStaged(engines, this.#limits, request, input, inner),
+        );
       case 'dump':
         return yield* dump(engines, request, this.#log, signal);
       case 'stage':
-        return yield* this.#step(request.operationId, signal, (inner) => stage(engines, request, input, inner));
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          stage(engines, this.#limits, request, input, inner),
+        );
       case 'verify':
         return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
       case 'swap':
