@@ -56,6 +56,12 @@ export function authorizeSnapshot(view: View, permissions: Permissions | undefin
  */
 export function authorizeRestore(view: View, permissions: Permissions | undefined, plan: RestorePlan): RestorePlan {
   if (permissions === undefined || permissions.isAdmin) return plan;
+  // Administrators drain the managers to keep operators off them, and a restore needs no task on its node.
+  const { Availability = 'active' } = plan.node.Spec;
+  if (Availability !== 'active')
+    throw denied(
+      `restoring to ${plan.spec.Hostname} requires the admin role, because its availability is ${Availability}; choose another node with --node`,
+    );
   const claim = (volume: VolumeReference) => claimVolume(permissions, plan.spec.Stack, volume, 'restoring to');
   const Volumes = plan.spec.Volumes.map((one) => ({ ...one, Volume: claim(one.Volume) }));
   checkUsers(view, permissions, plan.services);

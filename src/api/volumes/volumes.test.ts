@@ -37,6 +37,15 @@ const restore = (body: object) => api.send(operator, 'POST', '/ruche/v1/restores
 const exportStatus = async (id: string) =>
   (await api.send(operator, 'POST', `/ruche/v1/snapshots/${id}/export`)).status;
 
+async function addWorker(Hostname: string, Availability: 'active' | 'pause' | 'drain' = 'active'): Promise<void> {
+  const [node = expect.unreachable()] = view().list('node');
+  const { ManagerStatus: _status, ...worker } = node;
+  const Spec = { ...node.Spec, Availability };
+  const object = { ...worker, ID: Hostname as NodeId, Spec, Description: { ...node.Description, Hostname } };
+  const creation = { preconditions: [], changes: [{ kind: 'put', table: 'node', object } as const] };
+  await api.swarm.manager()?.update(() => creation, new AbortController().signal);
+}
+
 beforeAll(async () => {
   api = await startAccessApi(undefined, { volumes });
   operator = await api.user('ada', { Role: 'operator', Stack: 'shop' });
@@ -114,6 +123,17 @@ test('starts a restore that replaces data only with a confirmation, and makes th
   expect((await api.send(operator, 'POST', `/ruche/v1/restores/${ID}/cancel`)).body.Phase).toBe('failed');
 });
 
+test.each([
+  'drain',
+  'pause',
+] as const)('lets only an administrator restore to a node with the availability %s', async (state) => {
+  await addWorker(state, state);
+  const body = { Snapshots: ['own'], Name: 'shop_copy', Node: state, DryRun: true };
+  const { status, raw } = await restore(body);
+  expect([status, raw]).toEqual([403, expect.stringContaining(`its availability is ${state}`)]);
+  expect(await api.root('POST', '/ruche/v1/restores', body)).toMatchObject({ Hostname: state });
+});
+
 test('lets an operator back up only the services that they could enter', async () => {
   const backUp = async (name: string) =>
     (await api.send(operator, 'POST', `/ruche/v1/services/${name}/backup`, {})).status;
@@ -144,11 +164,7 @@ describe('a move', () => {
 
   beforeAll(async () => {
     await api.deploy(stackService('shop_writer', { Mounts: [mount('shop_shared')] }));
-    const [node = expect.unreachable()] = view().list('node');
-    const { ManagerStatus: _status, ...worker } = node;
-    const object = { ...worker, ID: 'other' as NodeId, Description: { ...node.Description, Hostname: 'other' } };
-    const creation = { preconditions: [], changes: [{ kind: 'put', table: 'node', object } as const] };
-    await api.swarm.manager()?.update(() => creation, new AbortController().signal);
+    await addWorker('other');
   });
 
   test.each([
