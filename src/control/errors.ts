@@ -98,6 +98,11 @@ export const controlError = defineErrors({
     message: ({ host, path, service }: { host: string; path: string; service: string }) =>
       `service ${service} already has a route for ${host}${path}: choose another host name or path, or remove that route first`,
   },
+  'too-many-routes': {
+    kind: 'conflict',
+    message: ({ host, limit }: { host: string; limit: number }) =>
+      `the host name ${host} would have more than ${limit} routes: use shorter paths that each cover several, or another host name`,
+  },
   'port-used-by-ingress': {
     kind: 'conflict',
     message: ({ port }: { port: number }) =>

@@ -134,6 +134,7 @@ export {
   type SendDelivery,
 } from './notifications/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './rebalance/index.ts';
+export { payloadsOf } from './rotated/index.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './run/index.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';

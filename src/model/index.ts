@@ -8,6 +8,7 @@
 
 export { formatScope } from './access/format-scope.ts';
 export {
+  type Author,
   type Grant,
   grantSchema,
   type Privilege,
@@ -156,6 +157,7 @@ export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
 export { MAX_PROXY_MESSAGE, MAX_REJECTED_CERTIFICATES, type ProxyReport } from './ingress/proxy-report.ts';
 export {
   claimsConflict,
+  claimsOfHost,
   type HostClaim,
   type HttpRoute,
   hasHttpRoutes,
@@ -163,6 +165,7 @@ export {
   httpRoutes,
   isValidRoute,
   routeSecretNames,
+  routesOfHost,
 } from './ingress/routes.ts';
 export {
   ACME_CHALLENGE_PATH,
@@ -416,6 +419,7 @@ export {
   isFromRegistry,
   isMutableReference,
   isSameImage,
+  isUploadPin,
   normalImageTag,
   originOf,
   pinDigest,

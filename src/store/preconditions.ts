@@ -1,5 +1,5 @@
 import { unreachable } from '../base/index.ts';
-import { claimsConflict, findNetworkConflict, hostClaims, type Node, type Task } from '../model/index.ts';
+import { claimsConflict, claimsOfHost, findNetworkConflict, type Node, type Task } from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
@@ -73,7 +73,10 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
     }
     case 'hostFree': {
       for (const id of contents.indexes.service.find('host', precondition.host)) {
-        const claims = id === precondition.exceptId ? [] : hostClaims(contents.rows.service.get(id)?.Spec ?? {});
+        const claims =
+          id === precondition.exceptId
+            ? []
+            : claimsOfHost(contents.rows.service.get(id)?.Spec ?? {}, precondition.host);
         if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
       }
       return true;

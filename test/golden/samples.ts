@@ -228,7 +228,12 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Internal: {
       Revision: 1,
       VersionOf: 'site',
-      Rotation: { Of: 'site', Replaces: ['old'], RetiredContents: ['0123456789abcdef'] },
+      Rotation: {
+        Of: 'site',
+        Replaces: ['old'],
+        RetiredContents: ['0123456789abcdef'],
+        Author: { Name: 'alice', Grants: [{ Role: 'operator', Stack: 'shop' }] },
+      },
     },
   },
   volume: {

@@ -5,7 +5,8 @@ import {
   type ImagePin,
   type ImageUpload,
   imageReferenceOf,
-  Permissions,
+  isUploadPin,
+  type Permissions,
   pinDigest,
   type Service,
   type ServiceSpec,
@@ -15,7 +16,7 @@ import { stackOf } from '../swarm/stacks.ts';
 import { registryLoginRequestSchema } from '../v1/image-schemas.ts';
 import { readUploadRequest, requestedStack } from '../v1/images.ts';
 import { denied, invalid } from './errors.ts';
-import { type Requirement, serviceRequirements } from './privileges.ts';
+import { missingPrivileges } from './privileges.ts';
 import { readRequest } from './requests.ts';
 import type { Rule, RuleContext } from './rule-context.ts';
 import { requireOperator } from './write-rules.ts';
@@ -68,20 +69,12 @@ export const logoutFromRegistry: Rule = (context) => {
 export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSpec): string | undefined {
   const { Uploader } = upload.Internal;
   if (Uploader === undefined) return undefined;
-  const permissions = new Permissions(Uploader.Grants);
-  const stack = stackOf({ Spec: spec });
-  const missing = new Set<string>();
-  for (const requirement of requirementsOf(view, spec, permissions))
-    if (typeof requirement !== 'string') missing.add(requirement.field);
-    else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
+  const missing = missingPrivileges(view, spec, Uploader.Grants);
   if (missing.size === 0) return undefined;
+  const stack = stackOf({ Spec: spec });
   const { Name } = upload.Spec;
   const advice = `upload it as a user who has them, or run "ruche image rm --stack ${stack} ${Name}"`;
   return `${Uploader.Name} uploaded the image ${Name}, but lacked privileges that the service requires (${formatList([...missing])}): ${advice}`;
-}
-
-function requirementsOf(view: View, spec: ServiceSpec, permissions?: Permissions): Iterable<Requirement> {
-  return serviceRequirements({ view: () => view, visible: () => view, permissions }, spec, true, spec);
 }
 
 /**
@@ -101,12 +94,9 @@ export function checkKeptUpload(
 ): void {
   const reference = imageReferenceOf(spec);
   const pin = lastPinOfTag(service, reference);
-  // A build on a manager has an origin, and an upload has none.
-  if (pin?.Source !== 'cluster' || pin.Origin !== undefined || reference.includes('@')) return;
+  if (!isUploadPin(pin) || reference.includes('@')) return;
   if (next.pin !== undefined && pinDigest(next.pin) !== pinDigest(pin)) return;
-  const namesOf = (each: ServiceSpec) =>
-    new Set(Array.from(requirementsOf(view, each), (need) => (typeof need === 'string' ? need : need.field)));
-  const added = namesOf(spec).difference(namesOf(service.Spec));
+  const added = missingPrivileges(view, spec, []).difference(missingPrivileges(view, service.Spec, []));
   if (added.size === 0) return;
 
   const isPinned = ({ Spec }: ImageUpload) =>

@@ -11,6 +11,7 @@ import {
   classifyContainerLabels,
   configReferences,
   DEFAULT_DATA_PATH_PORT,
+  type Grant,
   grantableNames,
   isClusterWide,
   isPredefinedNetwork,
@@ -20,7 +21,7 @@ import {
   MTU_OPTION,
   type NetworkSpec,
   type PayloadKind,
-  type Permissions,
+  Permissions,
   type Privilege,
   routeSecretNames,
   type Secret,
@@ -100,6 +101,22 @@ export function* serviceRequirements(
   for (const { PublishedPort: port = 0 } of spec.EndpointSpec?.Ports ?? [])
     if (port !== 0 && isReservedPort(views.view(), port)) yield `port:${port}`;
   yield* referenceRequirements(views, spec, isStored, current);
+}
+
+/** Returns the privileges, and the fields that require the admin role, that a stored spec needs beyond some grants. */
+export function missingPrivileges(view: View, spec: ServiceSpec, grants: readonly Grant[]): Set<string> {
+  const permissions = new Permissions(grants);
+  const stack = stackOf({ Spec: spec });
+  const missing = new Set<string>();
+  for (const requirement of serviceRequirements(
+    { view: () => view, visible: () => view, permissions },
+    spec,
+    true,
+    spec,
+  ))
+    if (typeof requirement !== 'string') missing.add(requirement.field);
+    else if (!permissions.allowsIn(stack, requirement)) missing.add(requirement);
+  return missing;
 }
 
 /** Yields the requirements of a new network. Other drivers and chosen subnets can capture the traffic of a node. */

@@ -2,20 +2,24 @@
  * The rules for stacks. A rule checks only the role. The specs that a request would write are known once it has been
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
-import { type Candidate, mayKeepPreviousSpec, servicesOfStack } from '../../control/index.ts';
+import { formatList } from '../../base/index.ts';
+import { type Candidate, contentOf, mayKeepPreviousSpec, payloadsOf, servicesOfStack } from '../../control/index.ts';
 import {
   canonicalNetworkSpec,
+  type Network,
   type NetworkSpec,
   type Permissions,
   type RevisionContent,
   type Service,
+  stackId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
-import { denied } from './errors.ts';
+import { stackOf } from '../swarm/stacks.ts';
+import { denied, invalid } from './errors.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
-import { networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
+import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule } from './rule-context.ts';
 import { visibleView } from './visibility.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
@@ -69,12 +73,13 @@ export function authorizeCandidate(
 ): void {
   const { stack, content } = candidate;
   const live = servicesOfStack(view, stack);
-  // A rollback restores specs together with the images that they ran.
+  // A rollback restores the images that its specs ran, or else it resolves their tags again.
   if (candidate.origin === 'deploy')
     for (const { Spec, Pin } of content.Services) {
       const service = live.get(Spec.Name ?? '');
       if (service !== undefined) checkKeptUpload(candidate.view, service, Spec, { pin: Pin });
     }
+  checkOverriddenFiles(candidate);
   if (permissions === undefined || permissions.isAdmin) return;
   const authority = authorityOf(candidate.view, permissions);
   for (const { Spec } of content.Services) {
@@ -86,11 +91,46 @@ export function authorizeCandidate(
     const created = view.get(Kind, ID) === undefined ? candidate.view.get(Kind, ID) : undefined;
     if (created !== undefined) checkNew(authority, `${Kind} ${Name}`, created.Spec, payloadRequirements(created.Spec));
   }
-  if (candidate.origin === 'removal')
-    for (const { Spec } of view.find('network', 'stack', stack))
-      check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
+  for (const { Spec } of droppedNetworks(view, candidate, fallback))
+    check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
   authorizeRollback(view, permissions, stack, fallback);
   checkPreviousSpecs(authorityOf(view, permissions), live, content);
+}
+
+/**
+ * Rejects a revision in which an operator's rotation replaces the file of a service that has privileges beyond theirs. The
+ * rotation itself was checked only against the services of that time, and the file may be a script.
+ */
+function checkOverriddenFiles({ view, content, overriddenFiles }: Candidate): void {
+  if (overriddenFiles.size === 0) return;
+  for (const { Spec } of content.Services)
+    for (const { Kind, ID, Name } of payloadsOf(view, Spec)) {
+      const author = overriddenFiles.has(ID) ? view.get(Kind, ID)?.Internal.Rotation?.Author : undefined;
+      if (author === undefined) continue;
+      const missing = missingPrivileges(view, Spec, author.Grants);
+      if (missing.size > 0)
+        throw invalid(
+          `${author.Name} rotated the ${Kind} ${Name}, but lacked privileges that service ${Spec.Name} requires (${formatList([...missing])}): put the content that you want into its file, or rotate to a new content as a user who has them`,
+        );
+    }
+}
+
+/** Returns the networks that the cleanup after a successful deployment would remove. */
+function droppedNetworks(
+  view: View,
+  { stack, origin, content }: Candidate,
+  fallback: RevisionContent | undefined,
+): Network[] {
+  const networks = [...view.find('network', 'stack', stack)];
+  if (origin === 'removal') return networks;
+  const stored = view.get('stack', stackId(stack));
+  const kept = stored?.History.flatMap((record) => contentOf(view, stored, record.Number).Networks) ?? [];
+  const earlier = [...kept, ...(fallback?.Networks ?? [])];
+  const managed = new Set(earlier.filter(({ Spec }) => Spec !== undefined).map(({ ID }) => ID));
+  const dropped = managed.difference(new Set(content.Networks.map(({ ID }) => ID)));
+  const isShared = ({ ID }: Network) =>
+    [...view.find('service', 'network', ID)].some((user) => stackOf(user) !== stack);
+  return networks.filter((network) => dropped.has(network.ID) && !isShared(network));
 }
 
 /** Checks the live services of a stack, which a deployment or a rollback overwrites, and the revision to return to. */

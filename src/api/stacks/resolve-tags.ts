@@ -8,7 +8,7 @@ import {
   type TagLookup,
   tagLookups,
 } from '../../control/index.ts';
-import type { ImagePin } from '../../model/index.ts';
+import { type ImagePin, isUploadPin } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { uploadRejection } from '../access/image-rules.ts';
 import { apiError } from '../errors.ts';
@@ -95,8 +95,7 @@ async function pinFor(
   // Only `resolve` makes sure that a second manager has a copy of a build.
   if (inCluster !== undefined) return resolver.resolve(query, signal);
   // An upload that the lookup no longer returns may be an operator's, which the new spec is too privileged to run.
-  const wasUpload = query.lastPin?.Source === 'cluster' && query.lastPin.Origin === undefined;
-  if (isDeployed && !wasUpload) return query.lastPin;
+  if (isDeployed && !isUploadPin(query.lastPin)) return query.lastPin;
   if (policy === 'missing') return resolver.resolve(query, signal);
   throw apiError('stack-image-absent', { image: query.reference, service });
 }

@@ -189,3 +189,53 @@ test('the status reports a stack that a failed deployment has left behind', asyn
     { Key: 'stack/shop', Stack: 'shop', Message: expect.stringContaining('revision 1 of stack shop failed') },
   ]);
 });
+
+test('a deployment does not remove a network that the operator could not remove directly', async () => {
+  const lan = { Name: 'shop_lan', Labels, Driver: 'overlay', IPAM: { Config: [{ Subnet: '10.77.0.0/24' }] } };
+  await deployAsRoot({ ...web(), Networks: [lan] });
+  const plan = (body: object) => api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  expect((await plan({ ...web({ User: 'nobody' }), Networks: [lan] })).status).toBe(200);
+  expect((await plan(web())).body.message).toMatch(/network shop_lan.*network-options/);
+  // Without services, the stack has no revision to return to, but its history still has the network.
+  await api.root('DELETE', '/services/shop_web');
+  expect((await plan(web())).body.message).toMatch(/network shop_lan.*network-options/);
+});
+
+test("an operator's rotation does not replace the file of a service that gains privileges later", async () => {
+  const Configs = [{ ConfigName: 'shop_init', File: { Name: '/init.sh' } }];
+  const project = (content: string, container = {}) => ({
+    ...web({ Configs, ...container }),
+    Configs: [{ Name: 'shop_init', Labels, Data: btoa(content) }],
+  });
+  const plan = (body: object) => api.root('POST', `${SHOP}/deploy?dry-run=true`, body);
+  const rotate = '/ruche/v1/configs/shop_init/rotate';
+  await deployAsRoot(project('original'));
+  expect((await api.send(operator, 'POST', rotate, { Data: btoa('by olga') })).status).toBe(200);
+  await expect(plan(project('original', hostRoot))).rejects.toThrow(/olga rotated the config shop_init.v2.*bind:\//);
+
+  const kept = [expect.stringContaining('keeps the content of its rotation')];
+  expect((await plan(project('original'))).Warnings).toEqual(kept);
+  expect((await plan(project('by olga', hostRoot))).Warnings).toEqual([]);
+  await api.root('POST', rotate, { Data: btoa('by root') });
+  expect((await plan(project('original', hostRoot))).Warnings).toEqual(kept);
+});
+
+test('the routes of a host name and of a deployment are limited, because each is compared with the others', async () => {
+  /** Returns services that have 20 routes each. */
+  const routed = (count: number, hostsOf: (service: number) => string) => ({
+    Services: Array.from({ length: count }, (_, service) => {
+      const spec = stackService(`shop_${service}`);
+      const labels = Array.from({ length: 20 }, (_, route) => [
+        [`ruche.http.r${route}.host`, hostsOf(service)],
+        [`ruche.http.r${route}.path`, `/${service}/${route}`],
+        [`ruche.http.r${route}.port`, '80'],
+      ]);
+      return { Spec: { ...spec, Labels: { ...Labels, ...Object.fromEntries(labels.flat()) } } };
+    }),
+  });
+  const plan = (body: object) => api.root('POST', `${SHOP}/deploy?dry-run=true&check-only=true`, body);
+  await plan(routed(5, () => 'shop.test'));
+  await expect(plan(routed(6, () => 'shop.test'))).rejects.toThrow('shop.test would have more than 100 routes');
+  const twentyHosts = (service: number) => Array.from({ length: 20 }, (_, at) => `${at}.s${service}.test`).join();
+  await expect(plan(routed(6, twentyHosts))).rejects.toThrow('at most 2000 pairs');
+});

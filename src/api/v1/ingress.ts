@@ -72,10 +72,10 @@ export function ingressStatus(view: View, visible: View): IngressStatus {
   const Nodes = settings === undefined ? [] : nodeStatuses(view, settings);
   const Problem = settings && clusterProblem(network, Nodes);
   const ca = view.get('ingressCa', INGRESS_CA_ID);
-  const certificates = certificateContext(view);
+  const certificateOf = certificateLookup(view);
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const Routes = [...visible.list('service')]
-    .flatMap((service) => routeStatuses(view, service, certificates))
+    .flatMap((service) => routeStatuses(view, service, certificateOf))
     .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
   return {
     Enabled: settings !== undefined,
@@ -185,7 +185,19 @@ function certificateRejections(view: View): ReadonlyMap<string, string> {
   return rejections;
 }
 
-function routeStatuses(view: View, service: Service, certificates: CertificateContext): readonly RouteStatus[] {
+type CertificateLookup = (host: string) => RouteStatus['Certificate'];
+
+/** The status of a certificate depends on all routes of its host name, so it is computed only once for all of them. */
+function certificateLookup(view: View): CertificateLookup {
+  const context = certificateContext(view);
+  const known = new Map<string, RouteStatus['Certificate']>();
+  return (host) => {
+    if (!known.has(host)) known.set(host, certificateStatus(view, host, context));
+    return known.get(host);
+  };
+}
+
+function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
   const routes = httpRoutes(service.Spec.Labels);
   if (routes.length === 0) return [];
   const Stack = stackOf(service);
@@ -197,7 +209,7 @@ function routeStatuses(view: View, service: Service, certificates: CertificateCo
   };
   return routes.flatMap(({ Hosts, Path, Port, Tls }) =>
     Hosts.map((Host) => {
-      const Certificate = Tls === 'off' ? undefined : certificateStatus(view, Host, certificates);
+      const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
       return { Host, Path, Port, ...common, ...(Certificate && { Certificate }) };
     }),
   );

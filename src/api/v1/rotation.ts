@@ -38,7 +38,10 @@ export function rotationOperations(ports: ApiPorts): readonly Operation[] {
 
 async function rotate({ swarm, random }: ApiPorts, exchange: Exchange, kind: PayloadKind): Promise<RotationResult> {
   const { Data = '' } = await readDocument(exchange, rotationRequestSchema, MAX_DATA_BODY_BYTES);
-  const permissions = exchange.identity?.permissions;
+  const { identity } = exchange;
+  const permissions = identity?.permissions;
+  const isRestricted = identity !== undefined && !identity.permissions.isAdmin;
+  const author = isRestricted ? { Name: identity.user.Spec.Name, Grants: identity.permissions.grants } : undefined;
   const Warnings: string[] = [];
   const commitStep = async (reference: string): Promise<RotationStep> => {
     let step: RotationStep | undefined;
@@ -47,6 +50,7 @@ async function rotate({ swarm, random }: ApiPorts, exchange: Exchange, kind: Pay
       step = decideRotation(view, kind, member, Data, {
         now,
         random,
+        author,
         authorize: (scope) => authorizeRotation(view, permissions, kind, member, scope),
       });
       return step.transaction;

@@ -11,6 +11,7 @@ import {
   LETS_ENCRYPT_DIRECTORY,
   labelValue,
   routeSecretNames,
+  routesOfHost,
   type Secret,
   type ServiceId,
   type ServiceSpec,
@@ -57,9 +58,7 @@ export function desiredCertificate(view: View, host: string): DesiredCertificate
 }
 
 function tlsRoutes(specs: readonly ServiceSpec[], host: string): readonly HttpRoute[] {
-  return specs
-    .flatMap(({ Labels }) => httpRoutes(Labels))
-    .filter(({ Hosts, Tls }) => Tls !== 'off' && Hosts.includes(host));
+  return specs.flatMap(({ Labels }) => routesOfHost(Labels, host)).filter(({ Tls }) => Tls !== 'off');
 }
 
 /**
@@ -67,7 +66,9 @@ function tlsRoutes(specs: readonly ServiceSpec[], host: string): readonly HttpRo
  * A conflict is not an error, because the services of a stack change their source one after the other.
  */
 function namedSources(routes: readonly HttpRoute[]): readonly CertificateSource[] {
-  const sorted = routes.toSorted((a, b) => a.Path.length - b.Path.length || compareText(a.Path, b.Path));
+  const sorted = routes
+    .filter(({ Tls }) => Tls !== 'default')
+    .sort((a, b) => a.Path.length - b.Path.length || compareText(a.Path, b.Path));
   return [...new Set(sorted.flatMap(({ Tls }) => (Tls === 'off' || Tls === 'default' ? [] : [Tls])))];
 }
 

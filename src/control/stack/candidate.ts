@@ -49,6 +49,8 @@ export interface Candidate {
   /** The store as it will be after the preparations. */
   readonly view: View;
   readonly warnings: readonly string[];
+  /** The IDs of the secrets and configs whose content comes from a rotation, although the request has another one. */
+  readonly overriddenFiles: ReadonlySet<string>;
 }
 
 export interface CandidateContext extends WriteContext {
@@ -116,7 +118,7 @@ export function candidateOfRevision(
 /** Returns the empty revision that removes a stack. */
 export function removalCandidate(view: View, stack: string): Candidate {
   const content = { Services: [], Networks: [], Payloads: [] };
-  return { stack, origin: 'removal', content, preparations: [], view, warnings: [] };
+  return { stack, origin: 'removal', content, preparations: [], view, warnings: [], overriddenFiles: new Set() };
 }
 
 /**
@@ -154,6 +156,7 @@ class Resolver {
   readonly #view: StagedView;
   readonly #preparations: Transaction[] = [];
   readonly #warnings: string[] = [];
+  readonly #overriddenFiles = new Set<string>();
   readonly #networks = new Map<string, RevisionNetwork>();
   /** The keys are the kind and the name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
@@ -173,6 +176,7 @@ class Resolver {
       preparations: this.#preparations,
       view: this.#view,
       warnings: this.#warnings,
+      overriddenFiles: this.#overriddenFiles,
     };
   }
 
@@ -196,10 +200,12 @@ class Resolver {
       const { Name = '' } = spec;
       const chosen = chooseVersion(this.#view, Kind, spec, versions.get(Name) ?? [], this.#context);
       const { object, transaction } = chosen;
-      if (chosen.overridesFile)
+      if (chosen.overridesFile) {
+        this.#overriddenFiles.add(object.ID);
         this.#warnings.push(
           `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one`,
         );
+      }
       if (transaction !== undefined) this.#prepare(transaction);
       this.#payloads.set(`${Kind} ${Name}`, { Kind, ID: object.ID, Name: object.Spec.Name ?? '' });
     }

@@ -5,6 +5,7 @@ import {
   acceptServiceSpec,
   type ConfigSpec,
   dependencyConditions,
+  hostClaims,
   isJob,
   isScheduled,
   type NetworkSpec,
@@ -23,6 +24,9 @@ import { nameOfSpec, stackOfSpec } from './find.ts';
 
 /** The largest number of objects of each kind in a request. The Compose loader has the same limit for services. */
 const MAX_OBJECTS = { service: 500, network: 100, secret: 500, config: 500 } as const;
+
+/** The largest number of pairs of a host name and a path in a request. Each is checked against the other routes of its host name. */
+const MAX_HOST_CLAIMS = 2_000;
 
 /** A request that has passed the checks that need no other object. Its specs still refer to objects by name. */
 export interface AcceptedRequest {
@@ -62,6 +66,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
 
   const services = new Map<string, RevisionService>();
   const policies = new Map<string, PullPolicy>();
+  let claimCount = 0;
   for (const { Spec: requested = {}, DependsOn = [], RegistryAuth, PullPolicy = 'always' } of Services) {
     const name = nameOfSpec(requested);
     const service = about(`service ${name}`, () => ({
@@ -72,6 +77,9 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     if (service.Spec.Networks !== undefined) throw invalidStack(`service ${name}: move Networks into TaskTemplate`);
     if (!pullPolicies.includes(PullPolicy))
       throw invalidStack(`service ${name}: the pull policy must be one of ${pullPolicies.join(', ')}`);
+    claimCount += hostClaims(service.Spec).length;
+    if (claimCount > MAX_HOST_CLAIMS)
+      throw invalidStack(`the routes of a stack may have at most ${MAX_HOST_CLAIMS} pairs of a host name and a path`);
     services.set(name, service);
     policies.set(name, PullPolicy);
     yield;

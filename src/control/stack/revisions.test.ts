@@ -144,6 +144,35 @@ describe('adoption', () => {
     expect(world.running(ID)).toEqual(tasks);
   });
 
+  test.each([
+    ['a failure', 0],
+    ['a manual rollback', 1],
+    ['a manual rollback after a second upload', 2],
+  ])('does not run an upload with the privileges of a revision without a pin after %s', (_what, finished) => {
+    const world = new StackWorld();
+    const uploadId = (digit: number) => `sha256:${String(digit).repeat(64)}`;
+    const deployUpload = (digit: number) =>
+      world.start([service('web', 'web:1')], {}, { 'web:1': { Source: 'cluster', Images: [{ ID: uploadId(digit) }] } });
+    const privileged = { 'ruche.api.role': 'viewer' };
+    world.createService(service('web', 'web:1', { Labels: privileged }).Spec ?? {});
+    world.run(10);
+    for (let digit = 1; digit <= finished; digit++) {
+      deployUpload(digit);
+      expect(world.finish().State).toBe('succeeded');
+    }
+    if (finished > 0) world.startRollback(1);
+    else {
+      deployUpload(1);
+      world.run(1);
+      expect(JSON.stringify(world.named('web').Internal.Image)).toContain(uploadId(1));
+      world.cancel();
+    }
+    world.run(10);
+    const { Spec, Internal } = world.named('web');
+    expect(Spec.Labels).toMatchObject(privileged);
+    for (const digit of [1, 2]) expect(JSON.stringify(Internal.Image ?? {})).not.toContain(uploadId(digit));
+  });
+
   test('never enables a container label that an older version had ignored', () => {
     const world = new StackWorld();
     const planted = { container: { Labels: { 'ruche.container.privileged': 'true' } } };

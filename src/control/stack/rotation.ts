@@ -1,5 +1,6 @@
 import { assert, compareText } from '../../base/index.ts';
 import {
+  type Author,
   isJob,
   LEVEL_0_3,
   type PayloadKind,
@@ -32,6 +33,8 @@ export interface RotationScope {
 }
 
 export interface RotationOptions extends WriteContext {
+  /** Undefined for an administrator. */
+  readonly author?: Author | undefined;
   /** Throws unless the user may change everything in the scope. It is called before any error can name a service. */
   readonly authorize: (scope: RotationScope) => void;
 }
@@ -190,13 +193,13 @@ function successorCreation(
   kind: PayloadKind,
   versions: readonly Payload[],
   Data: string,
-  context: WriteContext,
+  options: RotationOptions,
 ): { readonly object: Payload; readonly transaction: Transaction } {
   const model = versions.find((version) => usersOf(view, kind, [version]).length > 0) ?? versions[0];
   assert(model !== undefined, 'a secret or config is one of its own versions');
   const Of = seriesName(model);
   const spec = { ...model.Spec, Name: nextVersionName(view, kind, Of, versions), Data };
-  const { preconditions, changes } = payloadCreation(view, kind, spec, context).transaction;
+  const { preconditions, changes } = payloadCreation(view, kind, spec, options).transaction;
   const [put] = changes as readonly [Change & { readonly object: Payload }]; // A creation is one put.
 
   // A version that has been removed matters only while a stored revision names it.
@@ -209,6 +212,7 @@ function successorCreation(
     Of,
     Replaces: [...new Set([...inheritedIds, ...versions.map(({ ID }) => ID)])],
     RetiredContents: [...new Set([...earlier.flatMap(({ RetiredContents }) => RetiredContents), ...digests])],
+    ...(options.author && { Author: options.author }),
   };
   const isManaged = versions.some(({ Internal }) => Internal.VersionOf !== undefined);
   const Internal = { ...put.object.Internal, ...(isManaged && { VersionOf: Of }), Rotation: rotation };

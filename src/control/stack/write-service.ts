@@ -1,6 +1,8 @@
 import { assert } from '../../base/index.ts';
 import {
   haveSameContainers,
+  isUploadPin,
+  pinOf,
   type RevisionService,
   type Service,
   type ServiceId,
@@ -37,6 +39,8 @@ export function writeService(
   const request = {
     credentials: desired.Credentials,
     pin: desired.Pin,
+    // A revision without a pin has never run the upload that the service has now, and it may have more privileges.
+    discardsUpload: true,
     permissions: undefined,
     isAccepted: true,
     skipsCanary: isRollback,
@@ -78,6 +82,7 @@ function withPreviousImage(service: Service, before: Service): Service {
   if (Image?.State !== 'resolving' || before.PreviousSpec === undefined) return service;
   if (!haveSameContainers(before.PreviousSpec, service.Spec)) return service;
   const { PreviousImage } = before.Internal;
+  if (isUploadPin(pinOf(PreviousImage))) return service;
   return { ...service, Internal: { ...internal, ...(PreviousImage && { Image: PreviousImage }) } };
 }
 

@@ -6,6 +6,7 @@ import {
   type ImagePin,
   imageReferenceOf,
   isMutableReference,
+  isUploadPin,
   LEVEL_0_3,
   labelValue,
   newId,
@@ -26,6 +27,11 @@ export interface KnownImage {
   readonly pin?: ImagePin | undefined;
   /** What the tag stands for now. It becomes the pin only if this write calls for a new resolution. */
   readonly latestPin?: ImagePin | undefined;
+  /**
+   * Resolves the tag again if the service runs an upload. A write needs this unless its caller has checked that the upload may
+   * run with the privileges of the new spec.
+   */
+  readonly discardsUpload?: boolean;
 }
 
 /**
@@ -47,9 +53,11 @@ export function chooseImage(
     throw controlError('image-watch-without-tag', { image: reference });
   if (!hasFeatureLevel(view, LEVEL_0_3) || !isMutableReference(reference)) return undefined;
   if (known.pin !== undefined) return { State: 'pinned', Pin: known.pin };
+  const LastPin = service && lastPinOfTag(service, reference);
+  // A resolution that fails falls back to the last pin, so that is left out too.
+  if (known.discardsUpload && isUploadPin(LastPin)) return { State: 'resolving', Request: newId(random) };
   if (service !== undefined && !needsResolution(service, spec)) return service.Internal.Image;
   if (known.latestPin !== undefined) return { State: 'pinned', Pin: known.latestPin };
-  const LastPin = service && lastPinOfTag(service, reference);
   return { State: 'resolving', Request: newId(random), ...(LastPin && { LastPin }) };
 }
 

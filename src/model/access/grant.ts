@@ -95,3 +95,9 @@ export function grantFeatures(grants: readonly Grant[]): Feature[] {
     .filter(([name]) => used.has(name))
     .map(([name, level]) => ({ name: `the privilege ${name}`, level }));
 }
+
+/** The user who supplied an image or a file, with their grants at that time. It must not run with privileges beyond those. */
+export interface Author {
+  readonly Name: string;
+  readonly Grants: readonly Grant[];
+}

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import type { Grant } from '../access/grant.ts';
+import type { Author } from '../access/grant.ts';
 import { LEVEL_0_3 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
@@ -49,7 +49,7 @@ export interface ImageUpload extends Meta {
   };
   readonly Internal: InternalMeta & {
     /** Absent if the client may replace any image anyway. Otherwise, only services within these grants use the name. */
-    readonly Uploader?: { readonly Name: string; readonly Grants: readonly Grant[] };
+    readonly Uploader?: Author;
     /** The store time from which nothing has needed any of the images. */
     readonly UnusedSince?: Instant;
   };

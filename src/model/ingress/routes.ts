@@ -48,6 +48,19 @@ export function httpRoutes(labels: Labels | undefined): readonly HttpRoute[] {
   return routes;
 }
 
+const routesByHost = new WeakMap<readonly HttpRoute[], ReadonlyMap<string, readonly HttpRoute[]>>();
+
+/** Returns the routes of a service that have a host name. The cost does not depend on its other routes. */
+export function routesOfHost(labels: Labels | undefined, host: string): readonly HttpRoute[] {
+  const routes = httpRoutes(labels);
+  const cached = routesByHost.get(routes);
+  if (cached !== undefined) return cached.get(host) ?? NO_ROUTES;
+  const index = new Map<string, HttpRoute[]>();
+  for (const route of routes) for (const name of route.Hosts) index.set(name, [...(index.get(name) ?? []), route]);
+  routesByHost.set(routes, index);
+  return index.get(host) ?? NO_ROUTES;
+}
+
 /** Whether a service has a route. Its tasks then join the ingress network, through which the proxies reach them. */
 export function hasHttpRoutes(labels: Labels | undefined): boolean {
   return httpRoutes(labels).length > 0;
@@ -132,6 +145,12 @@ export interface HostClaim {
 export function hostClaims({ Labels }: Pick<ServiceSpec, 'Labels'>): readonly HostClaim[] {
   const stack = Labels?.[STACK_LABEL] ?? '';
   return httpRoutes(Labels).flatMap(({ Hosts, Path }) => Hosts.map((host) => ({ host, path: Path, stack })));
+}
+
+/** Returns those of `hostClaims` that have a host name. */
+export function claimsOfHost({ Labels }: Pick<ServiceSpec, 'Labels'>, host: string): readonly HostClaim[] {
+  const stack = Labels?.[STACK_LABEL] ?? '';
+  return routesOfHost(Labels, host).map(({ Path }) => ({ host, path: Path, stack }));
 }
 
 /**

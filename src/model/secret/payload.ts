@@ -1,4 +1,4 @@
-import { STACK_LABEL } from '../access/grant.ts';
+import { type Author, STACK_LABEL } from '../access/grant.ts';
 import { type Feature, LEVEL_0_3 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { bytes, map, string, struct } from '../json/schema.ts';
@@ -25,6 +25,8 @@ export interface Rotation {
   readonly Replaces: readonly string[];
   /** A short digest of each earlier content, by which a deployment recognizes a file from before the rotation. */
   readonly RetiredContents: readonly string[];
+  /** Absent if an administrator chose the content. */
+  readonly Author?: Author;
 }
 
 /** The fields that stored secrets and configs have in common. */

@@ -130,3 +130,8 @@ export function registryOf(spec: ServiceSpec | undefined): string {
   const [first = '', ...path] = imageReferenceOf(spec).split('/');
   return path.length > 0 && /[.:A-Z]|^localhost$/.test(first) ? first : '';
 }
+
+/** Reports whether a client uploaded the image of a pin. A build on a manager has an origin, and an upload has none. */
+export function isUploadPin(pin: ImagePin | undefined): pin is Extract<ImagePin, { Source: 'cluster' }> {
+  return pin?.Source === 'cluster' && pin.Origin === undefined;
+}

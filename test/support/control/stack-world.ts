@@ -17,6 +17,7 @@ import {
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import {
   type ContainerSpec,
+  type ImagePin,
   imageReferenceOf,
   isInProgress,
   LEVEL_0_3,
@@ -94,12 +95,12 @@ export class StackWorld extends World {
     return this.tasks(this.named(key).ID).map(({ ID }) => ID);
   }
 
-  /** Submits a deployment. This cluster resolves no tags, so each gets its pin from `digests` or from its name. */
-  start(Services: readonly RequestedService[], rest: StackRequest = {}, digests: Record<string, string> = {}) {
+  /** Submits a deployment. This cluster resolves no tags, so each gets its pin or its digest from `pins`, or else from its name. */
+  start(Services: readonly RequestedService[], rest: StackRequest = {}, pins: Record<string, string | ImagePin> = {}) {
     const accepted = runToCompletion(acceptStackRequest('shop', { Services, ...rest }));
     const services = accepted.services.map((each) => {
-      const Digest = digests[imageReferenceOf(each.Spec)] ?? `sha256:${hash('sha256', imageReferenceOf(each.Spec))}`;
-      return { ...each, Pin: { Source: 'registry', Digest } as const };
+      const pin = pins[imageReferenceOf(each.Spec)] ?? `sha256:${hash('sha256', imageReferenceOf(each.Spec))}`;
+      return { ...each, Pin: typeof pin === 'string' ? ({ Source: 'registry', Digest: pin } as const) : pin };
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
     return this.#submit((context) => candidateOfRequest(this.view, { ...accepted, services }, context), timeoutMs);
