@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hostPaths } from '../../../src/lab/index.ts';
-import { run } from '../command.ts';
+import { run, waitFor } from '../command.ts';
 import { readIfExists } from '../leftovers.ts';
 import type { Shop } from './shop.ts';
 import type { Series } from './verdicts.ts';
@@ -53,10 +53,11 @@ function memoryMib(pid: number): number {
 }
 
 /** Leaves out the volumes, in which the orders are meant to accumulate. */
-async function diskMib(directory: string): Promise<number> {
-  // du exits with status 1 if a file disappears while it runs, but it still prints the total.
-  const { stdout, stderr } = await run('du', ['-skx', '--exclude=volumes', directory]);
-  const kib = Number.parseInt(stdout, 10);
-  if (Number.isNaN(kib)) throw new Error(`du printed no size of ${directory}: ${stderr}`);
-  return kib / 1024;
+function diskMib(directory: string): Promise<number> {
+  // If a file disappears while du runs, it fails but prints the total. If a directory disappears, it may print nothing.
+  const measure = async () => {
+    const { stdout } = await run('du', ['-skx', '--exclude=volumes', directory]);
+    return stdout === '' ? undefined : Number.parseInt(stdout, 10) / 1024;
+  };
+  return waitFor(`du prints the size of ${directory}`, measure, 60_000);
 }
