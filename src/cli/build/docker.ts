@@ -9,6 +9,7 @@ import { printable } from '../output.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
 import type { Builder } from './builder.ts';
 import { deployBuildError } from './errors.ts';
+import { forwardWithoutNotice } from './notice.ts';
 import { architectureOf, type Target } from './targets.ts';
 
 /**
@@ -37,10 +38,12 @@ export async function buildImage(
     ];
     const child = spawn('docker', [...builder.options, 'build', ...options, '--', build.context], {
       env: { ...builder.env, ...secretEnvironment(build) },
-      stdio: ['pipe', process.stderr, process.stderr],
+      // BuildKit draws its progress on the standard error, so it needs the terminal there.
+      stdio: ['pipe', process.stderr, builder.kind === 'buildkit' ? process.stderr : 'pipe'],
       signal,
     });
-    child.stdin.end(build.dockerfile_inline);
+    if (child.stderr !== null) forwardWithoutNotice(child.stderr, (text) => process.stderr.write(text));
+    child.stdin?.end(build.dockerfile_inline);
     const { code } = await waitForExit(child);
     const emulation = `; ${platform} needs an emulator on this builder, or else set "platform" on the service`;
     if (code !== 0) throw failure(`see the output above${architecture === builder.architecture ? '' : emulation}`);
