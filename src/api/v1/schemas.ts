@@ -112,6 +112,8 @@ const serviceSummary = named('ServiceSummary', {
   Rebalance: optional(rebalanceStatusSchema),
   // Only a scheduled job has this field. It is `running` if any run is active, and otherwise the result of the last one.
   Run: optional(oneOf('none', ...runStates)),
+  // A rollback of the stack restored the spec of this job without running it.
+  Skipped: optional(flag()),
   Autoscaled: optional(flag()),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;

@@ -106,6 +106,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     }),
     ...(Rebalance && { Rebalance }),
     ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
+    ...(Cron === undefined && service.JobStatus?.IsSkipped && { Skipped: true }),
     ...(isAutoscaled(Spec) && { Autoscaled: true }),
   };
 }

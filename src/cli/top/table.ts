@@ -77,11 +77,12 @@ function rowOf(state: ClusterState, object: FeedObject, now: number): Row {
   if (object.Kind === 'service') {
     const { RunningTasks, DesiredTasks, CompletedTasks, Mode, Rollout, Ports, Image } = object;
     const isJob = Mode.endsWith('job');
+    const jobResult = object.Skipped ? 'not rerun' : `${CompletedTasks} done`;
     return row(
       (!isJob && RunningTasks - (object.UnreadyTasks ?? 0) < DesiredTasks) || Rollout?.State.endsWith('paused')
         ? 'yellow'
         : undefined,
-      isJob ? `${RunningTasks} (${CompletedTasks} done)` : `${RunningTasks}/${DesiredTasks}`,
+      isJob ? `${RunningTasks} (${jobResult})` : `${RunningTasks}/${DesiredTasks}`,
       ...usageCells(usage),
       Rollout?.State.replace('_', ' ') ?? '',
       Ports.map((port) => `${port.PublishedPort}:${port.TargetPort}`)
