@@ -30,7 +30,7 @@ export function describeEffects(change: ServiceChange): string {
   const reason = Reason === undefined ? '' : `, because ${Reason}`;
   if (effects.length > 0)
     return effects.join(', ') + (WaitsFor.length === 0 ? '' : ` after ${formatList(WaitsFor)}`) + reason;
-  if (isJob) return `the job does not run${reason}`;
+  if (isJob) return `the job does not run in this deployment${reason}`;
   return (Action === 'update' ? 'no task restarts' : 'no tasks') + reason;
 }
 

@@ -81,7 +81,7 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
     `${info.IsNew ? 'Created a new' : 'Opened the'} repository at ${info.Location}.`,
     ...describeSettings(info),
   );
-  if (info.IsNew) printPlain('Keep its password outside the cluster. Nothing can be restored without it.');
+  if (info.IsNew) printPlain("Keep the repository's password outside the cluster. Nothing can be restored without it.");
   if (Location.startsWith('/'))
     printPlain('Any manager can become the leader, so each must mount the same storage on this directory.');
 }

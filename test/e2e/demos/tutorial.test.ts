@@ -66,6 +66,7 @@ describe('the tutorial', () => {
     }
 
     const [firstDeployment = ''] = deployments;
+    expect(firstDeployment).not.toContain('DOCKER_BUILDKIT');
     const readmeOutput = firstBlock(readme, 'console').replace('$ ruche deploy\n', '');
     expect(differences(firstDeployment, readmeOutput), firstDeployment).toEqual([]);
   });
