@@ -1,4 +1,4 @@
-import { appendFile, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -74,12 +74,28 @@ test('logs a failed write and recovers from it', async () => {
   expect(await all(audit)).toEqual([change]);
 });
 
-test('writes a new file after the open one was deleted', async () => {
-  const { audit, directory, clock } = await open();
+test.each([
+  { path: 'succeeded/00000001.jsonl', delayMs: 0 },
+  { path: 'succeeded/00000001.jsonl', delayMs: OPEN_MS },
+  { path: 'succeeded', delayMs: 0 },
+  { path: 'succeeded', delayMs: OPEN_MS },
+])('stores a record that arrives $delayMs ms after $path was deleted', async ({ path, delayMs }) => {
+  const { audit, directory, clock, log } = await open();
   audit.record({ ...change, Object: 'deleted' });
   await all(audit);
-  await rm(join(directory, 'succeeded/00000001.jsonl'));
-  clock.advance(OPEN_MS);
+  await rm(join(directory, path), { recursive: true });
+  await clock.advance(delayMs);
+  audit.record(change);
+  expect(await all(audit)).toEqual([change]);
+  expect(log.warn).not.toHaveBeenCalled();
+});
+
+test('writes a new file a second after the open one was moved', async () => {
+  const { audit, directory, clock } = await open();
+  audit.record({ ...change, Object: 'moved' });
+  await all(audit);
+  await rename(join(directory, 'succeeded/00000001.jsonl'), join(directory, 'archived'));
+  await clock.advance(OPEN_MS);
   audit.record(change);
   expect(await all(audit)).toEqual([change]);
 });

@@ -9,7 +9,7 @@ const RETENTION: Retention = { segmentBytes: 512 * 1024, segments: 64 };
 export const WINDOW_MS = 60_000;
 /** The number of different aggregated requests per window. Any further ones are counted together. */
 export const MAX_GROUPS = 20;
-/** How long a file stays open for further records. It is short, because an administrator may move or delete the file. */
+/** How long a file stays open for further records. It is short, because an administrator may move the file. */
 export const OPEN_MS = 1_000;
 /** The number of records that can wait for a stalled disk. */
 const MAX_QUEUED = 10_000;

@@ -10,7 +10,7 @@ export interface Retention {
 export interface SegmentOptions {
   /** Whether `append` waits until its lines are on the disk. */
   readonly isDurable?: boolean;
-  /** Whether the newest segment stays open until `close`. That saves two of the three file operations of an append. */
+  /** Whether the newest segment stays open until `close`. That saves opening and closing it for each append. */
   readonly staysOpen?: boolean;
   /**
    * Receives the lines of a segment before it is deleted for lack of space. The lines that it returns move to a new
@@ -86,8 +86,8 @@ export class SegmentedFile {
 
   /** Appends text to a segment, and returns its size in bytes. */
   async #write(number: number, text: string): Promise<number> {
-    if (this.#open?.number !== number) await this.close();
-    this.#open ??= { number, file: await open(this.#path(number), 'a', 0o600) };
+    if (!(await this.#isOpen(number))) await this.close();
+    this.#open ??= { number, file: await this.#openSegment(number) };
     const { file } = this.#open;
     let staysOpen = false;
     try {
@@ -100,12 +100,33 @@ export class SegmentedFile {
     return Buffer.byteLength(text);
   }
 
+  /** Whether the segment is open and still exists. Writes to a deleted file succeed, but their lines are lost. */
+  async #isOpen(number: number): Promise<boolean> {
+    if (this.#open?.number !== number) return false;
+    // If the handle has become unusable, opening the file again either works or reports the cause.
+    const stats = await this.#open.file.stat().catch(() => undefined);
+    return stats !== undefined && stats.nlink > 0;
+  }
+
+  /** Opens a segment for appending. An administrator may have deleted the directory since the last write. */
+  async #openSegment(number: number): Promise<FileHandle> {
+    const openFile = () => open(this.#path(number), 'a', 0o600);
+    const file = await openFile().catch(ifMissing(undefined));
+    if (file !== undefined) return file;
+    await this.#createDirectory();
+    return openFile();
+  }
+
+  async #createDirectory(): Promise<void> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+  }
+
   async #lines(number: number): Promise<string[]> {
     return (await readFile(this.#path(number), 'utf8').catch(ifMissing(''))).split('\n').filter(Boolean);
   }
 
   async #findTail(): Promise<{ number: number; bytes: number }> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await this.#createDirectory();
     const [number] = await this.#numbers();
     return number === undefined ? { number: 1, bytes: 0 } : { number, bytes: (await stat(this.#path(number))).size };
   }
