@@ -8,6 +8,7 @@ import {
   conditionsOf,
   conditionTraits,
   describeProbes,
+  desiredReplicas,
   exitCodeOf,
   failsReadiness,
   hasTasks,
@@ -79,6 +80,10 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const { Canary, Cron } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
   const UnreadyTasks = view.taskTotals(ID).unready;
+  const counts = serviceStatus(view, service);
+  const isSkipped = Cron === undefined && service.JobStatus?.IsSkipped === true;
+  const isCompleteJob =
+    Cron === undefined && serviceModeKind(Spec) === 'replicated-job' && counts.CompletedTasks >= desiredReplicas(Spec);
   return {
     Kind: 'service',
     ID,
@@ -87,7 +92,9 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     Version: service.Version.Index,
     Mode: serviceModeKind(Spec),
     Image: Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
-    ...serviceStatus(view, service),
+    ...counts,
+    // Docker's count for a job is its concurrency even after the run, which would look like a missing task.
+    ...((isSkipped || isCompleteJob) && { DesiredTasks: 0 }),
     ...(UnreadyTasks > 0 && { UnreadyTasks }),
     ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
     Ports: (Endpoint?.Ports ?? []).map((port) => ({
@@ -106,7 +113,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     }),
     ...(Rebalance && { Rebalance }),
     ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
-    ...(Cron === undefined && service.JobStatus?.IsSkipped && { Skipped: true }),
+    ...(isSkipped && { Skipped: true }),
     ...(isAutoscaled(Spec) && { Autoscaled: true }),
   };
 }

@@ -6,7 +6,7 @@ const NOTICE_START = 'DEPRECATED: The legacy builder is deprecated';
 
 /**
  * Passes each line of the standard error of `docker build` to `write`, except for the notice about the legacy builder.
- * That notice tells the user to unset `DOCKER_BUILDKIT`, which Ruche sets for a builder that has no BuildKit.
+ * That notice advises the user to unset `DOCKER_BUILDKIT`, which Ruche sets for a builder that has no BuildKit.
  * It continues with indented lines, and ends with an empty one.
  */
 export function forwardWithoutNotice(stderr: Readable, write: (text: string) => void): void {
