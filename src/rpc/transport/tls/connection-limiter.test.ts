@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
-import { ConnectionLimiter, HandshakeQueue, keyOf } from './connection-limiter.ts';
+import { ConnectionLimiter, HANDSHAKE_TIMEOUT_MS, HandshakeQueue, keyOf } from './connection-limiter.ts';
 
 /** The duration of an event loop iteration that starts four handshakes, in milliseconds. */
 const TICK_MS = 4;
@@ -58,6 +58,26 @@ test('admits agents behind one address without evicting those at the front of th
 });
 
 const nextTick = () => new Promise((resolve) => setImmediate(resolve));
+
+test('gives a connection that reuses the port of a closing one its own timeout', async () => {
+  const clock = new ManualClock();
+  const limiter = new ConnectionLimiter({ clock, onRejected: () => undefined });
+  const connect = (): Socket => {
+    const addresses = { remoteAddress: { value: '192.0.2.1' }, remotePort: { value: 40_000 } };
+    const socket: Socket = Object.defineProperties(new Socket(), addresses);
+    limiter.add(socket);
+    return socket;
+  };
+  const old = connect();
+  clock.advance(HANDSHAKE_TIMEOUT_MS / 2);
+  const current = connect();
+  old.destroy();
+  await nextTick();
+  clock.advance(HANDSHAKE_TIMEOUT_MS - 1);
+  expect(current.destroyed).toBe(false);
+  clock.advance(1);
+  expect(current.destroyed).toBe(true);
+});
 
 test('starts handshakes in batches, round-robin by address', async () => {
   const handshakes = new HandshakeQueue();

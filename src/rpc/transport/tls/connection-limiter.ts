@@ -73,6 +73,9 @@ export class ConnectionLimiter {
     }
     const address = sourceAddressOf(socket);
     const key = keyOf(socket);
+    // A client can reset a connection and reuse its port before the old socket here has emitted `close`.
+    this.#connections.get(key)?.socket.destroy();
+    this.remove(key);
     const reason = `the peer did not complete the TLS handshake within ${formatMs(HANDSHAKE_TIMEOUT_MS)}`;
     const cancel = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#evict(key, reason));
     const peer = rateLimitKey(address);
@@ -80,7 +83,9 @@ export class ConnectionLimiter {
     const group = this.#bySource.get(peer) ?? new Set();
     this.#connections.set(key, connection);
     this.#bySource.set(peer, group.add(connection));
-    socket.once('close', () => this.remove(key));
+    socket.once('close', () => {
+      if (this.#connections.get(key) === connection) this.remove(key);
+    });
     if (group.size > this.#limits.maxPerSource) this.#evictOne(group);
     else if (this.#connections.size > this.#limits.maxUnauthenticated) this.#evictOne(this.#largestGroup());
   }
