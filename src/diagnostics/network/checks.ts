@@ -150,7 +150,9 @@ async function checkPeer(
       "ping works over the overlay network, but TCP does not; some network devices, such as VMware's, corrupt checksums inside VXLAN",
       `on both nodes: ethtool -K ${await deviceTo(run, node)} tx-checksum-ip-generic off`,
     );
-  if (!isDirectlyReachable || (await respondsToPing({ address: node }, bytes)))
+  if (!isDirectlyReachable)
+    return ok(name, 'reachable over the overlay network; the path MTU was not checked, because the node ignores ping');
+  if (await respondsToPing({ address: node }, bytes))
     return ok(name, 'reachable directly and over the overlay network');
   const device = await deviceTo(run, node);
   return failed(

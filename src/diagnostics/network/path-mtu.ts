@@ -4,8 +4,6 @@ import { respondsToPing } from './probes.ts';
 
 /** No link between hosts has a larger MTU. Only loopback does. */
 const MAX_LINK_MTU = 9_216;
-/** The probe is retried, because a single lost packet proves nothing. */
-const MAX_ATTEMPTS = 3;
 
 export interface ManagerPath {
   /** The manager's host, without a port. */
@@ -34,7 +32,7 @@ export async function warnOnLowPathMtu(
   if (bytes === undefined || bytes > MAX_LINK_MTU) return;
   try {
     if (!(await probe.respondsToPing({ address }))) return;
-    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) if (await probe.respondsToPing({ address }, bytes)) return;
+    if (await probe.respondsToPing({ address }, bytes)) return;
     const fix = `set the MTU of the interface with address ${localAddress} to the path MTU; run "ruche network doctor" to check all nodes`;
     log.warn(
       { manager: address, bytes, fix },

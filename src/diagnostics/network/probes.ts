@@ -2,6 +2,8 @@ import { exec, spawn } from '../../os/index.ts';
 
 /** A peer in the same data center replies within 1 ms, and one on another continent within 300 ms. */
 const TIMEOUT_MS = 1_000;
+/** One missing reply proves nothing, because a packet can be lost and a busy host can be slow to start socat. */
+const MAX_ATTEMPTS = 3;
 const IP_HEADER_BYTES = 20;
 const IPV6_HEADER_BYTES = 40;
 const ICMPV6_ECHO_REQUEST = 128;
@@ -57,12 +59,25 @@ function nsenterPrefix(namespace: string | undefined): readonly string[] {
   return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
 }
 
-/** Sends a message with socat and returns the first reply, or `undefined` on timeout. */
-function sendAndReceive(
+/** Sends a message with socat and returns the first reply, or `undefined` if every attempt times out. */
+async function sendAndReceive(
   namespace: string | undefined,
   socket: string,
   message: Buffer,
   isReply: (received: Buffer) => boolean = () => true,
+): Promise<Buffer | undefined> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const reply = await sendOnce(namespace, socket, message, isReply);
+    if (reply !== undefined) return reply;
+  }
+  return undefined;
+}
+
+function sendOnce(
+  namespace: string | undefined,
+  socket: string,
+  message: Buffer,
+  isReply: (received: Buffer) => boolean,
 ): Promise<Buffer | undefined> {
   const [program = '', ...args] = [...nsenterPrefix(namespace), 'socat', '-b65536', '-', socket];
   return new Promise((resolve, reject) => {

@@ -56,9 +56,14 @@ test('tasks reach each other and the outside, and serve published ports and logs
 test('ruche network doctor checks the other node and the path MTU', async () => {
   const doctor = () => shellOn(namespace(0), `${process.execPath} dist/ruche.mjs network doctor || :`);
   await expect.poll(doctor).toContain('reachable directly and over the overlay network');
-  await shellOn(namespace(0), 'ip link set eth0 mtu 1490');
-  onTestFinished(async () => void (await shellOn(namespace(0), 'ip link set eth0 mtu 1500')));
-  // The doctor waits only a second for each reply.
+  // A lower MTU on the interface would be only a temporary problem, because the daemon adapts its networks to it.
+  const dropLargePackets = [
+    'add table ip6 narrow',
+    'add chain ip6 narrow input { type filter hook input priority 0; }',
+    'add rule ip6 narrow input icmpv6 type echo-request meta length > 1490 drop',
+  ];
+  await shellOn(namespace(1), `nft '${dropLargePackets.join('; ')}'`);
+  onTestFinished(async () => void (await shellOn(namespace(1), 'nft delete table ip6 narrow')));
   await expect.poll(doctor).toContain('packets of 1500 bytes are dropped');
 });
 
