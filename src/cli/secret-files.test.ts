@@ -10,7 +10,7 @@ import { DEFAULT_RETENTION } from '../model/index.ts';
 import { registerRegistry } from './registry.ts';
 import { registerRepository } from './volume/repository.ts';
 
-/** Serves a socket that records the bodies of requests and answers each with `result`. */
+/** Serves a socket that records the bodies of requests and responds to each with `result`. */
 async function setUp(result: object) {
   const bodies: unknown[] = [];
   const server = createServer(async (request, response) => {

@@ -86,7 +86,7 @@ export class Images {
 
   /**
    * Pulls an image. `platform` works as in `docker pull --platform` and defaults to the host's. `isByUser` records the
-   * time for `describeName`. A pull for a task or a build does not, because nobody has chosen to move the name.
+   * time for `describeName`. A pull for a task or a build does not, because no user has chosen to move the name.
    */
   async pull(
     reference: string,
