@@ -1,11 +1,13 @@
 import { messageOf, sleep } from '../../base/index.ts';
 import { reconnectDelay, withDeadline } from '../deadline.ts';
-import { RPC_TIMEOUT_MS, Session, type SessionEnd, type SessionOptions } from './session.ts';
+import { RPC_TIMEOUT_MS, rpcTimeoutMs, Session, type SessionEnd, type SessionOptions } from './session.ts';
 
 /** Maintains a session with a manager, and reconnects with backoff whenever the session ends. */
 export class SessionLoop {
   readonly #options: SessionOptions;
   #current: Session | undefined;
+  /** The heartbeat period of the last session, in milliseconds. */
+  #periodMs = RPC_TIMEOUT_MS;
   #problem: string | undefined = 'no session has been opened yet';
 
   constructor(options: SessionOptions) {
@@ -45,15 +47,16 @@ export class SessionLoop {
 
   async #runSession(signal: AbortSignal, onOpened: () => void): Promise<SessionEnd> {
     const { clock, describe, transport } = this.#options;
-    const limit = { what: 'connecting to a manager', timeoutMs: RPC_TIMEOUT_MS, signal };
+    const limit = { what: 'connecting to a manager', timeoutMs: rpcTimeoutMs(this.#options, this.#periodMs), signal };
     try {
       const description = await describe(signal);
       const connection = await withDeadline(clock, limit, (inner) => transport.connect(inner));
-      this.#current = new Session(this.#options, connection, onOpened);
+      this.#current = new Session(this.#options, connection, this.#periodMs, onOpened);
       return await this.#current.run(description, signal);
     } catch (error) {
       return { reason: messageOf(error), removed: false, wasOpen: false };
     } finally {
+      this.#periodMs = this.#current?.periodMs ?? this.#periodMs;
       this.#current = undefined;
     }
   }

@@ -125,7 +125,10 @@ test.each([
   { heartbeatPeriodMs: 1_000, silentMs: 2_000 },
   { heartbeatPeriodMs: 100, silentMs: 2_000 },
   { heartbeatPeriodMs: 2_000, silentMs: 4_000 },
-  { heartbeatPeriodMs: 60_000, silentMs: 5_000 },
+  { heartbeatPeriodMs: 5_000, silentMs: 5_000 },
+  { heartbeatPeriodMs: 20_000, silentMs: 10_000 },
+  { heartbeatPeriodMs: 60_000, silentMs: 15_000 },
+  { heartbeatPeriodMs: 60_000, silentMs: 5_000, hasExclusiveTask: true },
 ])('leaves an unresponsive manager after $silentMs ms when the heartbeat period is $heartbeatPeriodMs ms', async (timing) => {
   const clock = new ManualClock();
   const stopping = new AbortController();
@@ -134,20 +137,46 @@ test.each([
     clock,
     transport: memoryTransport((connection) => {
       connection.onMessage(({ kind }) => {
-        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', ...timing });
+        const { heartbeatPeriodMs } = timing;
+        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
       });
     }),
     onLost: () => {
       lostAt ??= clock.now();
     },
+    needsLease: () => timing.hasExclusiveTask === true,
   });
   const running = sessions.run(stopping.signal);
   const startedAt = clock.now();
-  for (let tick = 0; lostAt === undefined && tick < 100; tick++) {
+  for (let tick = 0; lostAt === undefined && tick < 200; tick++) {
     for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
     if (lostAt === undefined) clock.advance(100);
   }
   expect(lostAt).toBe(startedAt + timing.silentMs);
+  stopping.abort();
+  await running;
+});
+
+test('waits longer for a new session if the previous one had a long heartbeat period', async () => {
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  let requests = 0;
+  const sessions = sessionsWith({
+    clock,
+    transport: memoryTransport((connection) => {
+      connection.onMessage(({ kind }) => {
+        if (kind === 'heartbeat') connection.close('the manager is stopping');
+        else if (++requests === 1)
+          connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 20_000 });
+      });
+    }),
+  });
+  const running = sessions.run(stopping.signal);
+  for (let tick = 0; requests < 3 && tick < 200; tick++) {
+    for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
+    clock.advance(100);
+  }
+  expect(sessions.problem).toBe('opening the session took longer than 10 s');
   stopping.abort();
   await running;
 });

@@ -18,8 +18,10 @@ import { FullSyncTracker } from './full-sync.ts';
 import { compareFences } from './reconcile.ts';
 import type { OutboxEntry, StatusOutbox } from './status-outbox.ts';
 
-/** Timeout for a manager's response, in milliseconds. */
+/** The usual timeout for a manager's response, in milliseconds. */
 export const RPC_TIMEOUT_MS = 5000;
+/** The longest timeout for a manager's response, in milliseconds. Endpoint drains wait for a node whose manager failed. */
+const MAX_RPC_TIMEOUT_MS = 15_000;
 /**
  * A manager is considered failed if it does not acknowledge a heartbeat within this many periods. That leaves time to
  * open a session with another manager before the node's tasks are rescheduled.
@@ -102,6 +104,19 @@ export interface SessionEnd {
   readonly wasOpen: boolean;
 }
 
+/**
+ * Returns how long a node waits for a manager, in milliseconds.
+ *
+ * Operators lengthen the heartbeat period for large clusters, whose managers can be busy for several seconds. Nodes that
+ * reconnect at such a time add to the load, so the timeout grows with the period. It stays short for a node that needs a
+ * lease, because that node must find another manager before the lease expires.
+ */
+export function rpcTimeoutMs({ needsLease }: Pick<SessionOptions, 'needsLease'>, heartbeatPeriodMs: number): number {
+  if (needsLease?.()) return RPC_TIMEOUT_MS;
+  const halfPeriodMs = Math.floor(heartbeatPeriodMs / 2);
+  return Math.min(MAX_RPC_TIMEOUT_MS, Math.max(RPC_TIMEOUT_MS, halfPeriodMs));
+}
+
 /** One session on one connection. It sends heartbeats, statuses and logs, and receives assignments. */
 export class Session {
   readonly #options: SessionOptions;
@@ -116,7 +131,7 @@ export class Session {
   readonly #fullSync: FullSyncTracker;
   #id: string | undefined;
   #epoch: number | undefined;
-  #periodMs = RPC_TIMEOUT_MS;
+  #periodMs: number;
   /** Whether heartbeats are scheduled often enough for a lease. */
   #isRenewing = false;
   #batch = 0;
@@ -128,8 +143,10 @@ export class Session {
   /** The serialized description that was last sent to the manager. */
   #sentDescription = '';
 
-  constructor(options: SessionOptions, connection: AgentConnection, onOpened: () => void) {
+  /** `periodMs` is the heartbeat period of the previous session, which applies until the manager has sent its own. */
+  constructor(options: SessionOptions, connection: AgentConnection, periodMs: number, onOpened: () => void) {
     this.#options = options;
+    this.#periodMs = periodMs;
     this.#connection = connection;
     this.#onOpened = onOpened;
     this.#timers = new Timers(options.clock);
@@ -145,6 +162,11 @@ export class Session {
           this.#runGuarded('sending task logs', () => connection.send({ ...update, sessionId }));
       },
     });
+  }
+
+  /** The heartbeat period that the manager sent last, in milliseconds. */
+  get periodMs(): number {
+    return this.#periodMs;
   }
 
   async run(description: NodeDescription, signal: AbortSignal): Promise<SessionEnd> {
@@ -168,7 +190,7 @@ export class Session {
     this.#runGuarded('opening the session', () => {
       const applied = appliedFence && { appliedFence, recordDigests: this.#options.recordDigests() };
       this.#connection.send({ ...request, ...applied });
-      this.#awaitResponse('opening the session', RPC_TIMEOUT_MS);
+      this.#awaitResponse('opening the session', rpcTimeoutMs(this.#options, this.#periodMs));
     });
     try {
       return await this.#ended.promise;
@@ -266,7 +288,7 @@ export class Session {
     const request = this.#options.needsLease?.() && { sentAt: Math.floor(this.#options.clock.now()) };
     this.#connection.send({ kind: 'heartbeat', sessionId: this.#id, ...request });
     const timeoutMs = Math.max(MIN_HEARTBEAT_TIMEOUT_MS, HEARTBEAT_TIMEOUT_PERIODS * this.#periodMs);
-    this.#awaitResponse('a heartbeat', Math.min(RPC_TIMEOUT_MS, timeoutMs));
+    this.#awaitResponse('a heartbeat', Math.min(rpcTimeoutMs(this.#options, this.#periodMs), timeoutMs));
   }
 
   #sendHeartbeatEarly(): void {

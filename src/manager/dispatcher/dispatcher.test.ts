@@ -5,6 +5,7 @@ import { nodeObject, put, taskObject, write } from '../../../test/support/store/
 import type { NodeId, Service, Task } from '../../model/index.ts';
 import { memoryPair } from '../../rpc/index.ts';
 import { storeError } from '../../store/index.ts';
+import { SESSIONS_BETWEEN_YIELDS } from './sessions/acceptor.ts';
 
 test('starts a session with all assigned tasks and sends each template once', async () => {
   const { connect, store } = setUp(onNode1);
@@ -25,6 +26,20 @@ test('starts a session with all assigned tasks and sends each template once', as
     Description: description,
     Internal: { SessionID: expect.any(String) },
   });
+});
+
+test('spreads the sessions that one read barrier releases over several event loop turns', async () => {
+  const nodes = 3 * SESSIONS_BETWEEN_YIELDS;
+  const { connect, startDispatcher } = setUp({ nodes, service: {} });
+  const barrier = Promise.withResolvers<void>();
+  const dispatcher = startDispatcher('other', () => barrier.promise);
+  for (let number = 1; number <= nodes; number++) connect({}, dispatcher).open(`node${number}`);
+  await settle();
+  barrier.resolve();
+  await settle(1);
+  expect(dispatcher.sessionCount).toBe(SESSIONS_BETWEEN_YIELDS);
+  await settle(20);
+  expect(dispatcher.sessionCount).toBe(nodes);
 });
 
 test('chains incremental updates by fence and omits status-only changes', async () => {

@@ -73,6 +73,26 @@ test.each([
   expect(clock.now()).toBeGreaterThanOrEqual(3 * 200);
 });
 
+test.each([
+  'broadcasts',
+  'urgent updates',
+])('sends fewer %s per event loop turn when they contain many records', async (how) => {
+  const turnMs = 1;
+  const turnsFor = async (records: number) => {
+    const { clock, sender, sessions, sent } = setUp(64, turnMs);
+    for (const session of sessions) {
+      for (let record = 0; record < records; record++) sender.markRecord(session, `demo task ${record}`, undefined);
+      if (how === 'urgent updates') sender.expedite(session);
+    }
+    sender.flushSoon();
+    await settle();
+    expect(sent.messages).toBe(64);
+    return clock.now() / turnMs;
+  };
+  expect(await turnsFor(1)).toBeLessThanOrEqual(4);
+  expect(await turnsFor(800)).toBeGreaterThanOrEqual(16);
+});
+
 test('does not make an expedited session wait for the next broadcast', async () => {
   const { sender, sessions, sent, removeEndpoints } = setUp(100);
   await removeEndpoints(2);

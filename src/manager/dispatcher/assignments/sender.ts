@@ -16,6 +16,8 @@ const MAX_SESSIONS_PER_TURN = 512;
 const SESSIONS_PER_MS_OF_OTHER_WORK = 3;
 /** A full chunk of a large transfer takes as long as the usual updates of this many sessions. */
 const SESSIONS_PER_FULL_CHUNK = 100;
+/** This many endpoint records take as long as the usual update of one session. */
+const RECORDS_PER_SESSION = 50;
 
 /**
  * After a broadcast of endpoint records, the next one waits this many milliseconds for each message that was sent.
@@ -135,15 +137,15 @@ export class AssignmentSender {
   }
 
   async #broadcast(): Promise<void> {
-    const { view, clock, fence, sessions } = this.#options;
+    const { clock, sessions } = this.#options;
     let sent = 0;
     let allowance = MIN_SESSIONS_PER_TURN;
     for (const session of [...this.#stale]) {
       if (!this.#stale.delete(session) || !session.hasPendingChanges || this.#isBlocked(session)) continue;
-      this.#guard(session, () => session.sendChanges(view, fence()));
+      allowance -= this.#sendChanges(session);
       this.#scheduleIfPending(session);
       sent++;
-      if (--allowance === 0) allowance = await this.#nextAllowance();
+      if (allowance <= 0) allowance = await this.#nextAllowance();
     }
     // The pending changes went out with the nodes' own tasks, so no pause follows.
     if (sent === 0) this.#busyPauses = 0;
@@ -159,19 +161,25 @@ export class AssignmentSender {
   }
 
   async #flush(): Promise<void> {
-    const { view, fence } = this.#options;
     let allowance = MIN_SESSIONS_PER_TURN;
     for (const session of this.#dirty) {
       this.#dirty.delete(session);
       if (this.#isBlocked(session)) continue;
-      this.#guard(session, () => session.sendChanges(view, fence()));
-      const hasMore = session.hasPendingChanges;
+      allowance -= this.#sendChanges(session);
       // Requeue the session, so that its remaining chunks are sent after all other sessions.
-      if (hasMore) this.#dirty.add(session);
-      allowance -= hasMore ? SESSIONS_PER_FULL_CHUNK : 1;
+      if (session.hasPendingChanges) this.#dirty.add(session);
       if (allowance <= 0) allowance = await this.#nextAllowance();
     }
     this.#isFlushing = false;
+  }
+
+  /** Sends a session's next message, and returns its cost as a number of usual updates. */
+  #sendChanges(session: Session): number {
+    const { view, fence } = this.#options;
+    const records = session.dirtyRecordCount;
+    this.#guard(session, () => session.sendChanges(view, fence()));
+    const wasFullChunk = session.hasPendingChanges;
+    return wasFullChunk ? SESSIONS_PER_FULL_CHUNK : 1 + Math.floor(records / RECORDS_PER_SESSION);
   }
 
   /** Yields to the event loop, and returns the number of sessions that may be updated before the next yield. */

@@ -24,6 +24,12 @@ const MAX_REGISTRATIONS = 3;
 /** A node's registration count is reset once it has opened no session for this many milliseconds. */
 const REGISTRATION_WINDOW_MS = 8_000;
 
+/**
+ * The manager yields to the event loop after opening this many sessions. One read barrier can release hundreds of them, and
+ * each takes a pass over the endpoints of its node's networks. The other nodes' heartbeats must not wait for all of those.
+ */
+export const SESSIONS_BETWEEN_YIELDS = 32;
+
 export const NO_CONTACT = 'this manager has no contact with a leader';
 
 type OpenRequest = Extract<AgentMessage, { kind: 'openSession' }>;
@@ -49,6 +55,8 @@ export class ConnectionAcceptor {
   readonly #options: ConnectionAcceptorOptions;
   readonly #registrations = new Map<NodeId, { count: number; openedAt: Instant }>();
   #connectionCount = 0;
+  #sessionsSinceYield = 0;
+  #yield: Promise<void> | undefined;
 
   constructor(options: ConnectionAcceptorOptions) {
     this.#options = options;
@@ -118,7 +126,9 @@ export class ConnectionAcceptor {
     client.phase = { kind: 'opening', earlyMessages };
     // The node may have joined, or received assignments, through entries that this manager has not applied yet.
     const [barrier] = await Promise.allSettled([this.#options.caughtUp()]);
+    while (this.#sessionsSinceYield >= SESSIONS_BETWEEN_YIELDS) await this.#yieldOnce();
     if (client.isClosed) return;
+    this.#sessionsSinceYield++;
     if (barrier.status === 'rejected') {
       reject(client.connection, NO_CONTACT);
       return;
@@ -132,6 +142,15 @@ export class ConnectionAcceptor {
       return;
     }
     for (const message of earlyMessages) this.#onMessage(client, message);
+  }
+
+  /** Resolves in a later event loop turn. All callers share one wait, and resume in the order in which they called. */
+  #yieldOnce(): Promise<void> {
+    this.#yield ??= this.#options.nextTurn().then(() => {
+      this.#yield = undefined;
+      this.#sessionsSinceYield = 0;
+    });
+    return this.#yield;
   }
 
   /** Returns the new session, or `undefined` after rejecting the connection. */

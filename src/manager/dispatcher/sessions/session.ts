@@ -149,6 +149,11 @@ export class Session {
     return !this.#queue.isEmpty || this.#dirtyTasks.size > 0 || this.#dirtyRecords.size > 0 || this.#hasDirtyTemplates;
   }
 
+  /** The number of changed endpoint records that have not been queued for sending yet. */
+  get dirtyRecordCount(): number {
+    return this.#dirtyRecords.size;
+  }
+
   /** If sent data is still buffered, returns a promise that resolves once it has been flushed. */
   backlog(): Promise<void> | undefined {
     return this.#connection.backlog?.();
