@@ -112,7 +112,9 @@ function doneState({ Action, Job, Desired }: Progress, isRollback: boolean): str
   if (Action === 'remove') return 'removed';
   if (isRollback) return 'restored';
   if (!Job) return 'ready';
-  return Desired === 0 ? 'not run' : 'completed';
+  if (Desired > 0) return 'completed';
+  // The job was not meant to run, as with a schedule, so only its spec was stored.
+  return Action === 'create' ? 'created' : 'updated';
 }
 
 export function describeRevisionState({ Origin, State }: RevisionInfo): string {

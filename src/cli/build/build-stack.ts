@@ -6,11 +6,11 @@
  */
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
-import type { CatalogImage } from '../../api/index.ts';
+import type { CatalogImage, DeploymentStatus } from '../../api/index.ts';
 import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
-import { imageReferenceOf, normalImageTag } from '../../model/index.ts';
+import { imageReferenceOf, isInProgress, normalImageTag } from '../../model/index.ts';
 import { type Stack, type StackService, stackRequestOf } from '../../stack/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
@@ -45,7 +45,7 @@ const TAG_DIGITS = 12;
  */
 export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: BuildFlags): Promise<Stack> {
   if (stack.services.every(({ build }) => build === undefined)) return stack;
-  await checkPermissions(cluster, stack);
+  await checkDeployable(cluster, stack);
   const targets = targetsOf(stack, await fetchApi<ListedNode[]>(cluster, '/nodes'));
   const builder = await chooseBuilder(cluster, flags, process.env);
   // The manager enforces this too, but only after it has received the context.
@@ -75,11 +75,23 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   return { ...stack, services: stack.services.map((service) => withTag(service, tags.get(service.key))) };
 }
 
-/** Throws if the user may not deploy the stack. Other errors are left to the plan, because they can depend on the images. */
-async function checkPermissions(cluster: DaemonAddress, stack: Stack): Promise<void> {
+/**
+ * Throws if the user may not deploy the stack, or if another deployment of it is in progress. Other errors are left to the
+ * plan, because they can depend on the images.
+ */
+async function checkDeployable(cluster: DaemonAddress, stack: Stack): Promise<void> {
   const path = `${stackPath(stack.name)}/deploy?dry-run=true&check-only=true`;
   const response = await callApi(cluster, path, { body: stackRequestOf(stack), isRepeatable: true });
-  if (!response.ok && response.status === 403) throw responseError(response);
+  if (response.ok) return;
+  const isDenied = response.status === 403;
+  const isBusy = response.status === 409 && (await hasDeploymentInProgress(cluster, stack.name));
+  if (isDenied || isBusy) throw responseError(response);
+}
+
+async function hasDeploymentInProgress(cluster: DaemonAddress, name: string): Promise<boolean> {
+  const response = await callApi(cluster, `${stackPath(name)}/deployment`);
+  // The cast follows the documented response format.
+  return response.ok && isInProgress((response.body as DeploymentStatus).Revision.State);
 }
 
 function problemsOf({ key, build, platforms }: Target, builder: Builder): string[] {

@@ -1,6 +1,11 @@
-import { describe, expect, test } from 'vitest';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { loadProject, memoryFiles, type Stack, translateProject } from '../../stack/index.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
+import { buildStack } from './build-stack.ts';
 import type { Builder } from './builder.ts';
 import { type ListedNode, targetsOf } from './targets.ts';
 
@@ -18,6 +23,26 @@ function translate(build: object, kind: Builder['kind']) {
   if (translated === undefined) throw new Error('the service has no build');
   return translateBuild(translated, kind);
 }
+
+test.each([
+  { state: 'deploying', error: 'the plan has a conflict' },
+  // Any other conflict may depend on the images, so the build goes on to list the nodes.
+  { state: 'succeeded', error: 'the nodes were listed' },
+])('a conflict stops a build only during another deployment: $state', async ({ state, error }) => {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-build-'));
+  const socket = join(directory, 'api.sock');
+  const server = createServer(({ url = '' }, response) => {
+    const respond = (status: number, body: object) => void response.writeHead(status).end(JSON.stringify(body));
+    if (url.includes('check-only=true')) respond(409, { message: 'the plan has a conflict' });
+    else if (url.endsWith('/deployment')) respond(200, { Revision: { State: state } });
+    else respond(400, { message: 'the nodes were listed' });
+  }).listen(socket);
+  onTestFinished(async () => {
+    server.close();
+    await rm(directory, { recursive: true });
+  });
+  await expect(buildStack(socket, stackOf({ web: { build: '.' } }), {})).rejects.toThrow(error);
+});
 
 describe('the options of docker build', () => {
   test.each<[object, string[]]>([

@@ -48,6 +48,16 @@ test('a log gets each change once, a line during a silence, and no control chara
   ]);
 });
 
+test.each([
+  ['create', 'created'],
+  ['update', 'updated'],
+] as const)('a scheduled job that a deployment does not run is reported by its action: %s', (Action, state) => {
+  const { writes, display } = open();
+  display.update(status([entry('report', { Action, Job: true, Desired: 0, State: 'done' })]));
+  display.close();
+  expect(writes.join('').trim()).toBe(`[0:00] report  ${state}`);
+});
+
 test.each([{}, { isTTY: true }])('a waiting canary shows the commands that end the wait (%j)', (terminal) => {
   const { writes, display } = open(terminal);
   display.update(status([entry('web', { AwaitsPromotion: true })]));

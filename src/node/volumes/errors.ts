@@ -17,6 +17,11 @@ export const volumeDataError = defineErrors({
     kind: 'unavailable',
     message: ({ node }: { node: string }) => `restic is not installed on ${node}; install it on every manager`,
   },
+  'restic-wrong-password': {
+    kind: 'conflict',
+    message: () =>
+      'wrong password for the existing backup repository: use the password that it was created with, or choose an empty location for a new repository',
+  },
   'restic-failed': {
     kind: 'unavailable',
     retryable: true,

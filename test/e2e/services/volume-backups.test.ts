@@ -69,7 +69,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     );
     await writeFile(join(directory, 'wrong'), 'wrong');
     const wrong = await tryRuche(`backup repository set ${directory}/repository --password-file ${directory}/wrong`);
-    expect(wrong.stderr).toContain('wrong password');
+    expect(wrong.stderr).toContain('wrong password for the existing backup repository: use the password');
   });
 
   describe.each([

@@ -46,7 +46,7 @@ interface Invocation extends AsyncDisposable {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** All methods throw `restic-missing` or `restic-failed`. */
+/** All methods throw `restic-missing`, `restic-wrong-password` or `restic-failed`. */
 export class Restic {
   readonly #options: ResticOptions;
 
@@ -287,6 +287,7 @@ export class Restic {
     if (status.code === 0) return;
     // The last lines have the cause, and the earlier ones report retries.
     const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
+    if (reason.includes('wrong password')) throw volumeDataError('restic-wrong-password');
     throw this.#error(command, reason + hintFor(reason));
   }
 
