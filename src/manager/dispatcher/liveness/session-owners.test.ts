@@ -228,6 +228,19 @@ test.each([
   expect(node(store, other).Status.State).toBe('down');
 });
 
+test('keeps a manager that has just returned and registered its own node, although Raft still reports it as silent', async () => {
+  const { store, clock, log, join, startDispatcher, reachable, silence } = setUp({ nodes: [{ id: 'other' }] });
+  setRole(store, other, 'manager');
+  reachable.delete(other);
+  silence.ms = 5_000;
+  clock.advance(1_900);
+  await join('other', startDispatcher('other'));
+  clock.advance(110);
+  await settle();
+  expect(node(store, other).Status.State).toBe('ready');
+  expect(log.events).not.toContain('warn node lost');
+});
+
 test.each([
   true,
   false,

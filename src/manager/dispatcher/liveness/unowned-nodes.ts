@@ -34,6 +34,12 @@ export const MAX_MASS_RECONNECT_MS = 120_000;
 /** The interval for checking which managers are reachable. */
 const POLL_INTERVAL_MS = 1_000;
 
+/**
+ * Raft's report on its members can be this many milliseconds older than the store. A manager that has just returned can
+ * therefore register a session while it is still reported as silent. A manager that fails is reported later than this.
+ */
+const MEMBER_STATUS_LAG_MS = 500;
+
 /** An expired deadline is postponed in steps of this length while the probe of the manager's host is pending. */
 const PROBE_WAIT_MS = 50;
 
@@ -83,6 +89,8 @@ export class UnownedNodes {
   readonly #silentHosts = new Set<NodeId>();
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
+  /** The uptime at which each manager last registered a session, for those that have done so since the last poll. */
+  readonly #registeredAt = new Map<NodeId, Instant>();
   #managers: ReadonlySet<string> = new Set();
   #cancelPoll: Cancel | undefined;
   #massReconnectUntil: Instant = Number.NEGATIVE_INFINITY;
@@ -122,6 +130,7 @@ export class UnownedNodes {
     this.#expired.clear();
     this.#writerProbes.clear();
     this.#silentHosts.clear();
+    this.#registeredAt.clear();
   }
 
   /** Must be called for every commit, in the event loop turn that applied it. */
@@ -134,6 +143,9 @@ export class UnownedNodes {
     const { SessionOwner } = before?.Internal ?? {};
     if (before !== undefined && SessionOwner !== undefined && SessionOwner !== after?.Internal.SessionOwner)
       this.#nodesByOwner.get(SessionOwner)?.delete(before.ID);
+    const newOwner =
+      after?.Internal.SessionID === before?.Internal.SessionID ? undefined : after?.Internal.SessionOwner;
+    if (newOwner !== undefined) this.#registeredAt.set(newOwner, this.#options.uptimeNow());
     if (after !== undefined && this.#isOwned(after) && this.#reconnectDeadlines.has(after.ID))
       this.#lastReconnectAt = this.#options.uptimeNow();
     if (after !== undefined) this.#track(after);
@@ -152,7 +164,7 @@ export class UnownedNodes {
   }
 
   #pollManagers(): void {
-    this.#managers = this.#options.managers();
+    this.#managers = this.#liveManagers();
     for (const [owner, nodeIds] of this.#nodesByOwner) {
       if (this.#managers.has(owner)) continue;
       this.#nodesByOwner.delete(owner);
@@ -166,6 +178,15 @@ export class UnownedNodes {
     }
     for (const nodeId of this.#silentHosts) this.#writer.sync(nodeId);
     this.#cancelPoll = this.#options.clock.after(POLL_INTERVAL_MS, () => this.#pollManagers());
+  }
+
+  /** Returns the active Raft members, and the managers that have proved to be alive more recently than Raft reports. */
+  #liveManagers(): ReadonlySet<string> {
+    const { managers, uptimeNow } = this.#options;
+    const live = new Set(managers());
+    for (const [manager, at] of this.#registeredAt) if (uptimeNow() - at <= MEMBER_STATUS_LAG_MS) live.add(manager);
+    this.#registeredAt.clear();
+    return live;
   }
 
   /** Gives a manager's node the grace period if only its daemon has failed, because its containers then still run. */
