@@ -440,6 +440,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await this.#context.files.close();
     // The launcher must exit first, because it is a member of the cgroups that are removed next.
     await this.#context.launcher.close();
+    await this.#execs.waitForChecks();
     await this.#context.cgroups.removeEmptyParents(!containers.some(({ isRunning }) => isRunning));
   }
 

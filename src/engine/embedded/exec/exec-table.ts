@@ -49,8 +49,9 @@ export class ExecTable {
   readonly #execs = new Map<ExecId, Exec>();
   /** The execs that have started and not yet exited, by container. */
   readonly #running = new Map<ContainerId, Set<ExecId>>();
-  /** The directory names of the health checks that the launcher is running. */
-  readonly #checks = new Set<string>();
+  /** The running health checks by directory name. Each promise resolves when the directory has been removed. */
+  readonly #checks = new Map<string, Promise<void>>();
+  #isClosed = false;
 
   constructor(context: EngineContext) {
     this.#context = context;
@@ -108,11 +109,15 @@ export class ExecTable {
     const directory = join(this.#directory, name);
     let exitCode = START_FAILED_EXIT_CODE;
     this.#markStarted(exec);
-    this.#checks.add(name);
+    const cleanedUp = Promise.withResolvers<void>();
+    this.#checks.set(name, cleanedUp.promise);
     events.emit(container.record, `exec_start: ${command.join(' ')}`, { execID: exec.id });
     try {
       const target = { directory, runcPath: runc.path, runcRoot: runc.root, containerId: container.record.id };
-      const result = await launcher.check({ ...target, processSpec: await this.#encodeProcessSpec(exec), timeoutMs });
+      const processSpec = await this.#encodeProcessSpec(exec);
+      // A request to a closed launcher would start a new one, which nothing would stop.
+      if (this.#isClosed) throw embeddedError('container-not-running', { id: container.record.id });
+      const result = await launcher.check({ ...target, processSpec, timeoutMs });
       exitCode = result.exitCode;
       return result;
     } catch (cause) {
@@ -122,6 +127,7 @@ export class ExecTable {
       throw cause;
     } finally {
       this.#checks.delete(name);
+      cleanedUp.resolve();
       this.#markExited(exec, exitCode);
       events.emit(container.record, 'exec_die', { execID: exec.id, exitCode: String(exitCode) });
     }
@@ -165,9 +171,15 @@ export class ExecTable {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     const dependent = [...this.#execs.values()].filter((exec) => exec.outlivesDaemon !== true);
     await Promise.all(dependent.map((exec) => exec.session?.kill()));
-    await Promise.all([...this.#checks].map((name) => this.#killByPidFile(name)));
+    await Promise.all([...this.#checks.keys()].map((name) => this.#killByPidFile(name)));
+  }
+
+  /** Resolves when the health checks have ended and cleaned up. Closing the launcher ends all of them. */
+  async waitForChecks(): Promise<void> {
+    await Promise.all(this.#checks.values());
   }
 
   /** Kills the process of the exec with this directory name, if runc has started it. */
