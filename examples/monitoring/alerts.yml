@@ -25,7 +25,7 @@ groups:
         annotations:
           summary: 'The manager {{ $labels.node_id }} is down.'
       - alert: ReplicasMissing
-        expr: max by (service) (ruche_service_replicas_desired{mode!~".*-job"} - ruche_service_replicas_running) > 0
+        expr: max by (service) (ruche_service_replicas_desired{mode!~".*-job"} - ruche_service_replicas_ready) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

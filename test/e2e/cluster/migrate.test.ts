@@ -128,6 +128,8 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
     for (const example of ['dockercoins', 'postgres']) {
       const stack = (await readFile(`${EXAMPLES}/${example}/stack.yml`, 'utf8'))
         .replace('"8000:8080"', '{ published: 8000, target: 8080, mode: host }')
+        // Swarm has no schedules, so its job runs when it is created.
+        .replace(/ {6}labels:\n {8}ruche\.cron\.schedule:.*\n/, '')
         .replaceAll(/^ {4}image:.*\n(?!( {4}.*\n)* {4}deploy:)/gm, '$&    deploy:\n')
         .replaceAll('deploy:\n', '$&      endpoint_mode: dnsrr\n');
       await writeFile(join(directory, `${example}.yml`), stack);

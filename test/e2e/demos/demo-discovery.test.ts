@@ -104,15 +104,19 @@ test('replaces a replica that is killed', async () => {
   });
 });
 
-test('the deploy step of npm start adds the other image versions and leaves existing services unchanged', async () => {
+test('the deploy step of npm start runs the example as a stack', async () => {
+  await runReadmeSection('Clean up');
+  const networks = () => labOk(['exec', '--lab', name, 'node1', 'docker', 'network', 'ls']);
+  await expect.poll(networks).not.toContain('disco');
   const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { readonly scripts: { start: string } };
   const [, deploy = ''] = /--run '(.*)'/.exec(scripts.start) ?? [];
-  expect(await labOk(['up', ...size, '--run', deploy])).toContain('docker service scale slip=6');
+  expect(await labOk(['up', ...size, '--run', deploy])).toContain('docker service scale demo_slip=6');
+  await waitForRespondingReplicas(3);
 });
 
 test('rolls back an update to an unhealthy version', async () => {
   await runReadmeSection('Roll back a failed update');
-  const tasks = await labOk(['exec', '--lab', name, 'node1', 'docker', 'service', 'ps', '--no-trunc', 'slip']);
+  const tasks = await labOk(['exec', '--lab', name, 'node1', 'docker', 'service', 'ps', '--no-trunc', 'demo_slip']);
   expect(tasks).toContain('task: non-zero exit (143): dockerexec: unhealthy container');
   expect(new Set(responsesIn(await recentTicks()).map(([, version]) => version))).toEqual(new Set(['v0.0.1']));
 });

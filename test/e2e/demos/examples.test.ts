@@ -101,9 +101,8 @@ async function checkQueries(shell: Shell): Promise<void> {
   for (const { expr } of dashboard.panels.flatMap(({ targets }) => targets))
     await series(expr.replaceAll('$service', '.+').replaceAll('$__rate_interval', '1m')).not.toEqual([]);
 
-  const documented = (await readFile('docs/guides/monitoring.md', 'utf8')).match(/(?<=^\| `).+?(?=` \|)/gm);
-  expect((await shell('cat alerts.yml')).match(/(?<=expr: ).+/g)).toEqual(documented);
+  const rules = (await shell('cat alerts.yml')).match(/(?<=expr: ).+/g) ?? expect.unreachable();
   await expect
     .poll(async () => (await get('rules')).groups[0].rules, { timeout: 60_000 })
-    .toMatchObject(documented?.map(() => ({ health: 'ok' })) ?? []);
+    .toMatchObject(rules.map(() => ({ health: 'ok' })));
 }

@@ -100,11 +100,18 @@ test('two labels put a running service on HTTPS on every node', async () => {
   await waitForRoute('shop.test');
   await waitForConvergence(swarm, 'web', 2);
   expect((await send(plain('node2', 'shop.test'))).headers.location).toBe('https://shop.test/');
-  // The lab forwards the ports of the proxy from the machine's loopback address.
-  await expect.poll(() => statusOf({ ...secure('node1', 'shop.test'), host: '127.0.0.1' })).toBe(200);
   const { stdout, status } = await ruche('ingress status');
   expect(stdout).toMatch(/https:\/\/shop\.test\/ +web:3000 +2 tasks +internal certificate/);
   expect(status).toBe(0);
+});
+
+test("the lab forwards the proxy's port from the machine's loopback address", async () => {
+  // Port 443 of that address may belong to the lab of another test file.
+  const port = 28_443;
+  expect((await ruche(`ingress enable --https-port ${port}`)).status).toBe(0);
+  await expect.poll(() => statusOf({ ...secure('node1', 'shop.test'), host: '127.0.0.1', port })).toBe(200);
+  expect((await ruche('ingress enable --https-port 443')).status).toBe(0);
+  await waitForRoute('shop.test');
 });
 
 test('enabling returns only when every proxy uses the new settings, and warns if nodes are trusted', async () => {
