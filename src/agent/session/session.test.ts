@@ -161,15 +161,18 @@ test('waits longer for a new session if the previous one had a long heartbeat pe
   const clock = new ManualClock();
   const stopping = new AbortController();
   let requests = 0;
+  const transport = memoryTransport((connection) => {
+    connection.onMessage(({ kind }) => {
+      if (kind === 'heartbeat') connection.close('the manager is stopping');
+      else if (++requests === 1)
+        connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 20_000 });
+    });
+  });
+  const toleratedSilencesMs: number[] = [];
+  const expectMessageEvery = (intervalMs: number) => void toleratedSilencesMs.push(intervalMs);
   const sessions = sessionsWith({
     clock,
-    transport: memoryTransport((connection) => {
-      connection.onMessage(({ kind }) => {
-        if (kind === 'heartbeat') connection.close('the manager is stopping');
-        else if (++requests === 1)
-          connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 20_000 });
-      });
-    }),
+    transport: { connect: async (signal) => Object.assign(await transport.connect(signal), { expectMessageEvery }) },
   });
   const running = sessions.run(stopping.signal);
   for (let tick = 0; requests < 3 && tick < 200; tick++) {
@@ -177,6 +180,7 @@ test('waits longer for a new session if the previous one had a long heartbeat pe
     clock.advance(100);
   }
   expect(sessions.problem).toBe('opening the session took longer than 10 s');
+  expect(toleratedSilencesMs).toEqual([5_000, 20_000, 20_000]);
   stopping.abort();
   await running;
 });

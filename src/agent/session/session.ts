@@ -189,6 +189,8 @@ export class Session {
     const request = { kind: 'openSession', version: 1, ...nodeFields } as const;
     this.#runGuarded('opening the session', () => {
       const applied = appliedFence && { appliedFence, recordDigests: this.#options.recordDigests() };
+      // Otherwise the transport would close a silent connection before the session's own timeout has passed.
+      this.#connection.expectMessageEvery?.(this.#periodMs);
       this.#connection.send({ ...request, ...applied });
       this.#awaitResponse('opening the session', rpcTimeoutMs(this.#options, this.#periodMs));
     });
