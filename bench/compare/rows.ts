@@ -88,7 +88,9 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
   const node =
     'The default heartbeat settings dominate this row. The timeout is 3 seconds in Ruche, about 15 seconds in Swarm, ' +
     'and 20 to 30 seconds in Nomad. Each system can be tuned.';
-  const api = 'Nomad registers and lists jobs. Its list contains summaries, while the others return full specs.';
+  const api =
+    'Nomad registers and lists jobs. Its list contains summaries, while the others return full specs. When Ruche ' +
+    'creates a service, it also writes an audit record and asks its engine which image the tag stands for.';
   const logs =
     "Nomad returns one task's log file as it is. Ruche and Swarm decode each line and route it through a manager.";
   const memory =
