@@ -228,6 +228,17 @@ test.each([
   expect(node(store, other).Status.State).toBe('down');
 });
 
+test("records a stopping manager's own node as disconnected, even if its agent is between two sessions", async () => {
+  const { store, join, startDispatcher } = setUp({ nodes: [{ id: 'other' }] });
+  const second = startDispatcher('other');
+  const agent = await join('other', second);
+  agent.send({ kind: 'heartbeat', sessionId: 'outdated' });
+  await settle();
+  expect([second.sessionCount, node(store, other).Status.State]).toEqual([0, 'ready']);
+  await second.disconnect('the manager is stopping');
+  expect(node(store, other).Status.State).toBe('disconnected');
+});
+
 test('keeps a manager that has just returned and registered its own node, although Raft still reports it as silent', async () => {
   const { store, clock, log, join, startDispatcher, reachable, silence } = setUp({ nodes: [{ id: 'other' }] });
   setRole(store, other, 'manager');

@@ -134,8 +134,11 @@ export class LivenessTracker {
   /** Makes one attempt to record that the nodes are looking for another manager, and stops writing. */
   markDisconnected(nodeIds: readonly NodeId[]): Promise<void> {
     for (const nodeId of nodeIds) this.#absences.set(nodeId, { reason: 'disconnected' });
-    // The local agent stopped just before the manager, so its status may not be written yet.
-    return this.#writer.writeOnce([...nodeIds, this.#options.nodeId]);
+    // The local agent stopped just before the manager, so its status may not be written yet. If it was between two
+    // sessions, it could not even report the stop.
+    const { nodeId: self } = this.#options;
+    if (!this.#absences.has(self)) this.#absences.set(self, { reason: 'disconnected' });
+    return this.#writer.writeOnce([...nodeIds, self]);
   }
 
   /** Stops tracking a node that this manager no longer owns. */
