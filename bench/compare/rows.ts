@@ -90,7 +90,7 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     'and 20 to 30 seconds in Nomad. Each system can be tuned.';
   const api =
     'Nomad registers and lists jobs. Its list contains summaries, while the others return full specs. When Ruche ' +
-    'creates a service, it also writes an audit record and asks its engine which image the tag stands for.';
+    'creates a service, it also writes an audit record and looks up the image tag in its engine.';
   const logs =
     "Nomad returns one task's log file as it is. Ruche and Swarm decode each line and route it through a manager.";
   const memory =
