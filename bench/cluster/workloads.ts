@@ -21,21 +21,30 @@ const IMAGE = `nginx@sha256:${'0'.repeat(64)}`;
 const CONSTRAINT = `engine.labels.${SIMULATED_LABEL}==true`;
 const STACK = 'app';
 const FIRST_PUBLISHED_PORT = 20_000;
+/** The API rejects a service with more replicas. */
+const MAX_REPLICAS_PER_SERVICE = 100_000;
 const DEPLOY_BASE_MS = 300_000;
 const DEPLOY_MS_PER_SERVICE = 2_000;
 
-/** One service with all replicas and no network. */
-export function plainWorkload({ replicas, parallelism }: Size): Workload {
-  const options = `--replicas ${replicas} --update-parallelism ${Math.ceil((replicas * parallelism) / 100)}`;
+/** As few services as can hold all replicas, without a network. They are created and updated at the same time. */
+export function plainWorkload(size: Size): Workload {
+  const count = Math.ceil(size.replicas / MAX_REPLICAS_PER_SERVICE);
+  const indexes = Array.from({ length: count }, (_, index) => index);
+  const create = (cluster: LargeCluster, index: number) => {
+    const replicas = Math.min(MAX_REPLICAS_PER_SERVICE, size.replicas - index * MAX_REPLICAS_PER_SERVICE);
+    const options = `--replicas ${replicas} --update-parallelism ${Math.ceil((replicas * size.parallelism) / 100)}`;
+    return cluster.docker(
+      `service create --detach --no-resolve-image --name web${index} ${options} --constraint ${CONSTRAINT} ${IMAGE}`,
+    );
+  };
+  const update = (cluster: LargeCluster, index: number) =>
+    cluster.docker(`service update --detach --no-resolve-image --env-add ${ROLLED_ENV} web${index}`);
   return {
     name: 'plain',
     published: [],
     prepare: () => Promise.resolve(),
-    create: (cluster) =>
-      cluster.docker(
-        `service create --detach --no-resolve-image --name web ${options} --constraint ${CONSTRAINT} ${IMAGE}`,
-      ),
-    update: (cluster) => cluster.docker(`service update --detach --no-resolve-image --env-add ${ROLLED_ENV} web`),
+    create: (cluster) => Promise.all(indexes.map((index) => create(cluster, index))),
+    update: (cluster) => Promise.all(indexes.map((index) => update(cluster, index))),
   };
 }
 
