@@ -21,6 +21,27 @@ docker service create $common --name job --mode replicated-job fixture:v1 /busyb
 docker service create $common --detach --name web --replicas 0 --init --secret secret --config config --network backend \\
   --publish 8080:80 --limit-memory 64m --constraint node.labels.zone==a fixture:v1 /busybox sleep 9999
 docker service update --detach --no-resolve-image --env-add STAGE=two web
+chmod o+x .
+ruche ingress enable --default-tls internal
+cat > compose.yaml <<'EOF'
+name: app
+services:
+  site:
+    image: fixture:v1
+    command: /busybox sleep 9999
+    init: true
+    volumes: [/bin/busybox:/busybox]
+    secrets: [key]
+    deploy:
+      replicas: 0
+      labels: {ruche.http.host: app.example.com, ruche.http.port: "80"}
+secrets:
+  key: {file: ./key}
+EOF
+echo first > key && ruche deploy --yes
+echo second > key && ruche deploy --yes
+echo "$PASSWORD" | ruche registry login --no-verify --username deploy --password-stdin registry.example.com
+ruche notify add ops https://hooks.example.com/ops
 ruche endpoint enable
 echo "$PASSWORD" | ruche user create alice --role viewer --password-file -
 echo "$PASSWORD" | ruche backup create fixture/swarm.backup --passphrase-file -
