@@ -185,6 +185,39 @@ test('waits longer for a new session if the previous one had a long heartbeat pe
   await running;
 });
 
+test('leaves a manager that has lost the leader while half of the lease remains', async () => {
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  const contactLostAt = clock.now();
+  let lostAt: number | undefined;
+  const heartbeatPeriodMs = 60_000;
+  const sessions = sessionsWith({
+    clock,
+    transport: memoryTransport((connection) => {
+      connection.onMessage((message) => {
+        if (message.kind === 'openSession')
+          connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
+        if (message.kind !== 'heartbeat' || message.sentAt === undefined) return;
+        const lease = { sentAt: message.sentAt, confirmedAgoMs: clock.now() - contactLostAt };
+        connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs, lease });
+      });
+    }),
+    onLost: () => {
+      lostAt ??= clock.now();
+    },
+    needsLease: () => true,
+  });
+  const running = sessions.run(stopping.signal);
+  for (let second = 0; lostAt === undefined && second < 20; second++) {
+    for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
+    if (lostAt === undefined) clock.advance(1_000);
+  }
+  expect(lostAt).toBe(contactLostAt + 11_000);
+  expect(sessions.problem).toContain("cannot renew this node's lease");
+  stopping.abort();
+  await running;
+});
+
 test('ends only the session and reconnects when a message cannot be sent or applied', async () => {
   const clock = new ManualClock();
   const errors: unknown[] = [];

@@ -1,5 +1,12 @@
 import { baseError, type Cancel, type Clock, messageOf, type Random, sleep } from '../../base/index.ts';
-import type { CertificateUpdate, NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
+import {
+  type CertificateUpdate,
+  type NodeDescription,
+  type NodeId,
+  type NodeRole,
+  TASK_LEASE_MS,
+  type TaskId,
+} from '../../model/index.ts';
 import type {
   AgentConnection,
   Assignments,
@@ -32,6 +39,11 @@ const HEARTBEAT_TIMEOUT_PERIODS = 2;
 const MIN_HEARTBEAT_TIMEOUT_MS = 2000;
 /** A node that needs a lease sends heartbeats at least this often, whatever the cluster's period is. */
 const MAX_LEASE_RENEWAL_MS = 1000;
+/**
+ * A node that needs a lease leaves a manager that has had no contact with a leader for this many milliseconds. With a long
+ * heartbeat period, that manager would keep the session open until the lease has expired.
+ */
+const MAX_CONFIRMATION_AGE_MS = TASK_LEASE_MS / 2;
 /**
  * When endpoint updates stop for this many milliseconds, the next heartbeat is sent early. If the manager has failed in
  * the middle of an update, drains are waiting for this node. The time is longer than the pause between two broadcasts,
@@ -215,9 +227,8 @@ export class Session {
         this.#periodMs = message.heartbeatPeriodMs;
         this.#connection.expectMessageEvery?.(message.heartbeatPeriodMs);
         this.#timers.cancel('response');
-        if (message.lease !== undefined)
-          this.#options.onConfirmed?.(message.lease.sentAt - message.lease.confirmedAgoMs);
         this.#scheduleHeartbeat();
+        if (message.lease !== undefined) this.#renewLease(message.lease);
         return;
       case 'assignments':
         this.#assign(message.assignments);
@@ -270,6 +281,12 @@ export class Session {
     this.#sendHeartbeat();
     this.#sendStatuses();
     this.#timers.set('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
+  }
+
+  #renewLease({ sentAt, confirmedAgoMs }: { readonly sentAt: number; readonly confirmedAgoMs: number }): void {
+    this.#options.onConfirmed?.(sentAt - confirmedAgoMs);
+    if (confirmedAgoMs > MAX_CONFIRMATION_AGE_MS)
+      this.#close("the manager cannot renew this node's lease, because it has no contact with a leader");
   }
 
   /** Returns whether `fence` is older than the applied assignments. A removal notice with such a fence is ignored. */
