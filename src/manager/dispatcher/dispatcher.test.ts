@@ -313,6 +313,22 @@ test('applies a shorter heartbeat period only after the agent has received it', 
   expect(await stateAfter({ ...beat, kind: 'statuses', batch: 1, statuses: [] }, 19_000)).toBe('ready');
 });
 
+test('sends a shorter heartbeat period without waiting for the next heartbeat', async () => {
+  const { store, join } = setUp();
+  const cluster = store.cluster() ?? expect.unreachable('no cluster');
+  const agent = await join();
+  const periodsSentAfterSetting = async (seconds: number) => {
+    const Spec = { ...cluster.Spec, Dispatcher: { HeartbeatPeriod: seconds * 1e9 } };
+    write(store, [{ kind: 'put', table: 'cluster', object: { ...cluster, Spec } }]);
+    await settle();
+    const acks = agent.received.splice(0).filter((message) => message.kind === 'heartbeatAck');
+    return acks.map(({ heartbeatPeriodMs }) => Math.round(heartbeatPeriodMs / 1000));
+  };
+  expect(await periodsSentAfterSetting(60)).toEqual([]);
+  expect(await periodsSentAfterSetting(2)).toEqual([2]);
+  expect(await periodsSentAfterSetting(2)).toEqual([]);
+});
+
 test('sends agents the configured heartbeat period with up to 10% jitter', async () => {
   const { store, join } = setUp();
   const cluster = store.cluster();

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/index.ts';
-import type { Node, NodeId, TaskId } from '../../model/index.ts';
+import { heartbeatPeriodMs, type Node, type NodeId, type TaskId } from '../../model/index.ts';
 import type { Fence, LogOptions, LogRecord, ManagerConnection } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
 import { AssignmentPublisher } from './assignments/publisher.ts';
@@ -177,6 +177,10 @@ export class Dispatcher {
       if (after !== undefined) this.#sessionManager.onNodeChanged(before, after);
       else if (before !== undefined) this.#onNodeRemoved(before.ID);
       this.drainer.onNodeChanged(before, after);
+    } else if (changed.table === 'cluster') {
+      const { before, after } = changed;
+      if (before !== undefined && after !== undefined && heartbeatPeriodMs(after.Spec) < heartbeatPeriodMs(before.Spec))
+        this.#liveness.announceShorterPeriod();
     }
   }
 

@@ -109,8 +109,21 @@ export class LivenessTracker {
 
   /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
   nextHeartbeatMs(session: Session): number {
+    session.setHeartbeatPeriod(this.#periodMs());
+    return this.#jitteredPeriodMs();
+  }
+
+  /**
+   * Sends the period to all agents now. The leader's grace period has already become shorter, so an agent that kept the old
+   * period could notice the failure of this manager too late. A session keeps its deadline until its next heartbeat.
+   */
+  announceShorterPeriod(): void {
+    for (const session of this.#options.sessions.values())
+      session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#jitteredPeriodMs() });
+  }
+
+  #jitteredPeriodMs(): number {
     const periodMs = this.#periodMs();
-    session.setHeartbeatPeriod(periodMs);
     return periodMs - this.#options.random.below(Math.floor(periodMs * HEARTBEAT_JITTER) + 1);
   }
 
