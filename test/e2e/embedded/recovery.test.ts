@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
-import { killNow } from '../../../src/os/index.ts';
+import { findByArguments, killNow } from '../../../src/os/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import {
   busyboxImages,
@@ -365,4 +365,23 @@ test('restores the health status of running and exited containers after a daemon
   }
   await engine.startContainer(exiting, stepTimeout());
   expect((await engine.inspectContainer(exiting, stepTimeout()))?.State.Health?.Status).toBe('starting');
+});
+
+test('leaves no files and no runc process behind when it closes during a health check that hangs', async () => {
+  engine = await openEngine(directories);
+  // The child keeps the output pipes open after its shell has been killed.
+  const Test = ['CMD-SHELL', `trap '' TERM; sleep 7771; true`];
+  await startLongRunning(engine, { Healthcheck: { Test, Interval: 50e6, Timeout: 3600e9 } });
+  const execs = join(directories.root, 'run/exec');
+  const hasStarted = () => readdirSync(execs).some((name) => existsSync(join(execs, name, 'pid')));
+  await expect.poll(hasStarted, { timeout: 30_000 }).toBe(true);
+  await expect.poll(() => findByArguments((args) => args[1] === '7771'), { timeout: 30_000 }).toHaveLength(1);
+  await engine.close();
+  try {
+    expect(readdirSync(execs)).toEqual([]);
+    const runcProcesses = () => findByArguments((args) => args.some((arg) => arg.startsWith(execs)));
+    await expect.poll(runcProcesses, { timeout: 10_000 }).toEqual([]);
+  } finally {
+    engine = await openEngine(directories);
+  }
 });

@@ -2,7 +2,7 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { killNow, readIfExists } from '../../../os/index.ts';
+import { killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../interface/exec.ts';
 import { readAccounts } from '../containers/accounts.ts';
@@ -182,12 +182,20 @@ export class ExecTable {
     await Promise.all(this.#checks.values());
   }
 
-  /** Kills the process of the exec with this directory name, if runc has started it. */
+  /** Kills the process of the exec with this directory name and its `runc exec`, if runc has started it. */
   async #killByPidFile(name: string): Promise<void> {
-    const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
+    const pidFile = join(this.#directory, name, 'pid');
+    const pid = Number(await readIfExists(pidFile));
     const container = name.slice(0, 64);
     // The PID may have been reused, so kill the process only if it is in the container's cgroup.
-    if (pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+    const isInContainer = pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container);
+    if (!isInContainer) return;
+    const status = (await readIfExists(`/proc/${pid}/status`)) ?? '';
+    const parent = Number(/^PPid:\s+(\d+)$/m.exec(status)?.[1]);
+    const isParentRunc = parent > 0 && (await processArguments(parent))?.includes(pidFile);
+    killNow(pid);
+    // Children that inherited the pipes would otherwise keep runc running.
+    if (isParentRunc) killNow(parent);
   }
 
   #markStarted(exec: Exec): void {
