@@ -285,6 +285,18 @@ export const classes: readonly DifferenceClass[] = [
     ),
   },
   {
+    name: 'early-alias',
+    engine: 'docker',
+    request: CONTAINER_READ,
+    matches: field(/-network\d+x\.Aliases$/, /^null$/, /^\["<short id of [^"]+"\]$/),
+  },
+  {
+    name: 'embedded-repeated-connect',
+    engine: 'embedded',
+    request: CONTAINER_READ,
+    matches: field(/-network\d+x\.Aliases$/, /^\["<short id of [^"]+"\]$/, /^\["<short id of [^"]+","second"\]$/),
+  },
+  {
     name: 'disconnect',
     request: /^POST \/networks\/.*\/disconnect|^docker network disconnect/,
     matches: anyOf(
