@@ -5,7 +5,7 @@ import { createRoot, type KeyedCertificate } from './authority.ts';
 import { caError } from './errors.ts';
 import { checkExternalCa, externalCasOf } from './external-ca.ts';
 import type { Issuer } from './node-certificate.ts';
-import { curveOf, loadX509, splitCertificates } from './x509.ts';
+import { curveOf, isSamePublicKey, loadX509, splitCertificates } from './x509.ts';
 
 /** One year, as in Swarm. A root that expires sooner would need to be rotated almost immediately. */
 const MIN_ROOT_VALIDITY_MS = 365 * 24 * 3_600_000;
@@ -99,7 +99,7 @@ function checkKey(root: X509Certificate, pem: string): void {
     const reason = pem.includes('ENCRYPTED') ? 'it is encrypted: decrypt it first' : 'it cannot be parsed';
     throw caError('root-key-malformed', { reason });
   }
-  if (!createPublicKey(key).equals(root.publicKey)) throw caError('root-key-mismatch');
+  if (!isSamePublicKey(createPublicKey(key), root.publicKey)) throw caError('root-key-mismatch');
 }
 
 function isSupported(key: KeyObject): boolean {

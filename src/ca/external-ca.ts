@@ -5,7 +5,7 @@ import type { KeyedCertificate } from './authority.ts';
 import { type CfsslSigner, cfsslSign, type ExternalCa } from './cfssl.ts';
 import { caError } from './errors.ts';
 import { readSigningRequest } from './signing-request.ts';
-import { loadX509, signingKey, splitCertificates, toPem } from './x509.ts';
+import { isSamePublicKey, loadX509, signingKey, splitCertificates, toPem } from './x509.ts';
 
 /** The cfssl profile that cross-signs a new root, as in Swarm. */
 const CROSS_SIGN_PROFILE = 'CA';
@@ -89,7 +89,8 @@ export async function crossSignExternally(next: KeyedCertificate, signer: CfsslS
   return await cfsslSign(signer, body, (pem) => {
     const certificate = new X509Certificate(pem);
     if (!certificate.ca) return 'is not a CA certificate';
-    const isSameKey = certificate.publicKey.equals(root.publicKey) && (keyId === undefined || keyId === keyIdOf(pem));
+    const isSameKey =
+      isSamePublicKey(certificate.publicKey, root.publicKey) && (keyId === undefined || keyId === keyIdOf(pem));
     if (!isSameKey || certificate.subject !== root.subject)
       return "does not have the new root's subject and key identifier";
     return findChainProblem(certificate, signer.root, now);

@@ -8,7 +8,7 @@ import { crossSignExternally, externalCasOf } from './external-ca.ts';
 import { createJoinToken } from './join-token.ts';
 import { issueNodeCertificate } from './node-certificate.ts';
 import { currentIssuer, trustedRoots } from './trust.ts';
-import { loadX509 } from './x509.ts';
+import { isSamePublicKey, loadX509 } from './x509.ts';
 
 export interface ChangeContext {
   /** Wall-clock time. */
@@ -143,7 +143,7 @@ function cancelRotation(cluster: Cluster, RootCAKey: string): Cluster {
 /** OpenSSL finds an issuer by subject and key identifier, so two roots must differ in at least one of them. */
 async function requireDistinct(next: KeyedCertificate, current: string): Promise<void> {
   const [newRoot, oldRoot] = [new X509Certificate(next.certificate), new X509Certificate(current)];
-  if (newRoot.publicKey.equals(oldRoot.publicKey)) throw caError('root-key-identical');
+  if (isSamePublicKey(newRoot.publicKey, oldRoot.publicKey)) throw caError('root-key-identical');
   if (newRoot.subject !== oldRoot.subject) return;
   const x509 = await loadX509();
   const hasKeyIdentifier = (root: string) =>

@@ -48,6 +48,14 @@ export function curveOf(key: KeyObject): { readonly namedCurve: string; readonly
   return key.asymmetricKeyType === 'ec' ? SUPPORTED_CURVES[key.asymmetricKeyDetails?.namedCurve ?? ''] : undefined;
 }
 
+/**
+ * Returns whether two public keys are the same. Use it in place of `KeyObject.equals`. For keys of different types, that method
+ * leaves an error in OpenSSL's queue, and the next import of any key in this process fails with it (seen in Node.js 24.24).
+ */
+export function isSamePublicKey(one: KeyObject, other: KeyObject): boolean {
+  return one.asymmetricKeyType === other.asymmetricKeyType && one.equals(other);
+}
+
 export function newSerialNumber(): string {
   const bytes = webcrypto.getRandomValues(new Uint8Array(SERIAL_BYTES));
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;

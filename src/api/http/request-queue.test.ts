@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../test/support/command.ts';
 import { RequestQueue } from './request-queue.ts';
@@ -16,7 +16,11 @@ async function start() {
     if (request.url === '/hold') state.held.push(response);
     else request.pipe(response);
   });
-  server.on('request', () => state.parsed++);
+  const parsedByConnection = new Map<Socket, number>();
+  server.on('request', ({ socket }) => {
+    state.parsed++;
+    parsedByConnection.set(socket, (parsedByConnection.get(socket) ?? 0) + 1);
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
   const send = (text: string) => {
@@ -27,7 +31,7 @@ async function start() {
     socket.write(text);
     return { socket, closed: new Promise<string>((resolve) => socket.once('close', () => resolve(received))) };
   };
-  return { state, send };
+  return { state, send, parsedByConnection };
 }
 
 test('starts a pipelined request only after the previous response, and keeps its body', async () => {
@@ -53,12 +57,15 @@ test.each([
 });
 
 test('limits the waiting requests of all connections, but lets each have one', async () => {
-  const { state, send } = await start();
+  const { state, send, parsedByConnection } = await start();
   const flood = Array.from({ length: 30 }, () => send(get('/hold') + get('/').repeat(200)));
   await Promise.any(flood.map(({ closed }) => closed));
-  await waitFor('the flood is parsed', async () => state.parsed === 30 * 201);
+  // Node stops parsing the input of a connection when it is closed.
+  const isFinished = ([socket, parsed]: [Socket, number]) => socket.destroyed || parsed === 201;
+  await waitFor('the flood is parsed', async () => [...parsedByConnection].filter(isFinished).length === 30);
+  const floodRequests = state.parsed;
   const client = send(get('/hold') + get('/last', 'Host: x\r\nConnection: close\r\n'));
-  await waitFor('the requests are parsed', async () => state.parsed === 30 * 201 + 2);
+  await waitFor('the requests are parsed', async () => state.parsed === floodRequests + 2);
   state.held.at(-1)?.end();
   expect((await client.closed).match(/HTTP\/1\.1 200/g)).toHaveLength(2);
 });

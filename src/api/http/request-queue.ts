@@ -47,7 +47,7 @@ export class RequestQueue {
 
   #admit(request: IncomingMessage, response: ServerResponse, serve: RequestListener): void {
     const { socket } = request;
-    // Node still parses the input that it had read when the connection was closed.
+    // Some versions of Node still parse the input that they had read when the connection was closed.
     if (socket.destroyed) return;
     // Node assigns the socket to a response when the previous response has been written.
     if (response.socket !== null) return void serve(request, response);

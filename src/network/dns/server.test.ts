@@ -1,11 +1,12 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { decode, encode, type Packet } from 'dns-packet';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { unusedPort } from '../../../test/support/network/ports.ts';
 import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import { framed, readMessages } from './message.ts';
 import { Resolver } from './resolver.ts';
 import { DnsServer } from './server.ts';
 
@@ -92,6 +93,18 @@ test('answers over UDP and serves a truncated response in full over TCP', async 
     if (answer.length > 2 * answer.readUInt16BE()) break;
   }
   expect(decode(answer.subarray(2, 2 + answer.readUInt16BE())).answers).toHaveLength(61);
+});
+
+test('delivers all responses to a client that has half-closed its connection', async () => {
+  // A corked socket keeps the responses until it is ended, as one with a full send buffer would.
+  const listener = new Map(server.sockets()).get('tcp');
+  listener?.on('connection', (accepted: Socket) => accepted.cork());
+  const count = 3;
+  const stream = connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
+  stream.end(Buffer.concat(Array(count).fill(framed(query('tasks.web')))));
+  let received = 0;
+  for await (const _response of readMessages(stream)) received++;
+  expect(received).toBe(count);
 });
 
 test('keeps serving after malformed messages and connection resets', async () => {

@@ -130,13 +130,14 @@ export class DnsServer implements NetdService {
     stream.setTimeout(IDLE_TIMEOUT_MS, () => stream.destroy());
     // A client may half-close the connection before it has received all responses.
     stream.allowHalfOpen = true;
-    const responses = async function* (queries: AsyncIterable<Buffer>) {
-      for await (const message of readMessages(queries)) {
+    const responses = async function* () {
+      // By default, the iterator would destroy the socket after the last query, and with it any unsent responses.
+      for await (const message of readMessages(stream.iterator({ destroyOnReturn: false }))) {
         const response = await resolver.resolve(message, client, true);
-        if (response === undefined) return;
+        if (response === undefined) return void stream.destroy();
         yield framed(response);
       }
     };
-    pipeline(stream, responses, stream).then(release, release);
+    pipeline(responses, stream).then(release, release);
   }
 }

@@ -30,7 +30,8 @@ async function serve(handler: (socket: Socket) => void): Promise<Backend> {
 test('skips an unreachable backend, and delivers the full response to a slow, half-closed client', async () => {
   const size = 8_000_000;
   const backend = await serve((socket) => {
-    void text(socket).then((request) => socket.end(request.padEnd(size, '.')));
+    // By default, the iterator would destroy the socket at the end of the request.
+    void text(socket.iterator({ destroyOnReturn: false })).then((request) => socket.end(request.padEnd(size, '.')));
   });
   const port = await publish('tcp', [{ host: '127.0.0.1', port: unusedPort() }, backend]);
   for (let attempt = 0; attempt < 2; attempt++) {
