@@ -60,9 +60,12 @@ function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Me
 /** Returns process metrics under the standard names of the Prometheus client libraries. */
 function processMetrics(): Metric[] {
   const { user, system } = process.cpuUsage();
+  const { rss, heapUsed, external } = process.memoryUsage();
   return [
     counter('process_cpu_seconds_total', 'Total user and system CPU time spent in seconds', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Resident memory size in bytes', process.memoryUsage.rss()),
+    gauge('process_resident_memory_bytes', 'Resident memory size in bytes', rss),
+    gauge('nodejs_heap_size_used_bytes', "Size of the main thread's JavaScript objects in bytes", heapUsed),
+    gauge('nodejs_external_memory_bytes', "Size of the main thread's buffers in bytes", external),
     gauge(
       'process_start_time_seconds',
       'Start time of the process in seconds since the Unix epoch',

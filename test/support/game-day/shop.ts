@@ -24,6 +24,7 @@ services:
       labels: {ruche.backup.schedule: "* * * * *"}
 `;
 
+export const METRICS_PORT = 9323;
 const COMMAND_TIMEOUT_MS = 900_000;
 const MANAGER_TIMEOUT_MS = 120_000;
 
@@ -51,7 +52,11 @@ export class Shop {
   /** Follows the tutorial up to its first deployment. */
   static async deploy(home: string, labName: string): Promise<Shop> {
     const tutorial = await readFile('docs/tutorial.md', 'utf8');
-    const page = tutorial.replaceAll('--lab tutorial', `--lab ${labName}`).replace('--workers 0', '--workers 3');
+    const daemonConfig = join(home, 'daemon.json');
+    await writeFile(daemonConfig, JSON.stringify({ metricsAddress: `0.0.0.0:${METRICS_PORT}` }));
+    const page = tutorial
+      .replaceAll('--lab tutorial', `--lab ${labName}`)
+      .replace('--workers 0', `--workers 3 --daemon-config ${daemonConfig}`);
     for (const step of parseSteps(page).filter(({ mode }) => mode !== 'skip')) {
       const isDeployment = step.script.includes('ruche deploy');
       if (isDeployment) await writeFile(join(home, 'tutorial/shop/compose.override.yaml'), COMPOSE_OVERRIDE);

@@ -1,14 +1,26 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { hostPaths } from '../../../src/lab/index.ts';
+import { hostPaths, labHostAddress } from '../../../src/lab/index.ts';
 import { run, waitFor } from '../command.ts';
 import { readIfExists } from '../leftovers.ts';
-import type { Shop } from './shop.ts';
+import { METRICS_PORT, type Shop } from './shop.ts';
 import type { Series } from './verdicts.ts';
 
 const INTERVAL_MS = 10_000;
-/** How much each resource may grow from one quarter of the run to the next. */
-const TOLERANCES = { 'memory (MiB)': 4, descriptors: 2, 'disk (MiB)': 2 };
+const SCRAPE_TIMEOUT_MS = 3_000;
+const MIB = 1024 * 1024;
+/**
+ * How much each resource may grow from one quarter of the run to the next. A daemon's resident memory moves by 20 MiB with a
+ * constant heap, because V8 resizes its young generation and malloc keeps freed buffers. It therefore shows only large leaks
+ * in native code or in other threads, and the heap shows the small ones.
+ */
+const TOLERANCES = {
+  'heap (MiB)': 4,
+  'resident memory (MiB)': 20,
+  'memory (MiB)': 4,
+  descriptors: 2,
+  'disk (MiB)': 2,
+};
 
 /**
  * Adds samples of resource use to `series` until the signal is aborted. Memory and descriptors count only on the spared hosts, because
@@ -24,17 +36,25 @@ export async function sampleUsage(
     const values = [...(series.get(name)?.values ?? []), value];
     series.set(name, { name, tolerance: TOLERANCES[resource], values });
   };
-  const recordProcesses = (owner: string, pids: readonly number[]) => {
-    record(owner, 'memory (MiB)', sum(pids.map(memoryMib)));
-    record(owner, 'descriptors', sum(pids.map(descriptors)));
+  const recordHeap = async (host: string) => {
+    try {
+      record(`${host} daemon`, 'heap (MiB)', await heapMib(labHostAddress(swarm.lab, { name: host })));
+    } catch (error) {
+      // A paused or partitioned node misses a sample. The first sample precedes the faults, so it must succeed.
+      if (!series.has(`${host} daemon heap (MiB)`)) throw error;
+    }
   };
   while (!signal.aborted) {
     for (const host of sparedHosts) {
       const daemon = await swarm.daemonPid(host);
       // Each container has a conmon, so their number follows the placement of the tasks.
       const isHelper = (pid: number) => pid !== daemon && readProcess(pid, 'comm') !== 'conmon\n';
-      recordProcesses(`${host} daemon`, [daemon]);
-      recordProcesses(`${host} helpers`, (await swarm.hostPids(host)).filter(isHelper));
+      const helpers = (await swarm.hostPids(host)).filter(isHelper);
+      record(`${host} daemon`, 'resident memory (MiB)', memoryMib(daemon));
+      record(`${host} daemon`, 'descriptors', descriptors(daemon));
+      record(`${host} helpers`, 'memory (MiB)', sum(helpers.map(memoryMib)));
+      record(`${host} helpers`, 'descriptors', sum(helpers.map(descriptors)));
+      await recordHeap(host);
     }
     for (const host of swarm.lab.hosts)
       record(host.name, 'disk (MiB)', await diskMib(hostPaths(swarm.lab, host).state));
@@ -50,6 +70,18 @@ const descriptors = (pid: number) => readIfExists(() => readdirSync(`/proc/${pid
 /** Returns the anonymous memory, because the kernel adds and drops the pages of files as it likes. */
 function memoryMib(pid: number): number {
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(readProcess(pid, 'status'))?.[1] ?? 0) / 1024;
+}
+
+/** Returns the size of the objects and buffers in a daemon's main thread. Rejects if the daemon does not respond. */
+async function heapMib(address: string): Promise<number> {
+  const signal = AbortSignal.timeout(SCRAPE_TIMEOUT_MS);
+  const metrics = await (await fetch(`http://${address}:${METRICS_PORT}/metrics`, { signal })).text();
+  const bytesOf = (name: string) => {
+    const value = new RegExp(`^${name} (\\d+)$`, 'm').exec(metrics)?.[1];
+    if (value === undefined) throw new Error(`${address} does not report ${name}`);
+    return Number(value);
+  };
+  return (bytesOf('nodejs_heap_size_used_bytes') + bytesOf('nodejs_external_memory_bytes')) / MIB;
 }
 
 /** Leaves out the volumes, in which the orders are meant to accumulate. */
