@@ -24,6 +24,9 @@ services:
       labels: {ruche.backup.schedule: "* * * * *"}
 `;
 
+/** With the default of 10,000 entries, the run would end before the Raft log is first compacted, so the log would only grow. */
+const SNAPSHOT_INTERVAL = 500;
+
 export const METRICS_PORT = 9323;
 const COMMAND_TIMEOUT_MS = 900_000;
 const MANAGER_TIMEOUT_MS = 120_000;
@@ -66,6 +69,8 @@ export class Shop {
     }
     const swarm = await LabSwarm.attach(labName);
     expect([swarm.managers.length, swarm.workers.length]).toEqual([3, 3]);
+    const firstManager = `unix://${swarm.socketOf('node1')}`;
+    await succeed('docker', ['-H', firstManager, 'swarm', 'update', '--snapshot-interval', String(SNAPSHOT_INTERVAL)]);
     // Releases are built on any manager, so each needs the base image.
     const copyImage = 'docker -H "unix://$1" save node:24-slim | docker -H "unix://$2" load';
     for (const manager of swarm.managers.slice(1))
