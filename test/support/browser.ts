@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { type Browser, chromium, type Page } from 'playwright-core';
+import { type Browser, chromium, type Page, type Request } from 'playwright-core';
+import { messageOf } from '../../src/base/index.ts';
 import { succeed } from './command.ts';
 
 /** Starts the Chromium that is on the `PATH`, without a window. */
@@ -8,6 +9,34 @@ export async function launchBrowser(): Promise<Browser> {
   const executablePath = await succeed('sh', ['-c', 'command -v chromium']);
   // Playwright would exit on Ctrl-C, before a benchmark has removed its lab.
   return chromium.launch({ executablePath, handleSIGINT: false, args: ['--disable-gpu', '--disable-quic'] });
+}
+
+const NETWORK_CHANGED = 'net::ERR_NETWORK_CHANGED';
+const MAX_LOAD_ATTEMPTS = 5;
+
+/**
+ * Loads a page with its scripts. Chromium aborts the connections that it is opening when any address of the machine changes,
+ * as happens whenever another test creates a lab. The load is repeated after that error, and after no other.
+ */
+export async function load(page: Page, url: string): Promise<void> {
+  for (let attempt = 0; attempt < MAX_LOAD_ATTEMPTS; attempt++) {
+    let wasInterrupted = false;
+    const onFailure = (request: Request) => {
+      if (request.failure()?.errorText === NETWORK_CHANGED) wasInterrupted = true;
+    };
+    page.on('requestfailed', onFailure);
+    try {
+      await page.goto(url);
+      if (!wasInterrupted) return;
+    } catch (error) {
+      if (!messageOf(error).includes(NETWORK_CHANGED)) throw error;
+      // Chromium now shows its error page, which would interrupt the next navigation.
+      await page.waitForURL(/^chrome-error:/);
+    } finally {
+      page.off('requestfailed', onFailure);
+    }
+  }
+  throw new Error(`${url} failed with ${NETWORK_CHANGED} ${MAX_LOAD_ATTEMPTS} times`);
 }
 
 /** Runs `ruche lab dashboard` from the bundle, and returns its login link. */

@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import type { EndpointInfo } from '../../../src/api/index.ts';
 import { fetchApi } from '../../../src/client/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
-import { launchBrowser, sessionHeaders, startLabDashboard } from '../../support/browser.ts';
+import { launchBrowser, load, sessionHeaders, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
@@ -304,7 +304,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
   test("lets a viewer log in on a manager's endpoint, and disables the actions with their reasons", async () => {
     await api('/ruche/v1/users', { Name: 'vera', Password: PASSWORD, Grants: [{ Role: 'viewer' }] });
     await using viewer = await newPage();
-    await viewer.goto(`${endpoint}/ui/services/web/logs`);
+    await load(viewer, `${endpoint}/ui/services/web/logs`);
     await viewer.getByLabel('Username').fill('vera');
     await viewer.getByLabel('Password').fill(PASSWORD);
     await button('Log in', viewer).click();
@@ -315,7 +315,7 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
       expect(await button(`${action} web`, viewer).isDisabled()).toBe(true);
     await button('Scale web', viewer).focus();
     await see('This requires the operator role', viewer);
-    await viewer.goto(`${endpoint}/ui/nodes/node2`);
+    await load(viewer, `${endpoint}/ui/nodes/node2`);
     expect(await button('Drain node2', viewer).isDisabled()).toBe(true);
     await viewer.getByRole('link', { name: 'Terminal' }).first().click();
     await see('The terminal is not available', viewer);

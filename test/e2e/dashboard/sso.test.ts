@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
-import { launchBrowser } from '../../support/browser.ts';
+import { launchBrowser, load } from '../../support/browser.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { signIn, startIdentityProvider } from '../../support/identity-provider.ts';
 
@@ -36,7 +36,7 @@ test('single sign-on returns to the view that the user opened', { timeout: 600_0
   await page.route(`${provider.issuer}/**`, async (route) =>
     route.fulfill({ status: 302, headers: { location: await signIn(route.request().url(), 'sam', CALLBACK) } }),
   );
-  await page.goto(`${ORIGIN}/ui/nodes`);
+  await load(page, `${ORIGIN}/ui/nodes`);
   await page.getByRole('button', { name: 'Use single sign-on' }).click();
   await page.getByText('sam', { exact: true }).waitFor();
   expect(page.url()).toBe(`${ORIGIN}/ui/nodes`);

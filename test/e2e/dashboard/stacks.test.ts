@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EndpointInfo } from '../../../src/api/index.ts';
 import { fetchApi } from '../../../src/client/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
-import { launchBrowser } from '../../support/browser.ts';
+import { launchBrowser, load } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
@@ -51,7 +51,7 @@ async function logInAs(name: string, role: string, Allow?: readonly string[]): P
   const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
   opened.setDefaultTimeout(WAIT_MS);
   opened.on('pageerror', (error) => pageErrors.push(error.message));
-  await opened.goto(`${endpoint}/ui/stacks`);
+  await load(opened, `${endpoint}/ui/stacks`);
   await opened.getByLabel('User').fill(name);
   await opened.getByLabel('Password').fill(PASSWORD);
   await opened.keyboard.press('Enter');
@@ -174,7 +174,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     const create = 'service create -d --name shop_site --replicas 0 --secret shop_key'.split(' ');
     const options = labels.flatMap((label) => ['--label', label]);
     await succeed('docker', ['-H', `unix://${swarm.socketOf('node1')}`, ...create, ...options, 'busybox']);
-    await page.goto(`${endpoint}/ui/secrets/shop_key`);
+    await load(page, `${endpoint}/ui/secrets/shop_key`);
     await button('Rotate shop_key').click();
     await page.locator('dialog textarea').fill('new');
     await page.locator('dialog [type=submit]').click();
@@ -192,7 +192,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
   });
 
   test('show the failed migration and its log in the timeline', async () => {
-    await page.goto(`${endpoint}/ui/stacks/shop/history?kind=failure`);
+    await load(page, `${endpoint}/ui/stacks/shop/history?kind=failure`);
     const entry = page.getByRole('listitem').filter({ hasText: 'task: non-zero exit (3)' }).first();
     await entry.getByText('Last log lines').click();
     expect(await entry.locator('pre').textContent()).toBe(HOSTILE);
