@@ -8,6 +8,8 @@ import type { Series } from './verdicts.ts';
 
 const INTERVAL_MS = 10_000;
 const SCRAPE_TIMEOUT_MS = 3_000;
+/** A paused or partitioned node misses samples of its heap, but even several faults in a row end sooner than this. */
+const MAX_SILENCE_MS = 120_000;
 const MIB = 1024 * 1024;
 /**
  * How much each resource may grow from one quarter of the run to the next. A daemon's resident memory moves by 20 MiB with a
@@ -36,13 +38,19 @@ export async function sampleUsage(
     const values = [...(series.get(name)?.values ?? []), value];
     series.set(name, { name, tolerance: TOLERANCES[resource], values });
   };
+  const startedAt = Date.now();
+  const lastScrapedAt = new Map<string, number>();
   const recordHeap = async (host: string) => {
+    let metrics: string;
     try {
-      record(`${host} daemon`, 'heap (MiB)', await heapMib(labHostAddress(swarm.lab, { name: host })));
+      metrics = await scrape(labHostAddress(swarm.lab, { name: host }));
     } catch (error) {
-      // A paused or partitioned node misses a sample. The first sample precedes the faults, so it must succeed.
-      if (!series.has(`${host} daemon heap (MiB)`)) throw error;
+      const silenceMs = Date.now() - (lastScrapedAt.get(host) ?? startedAt);
+      if (silenceMs <= MAX_SILENCE_MS) return;
+      throw new Error(`${host} has served no metrics for ${silenceMs} ms`, { cause: error });
     }
+    lastScrapedAt.set(host, Date.now());
+    record(`${host} daemon`, 'heap (MiB)', heapMib(metrics));
   };
   while (!signal.aborted) {
     for (const host of sparedHosts) {
@@ -72,13 +80,18 @@ function memoryMib(pid: number): number {
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(readProcess(pid, 'status'))?.[1] ?? 0) / 1024;
 }
 
-/** Returns the size of the objects and buffers in a daemon's main thread. Rejects if the daemon does not respond. */
-async function heapMib(address: string): Promise<number> {
+/** Returns a daemon's metrics as text. Rejects if the daemon does not respond. */
+async function scrape(address: string): Promise<string> {
   const signal = AbortSignal.timeout(SCRAPE_TIMEOUT_MS);
-  const metrics = await (await fetch(`http://${address}:${METRICS_PORT}/metrics`, { signal })).text();
+  const response = await fetch(`http://${address}:${METRICS_PORT}/metrics`, { signal });
+  return response.text();
+}
+
+/** Returns the size of the objects and buffers in a daemon's main thread. Throws if its metrics lack them. */
+function heapMib(metrics: string): number {
   const bytesOf = (name: string) => {
     const value = new RegExp(`^${name} (\\d+)$`, 'm').exec(metrics)?.[1];
-    if (value === undefined) throw new Error(`${address} does not report ${name}`);
+    if (value === undefined) throw new Error(`the metrics do not include ${name}`);
     return Number(value);
   };
   return (bytesOf('nodejs_heap_size_used_bytes') + bytesOf('nodejs_external_memory_bytes')) / MIB;
