@@ -18,7 +18,7 @@ export interface DnsPollResult {
  * This function is serialized and run in a task's namespace, so it can use only its parameters and Node's built-in
  * modules.
  */
-function poll(server: string, query: string, minQueries: number): void {
+function poll(server: string, query: string, minQueries: number, intervalMs: number): void {
   const { createSocket } = process.getBuiltinModule('node:dgram');
   const socket = createSocket('udp4');
   const message = Buffer.from(query, 'base64');
@@ -36,7 +36,7 @@ function poll(server: string, query: string, minQueries: number): void {
       message.writeUInt16BE(sent);
       pending.add(sent);
       socket.send(message, () => undefined);
-    }, 5);
+    }, intervalMs);
     let checks = 0;
     const finish = (): unknown => {
       if (sent < minQueries) return setTimeout(finish, 10);
@@ -51,11 +51,16 @@ function poll(server: string, query: string, minQueries: number): void {
 }
 
 /**
- * Resolves a name 200 times per second from a network namespace. The returned function stops the polling and returns
- * the result.
+ * Resolves a name every `intervalMs` from a network namespace. The returned function stops the polling and returns the
+ * result.
  */
-export function startDnsPoller(namespace: string, server: string, name: string): () => Promise<DnsPollResult> {
-  const source = `(${poll.toString()})(${JSON.stringify(server)}, ${JSON.stringify(encodeQuery({ type: 'A', name }))}, ${MIN_QUERIES})`;
+export function startDnsPoller(
+  namespace: string,
+  server: string,
+  name: string,
+  intervalMs = 5,
+): () => Promise<DnsPollResult> {
+  const source = `(${poll.toString()})(${JSON.stringify(server)}, ${JSON.stringify(encodeQuery({ type: 'A', name }))}, ${MIN_QUERIES}, ${intervalMs})`;
   const enter = `--net=/run/netns/${namespace}`;
   const child = spawn('nsenter', [enter, process.execPath, '-e', source], { stdio: ['pipe', 'pipe', 'inherit'] });
   let output = '';

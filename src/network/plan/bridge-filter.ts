@@ -2,8 +2,8 @@ import { deriveMac, parseAddress } from '../../model/index.ts';
 import type { DesiredNetwork, LocalTask } from './desired-state.ts';
 import { replyRules } from './load-balancer.ts';
 import { memoize } from './memoize.ts';
-import { bridgePortName, isIpv4, PORT_PREFIX, stripPrefixLength } from './names.ts';
-import { preallocated, type RuleSet } from './rules.ts';
+import { bridgePortName, familyOf, isIpv4, PORT_PREFIX, stripPrefixLength } from './names.ts';
+import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
 /**
@@ -15,9 +15,14 @@ export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
   const { tasks, published } = network;
   const ports = tasks.map(({ id }) => `"${bridgePortName(id)}" : goto ${taskChainName(id)}`);
   const { sets, chains } = published === undefined ? replyRules(network) : isolationRules(network);
+  const fallback = fallbackRules(network);
   return {
     family: 'bridge',
-    sets: new Map([['tasks', preallocated({ kind: 'map', type: 'ifname : verdict', elements: ports })], ...sets]),
+    sets: new Map([
+      ['tasks', preallocated({ kind: 'map', type: 'ifname : verdict', elements: ports })],
+      ...fallback.sets,
+      ...sets,
+    ]),
     chains: new Map([
       [
         'from_tasks',
@@ -25,6 +30,7 @@ export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
           'type filter hook prerouting priority -300;',
           'iifname "vx0" accept',
           'iifname vmap @tasks',
+          ...fallback.rules,
           // Drop frames from a port that is not in the map yet.
           `iifname "${PORT_PREFIX}*" drop`,
         ],
@@ -33,6 +39,35 @@ export function bridgeFilterRules(network: DesiredNetwork): RuleSet {
       ...tasks.map((task) => taskChain(task, task.isForwarding && published === undefined ? network.subnets : [])),
     ]),
   };
+}
+
+/**
+ * Returns the rules that accept a task's ordinary packets while the table is being replaced, as it is when a daemon
+ * starts. The kernel empties the old table's maps a moment before it detaches the old chains, but sets keep their
+ * elements. At any other time, no frame of a task reaches these rules.
+ */
+function fallbackRules({ tasks, subnets }: DesiredNetwork): Pick<RuleSet, 'sets'> & { readonly rules: string[] } {
+  const sets = new Map<string, NftSet>();
+  const rules: string[] = [];
+  for (const { family, type, match } of SOURCE_MATCHES) {
+    if (!subnets.some((subnet) => familyOf(subnet) === family)) continue;
+    const elements = tasks.flatMap((task) => sourceElements(task, family));
+    sets.set(`sources${family}`, { kind: 'set', type: `ifname . ether_addr . ${type}`, elements });
+    rules.push(`${match} @sources${family} accept`);
+  }
+  return { sets, rules };
+}
+
+const SOURCE_MATCHES = [
+  { family: 4, type: 'ipv4_addr', match: 'iifname . ether saddr . ip saddr' },
+  // ICMPv6 needs the further checks of `antiSpoofingRules6`.
+  { family: 6, type: 'ipv6_addr', match: 'meta l4proto != icmpv6 iifname . ether saddr . ip6 saddr' },
+] as const;
+
+function sourceElements({ id, addresses, mac = deriveMac(addresses) }: LocalTask, family: 4 | 6): readonly string[] {
+  return addresses
+    .filter((address) => familyOf(address) === family)
+    .map((address) => `"${bridgePortName(id)}" . ${mac} . ${stripPrefixLength(address)}`);
 }
 
 const taskChain = memoize(

@@ -211,11 +211,13 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting netfilter/nf_conntrack_tcp_timeout_time_wait = 65",
         "table bridge ruche_networks {
       set local4 { type ipv4_addr; size 256; elements = { 10.0.1.3 }; }
+      set sources4 { type ifname . ether_addr . ipv4_addr; elements = { "tweb1" . 02:42:0a:00:01:03 . 10.0.1.3 }; }
       map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
         type filter hook prerouting priority -300;
         iifname "vx0" accept
         iifname vmap @tasks
+        iifname . ether saddr . ip saddr @sources4 accept
         iifname "t*" drop
       }
       chain from_web1 {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { Service } from '../../../src/model/index.ts';
 import { hostNameServers } from '../../../src/network/dns/resolv-conf.ts';
 import { NAME_SERVER } from '../../../src/network/index.ts';
+import { type TableFamily, tableName } from '../../../src/network/plan/rules.ts';
 import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
 import { findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
@@ -69,6 +70,14 @@ const waitForNewNetd = (oldPid: number | undefined) =>
     return pid !== undefined && pid !== oldPid && others.length === 0;
   });
 
+/** Replaces one of Ruche's tables with a copy of itself, in one transaction each time. */
+async function replaceTable(namespace: string, family: TableFamily, times: number): Promise<void> {
+  const nft = (...args: string[]) => succeed('nsenter', [`--net=/run/netns/${namespace}`, 'nft', ...args]);
+  const file = join(daemon.directory, 'replacement.nft');
+  await writeFile(file, `delete table ${tableName(family)}\n${await nft(`list table ${tableName(family)}`)}\n`);
+  for (let count = 0; count < times; count++) await nft('-f', file);
+}
+
 test("inspect shows a container's overlay address, and the container lists a DNS server on its own network second", async () => {
   const [id = ''] = (await daemon.dockerOk(['ps', '-q', '--filter', 'network=inner'])).split('\n');
   const format = '{{range $name, $network := .NetworkSettings.Networks}}{{$name}} {{$network.IPAddress}}{{end}}';
@@ -106,6 +115,23 @@ test(
     await daemon.stop();
     await daemon.launch(other);
     await waitForNewNetd(first);
+    expect(await stopPolling()).toMatchObject({ lost: 0, answers: ['10.215.0.2'] });
+  },
+  RESTART_TIMEOUT_MS,
+);
+
+// A daemon replaces each table when it starts. One replacement rarely meets a query, so this test repeats them.
+test(
+  'loses no DNS query while the tables on its path are replaced',
+  async () => {
+    const asker = await taskNamespace('asker');
+    const networkId = await daemon.dockerOk(['network', 'inspect', '--format', '{{.Id}}', 'demo']);
+    const sandbox = `${ownerName(join(daemon.directory, 'state'))}-net-${networkId}`;
+    await daemon.stop();
+    onTestFinished(() => daemon.launch());
+    const stopPolling = startDnsPoller(asker, NAME_SERVER, 'web', 1);
+    await replaceTable(sandbox, 'bridge', 200);
+    for (const namespace of [asker, sandbox, network.name]) await replaceTable(namespace, 'inet', 50);
     expect(await stopPolling()).toMatchObject({ lost: 0, answers: ['10.215.0.2'] });
   },
   RESTART_TIMEOUT_MS,
