@@ -94,7 +94,7 @@ const isHandle = (line: string) => / handle \w+ ruche_networks \d+$/.test(line);
 
 const withoutHandles = (lines: readonly string[]) => lines.filter((line) => !isHandle(line));
 
-const isFirewallLine = (line: string) => /^host (table|chain|rule|element) /.test(line);
+const isFirewallLine = (line: string) => /^host (table|handle|chain|rule|element) /.test(line);
 const isIsolatedLink = (line: string) => /^host element inet (isolated_links6?|same_link) /.test(line);
 const isIsolationRule = (line: string) =>
   /^host (table inet ruche_networks$|(chain|rule) inet (by_ruche|drop_routed|forward_filter)\b)/.test(line);
