@@ -133,8 +133,8 @@ export function hasGatewayBridge(
   return networks.some((id) => records.has(endpointRecordKey({ Kind: 'task', Network: gatewayBridgeId(id), ID })));
 }
 
-/** Link names use the start of the ID, so the derived ID must differ there. */
-function gatewayBridgeId(network: NetworkId): NetworkId {
+/** Returns the ID of a network's gateway bridge. Link names use the start of an ID, so the two IDs differ there. */
+export function gatewayBridgeId(network: NetworkId): NetworkId {
   return `4${network.slice(0, -1)}` as NetworkId;
 }
 

@@ -16,7 +16,7 @@ import {
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
 import { type AddressPool, freeSubnetIn } from './address-pools.ts';
-import { leaseFor } from './bridges.ts';
+import { gatewayBridgeId, leaseFor } from './bridges.ts';
 import { NO_VXLAN } from './desired-state.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
 import { memoize } from './memoize.ts';
@@ -74,8 +74,48 @@ export function withLocalNetworks(
       ID === undefined ? records.has(Network) : records.delete(endpointRecordKey({ Kind: 'task', Network, ID }));
     if (isPresent) add(endpointRecord(endpoint, nodeId));
   }
+  moveGatewayEndpoints(records, endpoints);
   return records;
 }
+
+/**
+ * Gives containers the endpoints that `withBridges` created on gateway bridges for their attachment tasks. Each
+ * attachment to an IPv6-only network has one, but a container has room for only one, so an external one is preferred.
+ */
+function moveGatewayEndpoints(records: Map<string, EndpointRecord>, endpoints: readonly LocalEndpoint[]): void {
+  const isInternal = ({ Network }: TaskInNetwork) => {
+    const network = records.get(Network);
+    return network?.Kind === 'network' && network.Internal;
+  };
+  const byContainer = new Map<TaskId, TaskInNetwork>();
+  for (const endpoint of endpoints) {
+    if (endpoint.attachment === undefined) continue;
+    const key = endpointRecordKey({
+      Kind: 'task',
+      Network: gatewayBridgeId(endpoint.Network),
+      ID: endpoint.attachment,
+    });
+    const gateway = records.get(key);
+    if (gateway?.Kind !== 'task') continue;
+    records.delete(key);
+    const chosen = byContainer.get(endpoint.ID);
+    if (chosen === undefined || (isInternal(chosen) && !isInternal(gateway)))
+      byContainer.set(endpoint.ID, gatewayRecord(gateway, endpoint));
+  }
+  for (const record of byContainer.values()) records.set(endpointRecordKey(record), record);
+}
+
+/** The gateway bridge ranks last, so a container with an IPv4 network keeps its routes there. */
+const gatewayRecord = memoize(
+  ({ Network, NodeID, Addresses, Interface }: TaskInNetwork, endpoint: LocalEndpoint): TaskInNetwork => ({
+    ...endpointRecord(endpoint, NodeID),
+    Network,
+    Addresses,
+    Interface,
+    RouteRank: Number.MAX_SAFE_INTEGER,
+    IsServing: false,
+  }),
+);
 
 const bridgeRecords = memoize(
   ({ id: Network, name, pools, mtu, isInternal }: LocalBridge, ID: NodeId): readonly EndpointRecord[] => [

@@ -58,6 +58,38 @@ test('joining an overlay network keeps the default route, the local names and th
     await expect.poll(() => manager.fetchIn(task, url), { message: url }).toBe('app');
 });
 
+test('a container that is only on IPv6-only networks has DNS and its published port', async () => {
+  const create = 'network create --driver overlay --attachable --ipv6 --ipv4=false';
+  await manager.docker(`${create} --subnet fd52::/64 six`);
+  await manager.docker(`${create} --subnet fd53::/64 --internal closed`);
+  await worker.serve('sixer', '--network closed --network six -p 8003:8080');
+  await worker.docker('exec sixer httpd -h /tmp -p [::]:8081');
+  const lookUpItself = () => worker.docker('exec sixer nslookup -type=aaaa sixer.closed');
+  const expectReachable = async () => {
+    expect(await lookUpItself()).toContain('Address: fd53::');
+    await expect.poll(() => manager.fetchIn(task, `${WORKER_ADDRESS}:8003`)).toBe('sixer');
+  };
+  await expectReachable();
+  for (const network of ['six', 'closed'])
+    expect(await manager.docker(`run --rm --network ${network} busybox wget -qO- sixer:8081`)).toBe('sixer');
+
+  await cluster.node('node2').kill();
+  await cluster.node('node2').launch();
+  await worker.docker('run --rm busybox true');
+  await expectReachable();
+
+  await worker.docker('network connect insecure sixer');
+  expect(await worker.docker('exec sixer ip route')).toContain('default via 10.81.0.');
+  await expectReachable();
+  await worker.docker('network disconnect insecure sixer');
+  await expectReachable();
+
+  await worker.docker('network disconnect six sixer');
+  expect(await worker.docker('exec sixer ip route')).not.toContain('default');
+  expect(await lookUpItself()).toContain('Address: fd53::');
+  await worker.docker('rm --force sixer');
+});
+
 test('rejects the ports, subnets and networks that belong to services', async () => {
   await manager.docker('network create --driver overlay --subnet 10.83.0.0/24 private');
   expect(await worker.errorOf('run --rm --network private busybox true')).toMatch(/not manually attachable/);
