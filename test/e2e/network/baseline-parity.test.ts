@@ -95,7 +95,7 @@ test('adds only the expected filter chains and rules to the baseline, which has 
         "inet prerouting: 2",
       ],
       "sandbox": [
-        "bridge prerouting: 3",
+        "bridge prerouting: 4",
         "bridge prerouting: 6",
         "inet forward: 1",
         "inet prerouting: 3",
