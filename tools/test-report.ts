@@ -31,8 +31,12 @@ export default class ReportWriter implements Reporter {
     }
   }
 
-  /** Records a suite as soon as its last file passes, so that an interrupted run can be resumed. */
+  /**
+   * Prints a file's failures as soon as it ends, and records a suite as soon as its last file passes. An interrupted run
+   * then shows its errors and can be resumed.
+   */
   onTestModuleEnd(module: TestModule): void {
+    for (const failure of failuresOf(module)) process.stderr.write(`\nFAILED ${failure}\n\n`);
     const suite = suiteOfFile(module.moduleId);
     // Tests that were skipped without a reason were canceled, or a setup hook failed.
     const isComplete = skipsOf(module).every(({ reason }) => reason !== NOT_REACHED);
