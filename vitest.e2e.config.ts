@@ -24,11 +24,15 @@ const SLOWEST = [
   'chaos/slow-link',
 ];
 
-/**
- * Runs alone, before all other files. The recording allows a rollback of three tasks 7 s in addition to its monitor
- * period. dockerd needs 2 s on an idle machine, but all 7 s next to a cluster of busy daemons.
- */
-const ALONE = 'test/e2e/conformance/recorded-responses.test.ts';
+/** These files run one at a time, before all others, because they check time limits that busy neighbors would break. */
+const ALONE = [
+  // The recording allows a rollback of three tasks 7 s in addition to its monitor period. dockerd needs 2 s on an idle
+  // machine, but all 7 s next to a cluster of busy daemons.
+  'test/e2e/conformance/recorded-responses.test.ts',
+  // The daemon must respond within a second or two during each attack.
+  'test/e2e/security/hostile-clients.test.ts',
+  'test/e2e/security/hostile-containers.test.ts',
+];
 
 /** Runs alone, after all other files, because it keeps six daemons and their application busy. */
 const GAME_DAY = 'test/e2e/game-day/*.test.ts';
@@ -53,13 +57,13 @@ class SlowestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     projects: [
-      { extends: true, test: { name: 'alone', include: [ALONE], sequence: { groupOrder: 1 } } },
+      { extends: true, test: { name: 'alone', include: ALONE, maxWorkers: 1, sequence: { groupOrder: 1 } } },
       {
         extends: true,
         test: {
           name: 'parallel',
           include: ['test/{smoke,e2e}/**/*.test.ts'],
-          exclude: [ALONE, GAME_DAY],
+          exclude: [...ALONE, GAME_DAY],
           sequence: { groupOrder: 2 },
         },
       },
