@@ -89,7 +89,7 @@ const ingressIsolationRules = [
   'oifname "vx0" ip daddr @nodes accept',
   // The VXLAN device answers ARP requests itself.
   'ether type arp accept',
-  // A drop policy would also apply while the table is being replaced, when the old chain is empty but still attached.
+  // A drop policy would also apply while the table is being replaced, when the new chain is attached but still empty.
   'drop',
 ];
 

@@ -80,7 +80,8 @@ export function withLocalNetworks(
 
 /**
  * Gives containers the endpoints that `withBridges` created on gateway bridges for their attachment tasks. Each
- * attachment to an IPv6-only network has one, but a container has room for only one, so an external one is preferred.
+ * attachment to an IPv6-only network has one. All gateway endpoints use the same interface index, so a container gets
+ * only one of them, and an external one is preferred.
  */
 function moveGatewayEndpoints(records: Map<string, EndpointRecord>, endpoints: readonly LocalEndpoint[]): void {
   const isInternal = ({ Network }: TaskInNetwork) => {
