@@ -4,6 +4,8 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
 const SLOWEST = [
   'conformance/differential',
+  'services/volume-moves',
+  'services/volume-backups',
   'chaos/node-faults',
   'chaos/daemon-kill',
   'demos/demo-updates',
