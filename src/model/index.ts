@@ -74,6 +74,7 @@ export {
   isFeatureLevelHeld,
   LEVEL_0_2,
   LEVEL_0_3,
+  LEVEL_0_4,
   releaseOfLevel,
 } from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';

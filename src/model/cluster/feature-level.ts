@@ -4,11 +4,17 @@ import type { Cluster } from './cluster.ts';
 export const LEVEL_0_2 = 1;
 /** The feature level of the kinds, labels and fields that Ruche 0.3 adds. */
 export const LEVEL_0_3 = 2;
+/** The feature level of the kinds, labels and fields that Ruche 0.4 adds. */
+export const LEVEL_0_4 = 3;
 
-export type FeatureLevel = typeof LEVEL_0_2 | typeof LEVEL_0_3;
+export type FeatureLevel = typeof LEVEL_0_2 | typeof LEVEL_0_3 | typeof LEVEL_0_4;
 
 /** The first release that supports each feature level. */
-export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = { [LEVEL_0_2]: '0.2', [LEVEL_0_3]: '0.3' };
+export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
+  [LEVEL_0_2]: '0.2',
+  [LEVEL_0_3]: '0.3',
+  [LEVEL_0_4]: '0.4',
+};
 
 /** Something that a cluster may store only from a certain feature level on. */
 export interface Feature {
@@ -31,7 +37,7 @@ export interface RucheVersion {
  * that older versions would not understand needs a new level, and is only used once `ClusterInternal.FeatureLevel` has
  * reached it. See docs/checklists/new-feature-level.md.
  */
-export const featureLevels = { OldestLevel: 1, NewestLevel: 2 } as const satisfies Partial<RucheVersion>;
+export const featureLevels = { OldestLevel: 1, NewestLevel: 3 } as const satisfies Partial<RucheVersion>;
 
 /** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */
 export function hasFeatureLevel(view: { cluster(): Cluster | undefined }, level: FeatureLevel): boolean {

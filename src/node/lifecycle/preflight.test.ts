@@ -70,7 +70,7 @@ test('accepts a supported feature level, and a node without one', async () => {
 });
 
 test.each([
-  [7, 'feature level 7, but Ruche 0.1.0 only supports levels up to 2: install Ruche 0.7.0 or later'],
+  [7, 'feature level 7, but Ruche 0.1.0 only supports levels up to 3: install Ruche 0.7.0 or later'],
   [
     0,
     'feature level 0, but Ruche 0.1.0 only supports levels 1 and above: upgrade all nodes to a version between 0.7.0 and 0.1.0',
@@ -93,7 +93,7 @@ test("a manager records the swarm's feature level in its member file", async () 
     const node = await nodes.open('node1');
     await node.init(initAt(uniqueListenAddress()), new AbortController().signal);
     const { memberFile } = new SwarmDirectory(join(nodes.directory, 'node1'));
-    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 2, featureVersion: '0.0.0' });
+    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 3, featureVersion: '0.0.0' });
   } finally {
     await nodes.dispose();
   }
