@@ -1,9 +1,9 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { EndpointInfo, SessionInfo } from '../../src/api/index.ts';
 import { newSigningRequest } from '../../src/ca/index.ts';
 import { type DaemonAddress, fetchApi } from '../../src/client/index.ts';
+import type { EndpointInfo, SessionInfo } from '../../src/contract/index.ts';
 import type { Role, Service } from '../../src/model/index.ts';
 import { freePort, PASSWORD, stackService } from '../../test/support/access.ts';
 import { createTestAuthority } from '../../test/support/certificates.ts';

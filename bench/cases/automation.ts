@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ScheduledJobInfo } from '../../src/api/index.ts';
 import { fetchApi } from '../../src/client/index.ts';
+import type { ScheduledJobInfo } from '../../src/contract/index.ts';
 import { type Service, type Task, USAGE_INTERVAL_MS } from '../../src/model/index.ts';
 import { waitFor } from '../../test/support/command.ts';
 import type { Daemon } from '../../test/support/daemon.ts';

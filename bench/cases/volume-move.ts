@@ -1,4 +1,4 @@
-import type { MoveInfo } from '../../src/api/index.ts';
+import type { MoveInfo } from '../../src/contract/index.ts';
 import { commandsOn } from '../../test/support/backups.ts';
 import { succeed } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';

@@ -6,6 +6,10 @@ import { addAbortSignal } from 'node:stream';
 import { EndpointListener } from './access/endpoint-listener.ts';
 import { AccessGate } from './access/gate.ts';
 import { auditRequests } from './audit/middleware.ts';
+import { ContainerLocator } from './docker/remote/locator.ts';
+import { withRemoteTasks } from './docker/remote/routes.ts';
+import { EventJournal } from './docker/swarm/events/journal.ts';
+import { explainNoLeader } from './docker/swarm/no-leader.ts';
 import { delayExitStatus } from './http/exit-status.ts';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
@@ -13,11 +17,7 @@ import { standardHeaders } from './http/response-writer.ts';
 import { Router } from './http/router.ts';
 import { createHttpServer, serveTunnel } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
-import { ContainerLocator } from './remote/locator.ts';
-import { withRemoteTasks } from './remote/routes.ts';
 import { routeTable } from './routes.ts';
-import { EventJournal } from './swarm/events/journal.ts';
-import { explainNoLeader } from './swarm/no-leader.ts';
 
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;

@@ -13,32 +13,16 @@
 
 export { CERTIFICATE_MS, SESSION_COOKIE, SESSION_KEY_HEADER } from './access/identity.ts';
 export { uploadRejection } from './access/image-rules.ts';
-export type {
-  CredentialInfo,
-  EndpointInfo,
-  EndpointUpdate,
-  LoginOptions,
-  LoginRequest,
-  SessionInfo,
-  UserInfo,
-} from './access/schemas.ts';
 export { createApi } from './api.ts';
 export { AuditLog } from './audit/log.ts';
-export type { AuditRecord, AuditReport } from './audit/schemas.ts';
 export { type DashboardBuild, dashboardFile } from './dashboard/files.ts';
+export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './docker/swarm/cluster/addresses.ts';
 export type { EngineBackend } from './engine-routes.ts';
 export { apiError } from './errors.ts';
-export { History, type HistoryHealth } from './history/history.ts';
-export { fetchExcerpt } from './history/peers.ts';
-export type { HistoryEntry, HistoryReport } from './history/schemas.ts';
-export { describeCircumstances, describeIncomplete, describeLog } from './history/wording.ts';
 export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export { engineVersion } from './http/path.ts';
 export { statusByKind } from './http/pipeline.ts';
 export { RequestQueue } from './http/request-queue.ts';
-export type { FoundLine, LogMessage } from './logs/schemas.ts';
-export { readFindings } from './notifications/findings.ts';
-export type { DestinationInfo, DestinationRequest, DestinationTest } from './notifications/schemas.ts';
 export type {
   ApiEvent,
   ApiPorts,
@@ -57,67 +41,10 @@ export type {
   SwarmMembership,
   TunnelCaller,
   TunnelsPort,
-  UploadProgress,
 } from './ports.ts';
-export type { DeploymentStatus, FieldChange, Plan, RevisionInfo, StackInfo, StackSummary } from './stacks/schemas.ts';
-export {
-  changedServices,
-  describeEffects,
-  describeFailure,
-  describeObjectChange,
-  describeRevisionDetails,
-  describeRevisionState,
-  describeRevisionUser,
-  type ProgressRow,
-  planRisks,
-  progressRow,
-  shortenDigests,
-} from './stacks/wording.ts';
-export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';
-export type { Autoscaling, RunInfo, ScheduledJobInfo, StartedRun } from './v1/cron-schemas.ts';
-export type {
-  CatalogImage,
-  RegistryLoginInfo,
-  RegistryLoginRequest,
-  UploadRequest,
-  UploadResponse,
-} from './v1/image-schemas.ts';
-export type { RotationResult } from './v1/rotation.ts';
-export type { RunRequestBody, RunStatus } from './v1/runs.ts';
-export type {
-  CertificateStatus,
-  ClusterStatus,
-  ClusterUsage,
-  Explanation,
-  FeedMessage,
-  FeedObject,
-  IngressStatus,
-  NodePlacement,
-  NodeUsage,
-  Problem,
-  RebalancePlan,
-  RebalanceStatus,
-  Resilience,
-  Risk,
-  RolloutStatus,
-  ServiceForecast,
-  ServiceSummary,
-  WhatIf,
-  WorkloadUsage,
-} from './v1/schemas.ts';
+export { readFindings } from './v1/notifications/findings.ts';
+export type { RotationResult } from './v1/rotation/routes.ts';
+export type { RunRequestBody, RunStatus } from './v1/runs/routes.ts';
 export { summarizeService } from './v1/summaries.ts';
-export { type RepositoryAccess, repositoryAccess, VOLUME_TRANSFER_PATH, type VolumesPort } from './volumes/port.ts';
-export type {
-  BackupStatus,
-  ClusterVolumes,
-  DataReplica,
-  MoveInfo,
-  MovePlanInfo,
-  MoveRequest,
-  RepositoryInfo,
-  RepositoryRequest,
-  RestoreInfo,
-  RestorePlanInfo,
-  RestoreRequest,
-} from './volumes/schemas.ts';
-export { backupStatuses } from './volumes/status.ts';
+export { backupStatuses } from './v1/volumes/status.ts';
+export type { VolumesPort } from './volumes-port.ts';

@@ -12,14 +12,14 @@ import { StubEngine, sendJson } from '../../test/support/engine/docker/stub-engi
 import { createRoot, issueNodeCertificate } from '../ca/index.ts';
 import type { ClusterId, NodeId } from '../model/index.ts';
 import { type Api, createApi } from './api.ts';
-import { createEmbeddedBackend } from './engine/index.ts';
+import { createEmbeddedBackend } from './docker/engine/index.ts';
+import { createDockerProxy } from './docker/proxy/index.ts';
 import type { EngineBackend } from './engine-routes.ts';
 import type { Caller } from './http/exchange.ts';
 import type { Middleware } from './http/pipeline.ts';
 import { json } from './http/response.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
-import { createDockerProxy } from './proxy/index.ts';
 import { routeTable } from './routes.ts';
 
 /** The route table of the API under test, and every handler or dependency that a request has reached. */

@@ -1,10 +1,11 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
+import type { UploadProgress } from '../contract/index.ts';
 import type { ImageResolver, SendDelivery } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs } from '../engine/index.ts';
+import type { History } from '../history/index.ts';
 import type {
   Cluster,
-  ImageDescription,
   ManagerProbe,
   Node,
   NodeId,
@@ -22,10 +23,9 @@ import type {
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
 import type { AuditLog } from './audit/log.ts';
 import type { EngineBackend } from './engine-routes.ts';
-import type { History } from './history/history.ts';
 import type { Middleware, TimeRequest } from './http/pipeline.ts';
 import type { ApiLog } from './log.ts';
-import type { VolumesPort } from './volumes/port.ts';
+import type { VolumesPort } from './volumes-port.ts';
 
 /** Read and write access to the cluster state. It is available only while this node is a running manager. */
 export interface ManagerPort {
@@ -174,9 +174,6 @@ export interface UsagePort {
   /** Rejects with a user-facing error within seconds if the node is unreachable. */
   queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport>;
 }
-
-/** The outcome of `ImagesPort.addImages`: the diff IDs of the layers to send first, or the stored images. */
-export type UploadProgress = { readonly missing: readonly string[] } | { readonly images: readonly ImageDescription[] };
 
 /** This manager's copies of the images without a registry. The stack `undefined` stands for the whole cluster. */
 export interface ImagesPort {

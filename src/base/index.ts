@@ -33,6 +33,7 @@ export {
 export { formatBytes, formatList, formatMs, formatShellArgument, plural } from './format.ts';
 export { IdMap } from './id-map.ts';
 export { jsonLineChunks } from './json-lines.ts';
+export type { Log } from './log.ts';
 export { withServiceNames } from './log-fields.ts';
 export { maskPasswords } from './passwords.ts';
 export type { Random } from './random.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { AuditRecord, AuditReport } from '../api/index.ts';
 import { fetchApi } from '../client/index.ts';
+import type { AuditRecord, AuditReport } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { parseTime } from './options.ts';

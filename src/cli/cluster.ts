@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
-import type { DataReplica } from '../api/index.ts';
 import { messageOf } from '../base/index.ts';
+import type { DataReplica } from '../contract/index.ts';
 import { addNodes, createCluster, Packages, removeNode, SshSession, upgradeCluster } from '../provision/index.ts';
 import { type FirstLoginFlags, prepareFirstLogin } from './access/first-login.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { RunInfo, ScheduledJobInfo, StartedRun } from '../api/index.ts';
 import { formatMs, messageOf } from '../base/index.ts';
 import { type DaemonAddress, demultiplex, fetchApi, streamTransport } from '../client/index.ts';
+import type { RunInfo, ScheduledJobInfo, StartedRun } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';

@@ -1,8 +1,6 @@
 import { posix } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import type { Plan } from '../api/index.ts';
 import { formatBytes, formatList, plural } from '../base/index.ts';
-import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import {
   formatDiagnostic,
   loadProject,
@@ -11,7 +9,9 @@ import {
   type StackPayload,
   type StackService,
   translateProject,
-} from '../stack/index.ts';
+} from '../compose/index.ts';
+import type { Plan } from '../contract/index.ts';
+import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import { alignColumns, paint } from './output.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import type { Plan } from '../api/index.ts';
+import type { Plan } from '../contract/index.ts';
 import { type PullPolicy, pullPolicies } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
@@ -44,7 +44,7 @@ export function registerDeploy(program: Command): void {
 async function deploy(flags: DeployFlags): Promise<void> {
   // The YAML library and the Compose schema would slow down the start of every other command.
   const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
-  const { stackRequestOf } = await import('../stack/index.ts');
+  const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
   const stack = await readStack(flags);
   if (flags.offline) return printTranslation(stack, flags);

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { Explanation, NodePlacement, Problem } from '../api/index.ts';
 import { plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../client/index.ts';
+import type { Explanation, NodePlacement, Problem } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { paint, printable, printResult } from './output.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { ClusterStatus } from '../api/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { ClusterStatus } from '../contract/index.ts';
 import { type Cluster, HOLD_LABEL, isFeatureLevelHeld, LEVEL_0_2, releaseOfLevel } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
+import { fetchApi } from '../client/index.ts';
 import {
   describeCircumstances,
   describeIncomplete,
   describeLog,
   type HistoryEntry,
   type HistoryReport,
-} from '../api/index.ts';
-import { fetchApi } from '../client/index.ts';
+} from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';

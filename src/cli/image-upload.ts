@@ -1,8 +1,8 @@
 import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip } from 'node:zlib';
-import type { CatalogImage, UploadRequest, UploadResponse } from '../api/index.ts';
 import { RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, putBytes } from '../client/index.ts';
+import type { CatalogImage, UploadRequest, UploadResponse } from '../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../images/index.ts';
 import { cliError } from './errors.ts';
 

@@ -3,9 +3,9 @@ import { delimiter, dirname } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
-import type { CatalogImage } from '../api/index.ts';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import { fetchApi, uploadTo } from '../client/index.ts';
+import type { CatalogImage } from '../contract/index.ts';
 import {
   packImages,
   type SavedImage,

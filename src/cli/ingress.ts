@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { CertificateStatus, IngressStatus } from '../api/index.ts';
 import { formatList, plural } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { CertificateStatus, IngressStatus } from '../contract/index.ts';
 import {
   type Cluster,
   HEALTH_PATH,

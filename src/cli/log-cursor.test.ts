@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { LogMessage } from '../api/index.ts';
+import type { LogMessage } from '../contract/index.ts';
 import { fixedTimestampOf } from '../model/index.ts';
 import { LogCursor } from './log-cursor.ts';
 

@@ -1,4 +1,4 @@
-import type { FoundLine, LogMessage } from '../api/index.ts';
+import type { FoundLine, LogMessage } from '../contract/index.ts';
 import { fixedTimestampOf, parseInstant } from '../model/index.ts';
 
 /** A search continues this long before its newest line, because nodes differ in their clocks and in their delays. */

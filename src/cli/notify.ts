@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
-import type { DestinationInfo, DestinationRequest, DestinationTest } from '../api/index.ts';
 import { plural } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
+import type { DestinationInfo, DestinationRequest, DestinationTest } from '../contract/index.ts';
 import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
 import { apiCommand, type CommonFlags } from './access/flags.ts';
 import { resolveDaemon } from './connection.ts';

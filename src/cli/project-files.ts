@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
 import { win32 } from 'node:path';
-import type { FileInfo, ProjectFiles } from '../stack/index.ts';
+import type { FileInfo, ProjectFiles } from '../compose/index.ts';
 import { cliError } from './errors.ts';
 
 const isWindows = process.platform === 'win32';

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import type { RebalancePlan, RebalanceStatus } from '../api/index.ts';
 import { formatList, messageOf, plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
+import type { RebalancePlan, RebalanceStatus } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printResult } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
-import type { RegistryLoginInfo, RegistryLoginRequest } from '../api/index.ts';
 import { fetchApi } from '../client/index.ts';
+import type { RegistryLoginInfo, RegistryLoginRequest } from '../contract/index.ts';
 import { parseRegistryHost } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import type { RolloutStatus } from '../api/index.ts';
+import type { RolloutStatus } from '../contract/index.ts';
 import { followRollout } from './rollout.ts';
 
 afterEach(() => vi.restoreAllMocks());

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { RolloutStatus, WorkloadUsage } from '../api/index.ts';
 import { formatBytes, formatMs } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { RolloutStatus, WorkloadUsage } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { ClusterStatus } from '../api/index.ts';
 import { plural } from '../base/index.ts';
 import { callApi, responseError } from '../client/index.ts';
+import type { ClusterStatus } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, printResult } from './output.ts';
 

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { Resilience, Risk, ServiceForecast, WhatIf } from '../api/index.ts';
 import { formatList, plural } from '../base/index.ts';
 import { callApi, responseError } from '../client/index.ts';
+import type { Resilience, Risk, ServiceForecast, WhatIf } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { collect } from './options.ts';

@@ -59,6 +59,7 @@ export {
   restoreJob,
   restoreProgress,
 } from './backups/index.ts';
+export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
 export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
 export { controlError } from './errors.ts';
 export { evictionTime } from './eviction-pause/index.ts';
@@ -183,6 +184,7 @@ export {
   tagLookups,
   taskEffects,
 } from './stack/index.ts';
+export { stackOf, stackOfTask } from './stack/stack-of.ts';
 export {
   type AttachmentRequest,
   attach,

@@ -11,6 +11,7 @@ import {
   type SwarmMembership,
   socketGroupId,
 } from '../api/index.ts';
+import { runCredentialHelper } from '../distribution/index.ts';
 import { nanosToMs, parseDuration } from '../model/index.ts';
 import {
   BackupSchedule,
@@ -27,7 +28,6 @@ import {
   ownerName,
   requireSameEngine,
   requireSupportedLevel,
-  runCredentialHelper,
   SwarmNode,
   splitAddressOrPort,
 } from '../node/index.ts';

@@ -1,6 +1,14 @@
 import { defineErrors } from '../base/index.ts';
 
 export const ingressError = defineErrors({
+  'acme-failed': {
+    kind: 'unavailable',
+    message: ({ server, reason }: { server: string; reason: string }) => `the order at ${server} failed: ${reason}`,
+  },
+  'acme-validation-failed': {
+    kind: 'unavailable',
+    message: ({ advice, detail }: { advice: string; detail: string }) => `${advice}. The CA reports: ${detail}`,
+  },
   'haproxy-missing': {
     kind: 'unavailable',
     message: () => 'HAProxy is not installed: run "apt-get install haproxy" on the node',

@@ -4,6 +4,8 @@
  * - `plan.ts` and `configuration.ts` do no I/O. They turn the records into HAProxy's configuration.
  * - `haproxy.ts` starts, reloads and stops HAProxy. `servers.ts` and `certificates.ts` change it while it runs.
  */
+
+export { certificateIssuer } from './acme/issuer.ts';
 export { proxyDirectory, stopHaproxy } from './haproxy.ts';
 export { IngressProxy } from './proxy.ts';
 export type { ServiceTraffic } from './traffic.ts';

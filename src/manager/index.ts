@@ -6,55 +6,9 @@
  *   is never retried here.
  * - No step blocks the event loop for more than 20 ms. Every queue is bounded and rejects work when it is full.
  */
-export {
-  type AcmeOrder,
-  autoscaleJob,
-  availableManagers,
-  type BackupIo,
-  type BackupResult,
-  type BackupTarget,
-  backupJob,
-  backupProgress,
-  type CertificateIssuer,
-  type CopyReport,
-  certificateJobs,
-  clusterCredentials,
-  credentialRefreshJob,
-  type Delivery,
-  deliveryJob,
-  type Findings,
-  failureLogJob,
-  findUpload,
-  type ImageQuery,
-  type ImageResolver,
-  imageJobs,
-  imagesOfStack,
-  imagesToReplicate,
-  imageUses,
-  isReplicationSettled,
-  type LeaderJob,
-  type LogTailReader,
-  type MoveIo,
-  maintenanceJob,
-  moveJob,
-  moveProgress,
-  planBackup,
-  problemCheckJob,
-  type RestoreIo,
-  recordCopy,
-  requireRepository,
-  restoreJob,
-  restoreProgress,
-  type SendDelivery,
-  type TaskUsage,
-  templatesOfMove,
-  type UsageReader,
-  uploadExpiry,
-} from '../control/index.ts';
 export { Attachments } from './attachments.ts';
 export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';
 export { type QueryManager, subscribedNetworks } from './dispatcher/index.ts';
 export { managerError } from './errors.ts';
-export type { ManagerStats } from './manager.ts';
-export { Manager, startManager } from './manager.ts';
+export { Manager, type ManagerStats, startManager } from './manager.ts';
 export type { NewCertificate } from './membership/index.ts';

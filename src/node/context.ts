@@ -1,5 +1,5 @@
-import type { Clock, Random, Stopwatch } from '../base/index.ts';
-import type { LeaderJob } from '../manager/index.ts';
+import type { Clock, Log, Random, Stopwatch } from '../base/index.ts';
+import type { LeaderJob } from '../control/index.ts';
 import type { LogDriver } from '../model/index.ts';
 import type { AddressPool } from '../network/index.ts';
 import type { Schedule } from '../rpc/index.ts';
@@ -59,11 +59,6 @@ export interface NodeConfig {
   readonly logRetentionAge: string;
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
-
-/** A structured logger. */
-export type Log = Readonly<
-  Record<'debug' | 'info' | 'warn' | 'error', (fields: Readonly<Record<string, unknown>>, message: string) => void>
->;
 
 /** Time, randomness and scheduling. A node reads them only through this interface, so that tests can control them. */
 export interface NodeEnvironment {

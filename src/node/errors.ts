@@ -23,14 +23,6 @@ export const nodeError = defineErrors({
   },
   /** The reason completes a sentence that ends in "because". */
   'webhook-failed': { kind: 'unavailable', message: ({ reason }: { reason: string }) => reason },
-  'acme-failed': {
-    kind: 'unavailable',
-    message: ({ server, reason }: { server: string; reason: string }) => `the order at ${server} failed: ${reason}`,
-  },
-  'acme-validation-failed': {
-    kind: 'unavailable',
-    message: ({ advice, detail }: { advice: string; detail: string }) => `${advice}. The CA reports: ${detail}`,
-  },
   'port-forward-failed': {
     kind: 'conflict',
     message: ({ container, port, reason }: { container: string; port: number; reason: string }) =>
@@ -40,48 +32,6 @@ export const nodeError = defineErrors({
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) =>
       `failed to create the API socket for containers at ${path}: ${reason}`,
-  },
-  'image-not-assigned': {
-    kind: 'forbidden',
-    message: ({ image }: { image: string }) => `no task on this node uses image ${image}`,
-  },
-  'image-not-loaded': {
-    kind: 'internal',
-    message: ({ image }: { image: string }) => `the engine loaded image ${image}, but it does not list it by that ID`,
-  },
-  'image-platform-repeated': {
-    kind: 'invalid',
-    message: ({ platform }: { platform: string }) =>
-      `one name cannot have two images for ${platform}: save and upload them separately`,
-  },
-  'image-upload-incomplete': {
-    kind: 'invalid',
-    message: ({ image }: { image: string }) => `${image} is not a complete image: save it and upload it again`,
-  },
-  'image-uploads-unfinished': {
-    kind: 'conflict',
-    message: () => 'this stack has too many layers of unfinished uploads on this manager; they expire after an hour',
-  },
-  'credential-helper-failed': {
-    kind: 'unavailable',
-    message: ({ program, reason }: { program: string; reason: string }) => `${program} failed: ${reason}`,
-  },
-  'image-origin-unavailable': {
-    kind: 'unavailable',
-    message: ({ nodeId, isUntagged }: { nodeId: string; isUntagged: boolean }) =>
-      isUntagged
-        ? `node ${nodeId}, on which the image was built or loaded, no longer has that name: build the image again, or pull it on that node to use the registry`
-        : `node ${nodeId}, on which the image was built or loaded, is not an available manager: build or tag the image on another manager`,
-  },
-  'image-digest-unsupported': {
-    kind: 'invalid',
-    message: ({ image }: { image: string }) => `the registry did not return a SHA-256 digest for ${image}`,
-  },
-  'image-transfer-failed': {
-    kind: 'unavailable',
-    retryable: true,
-    message: ({ from, to, reason }: { from: string; to: string; reason: string }) =>
-      `from node ${from} to ${to}: ${reason}`,
   },
   /** Swarm returns HTTP 500 for this error. */
   'join-ca-mismatch': {

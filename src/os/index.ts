@@ -5,6 +5,7 @@
  */
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
+export { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from './disk-space.ts';
 export { replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';
 export {
@@ -74,5 +75,6 @@ export {
   undefinedIfNotFound,
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
+export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';

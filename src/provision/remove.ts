@@ -1,6 +1,6 @@
-import type { DataReplica } from '../api/index.ts';
 import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
+import type { DataReplica } from '../contract/index.ts';
 import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';

@@ -7,7 +7,7 @@ import {
   problemsOf,
   type Stack,
   translateProject,
-} from '../../src/stack/index.ts';
+} from '../../src/compose/index.ts';
 import type { ComposeCase } from './compose-projects.ts';
 
 /** Parses the output of `docker compose config`, which doubles every `$` so that it can be loaded again. */

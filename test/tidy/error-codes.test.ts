@@ -40,10 +40,10 @@ test("only the code that receives another program's errors searches their messag
   const search =
     /(\.message|messageOf\(\w+\))\.(includes|startsWith|endsWith|match)\(|\.test\((messageOf\(|[\w.]+\.message\))/;
   expect(production.filter((file) => search.test(file.text)).map((file) => file.path)).toEqual([
-    'src/api/proxy/networks.ts', // Docker Engine
+    'src/api/docker/proxy/networks.ts', // Docker Engine
     'src/engine/docker/connection-errors.ts', // Docker Engine
     'src/engine/embedded/runtime/start-probe.ts', // runc
     'src/network/kernel/kernel.ts', // iproute2
-    'src/node/volumes/backups/restic.ts', // restic
+    'src/volumes/backups/restic.ts', // restic
   ]);
 });

@@ -7,7 +7,7 @@ import {
   describeRevisionUser,
   planRisks,
   progressRow,
-} from '../../src/api/stacks/wording.ts';
+} from '../../src/contract/wording/stacks.ts';
 import { post, refresh, useApi } from '../data/api.ts';
 import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';

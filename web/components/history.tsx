@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
-import { describeCircumstances, describeIncomplete, describeLog } from '../../src/api/history/wording.ts';
+import { describeCircumstances, describeIncomplete, describeLog } from '../../src/contract/wording/history.ts';
 import { useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { clock, dateTime, number, quote, sentence } from '../data/format.ts';

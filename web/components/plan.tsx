@@ -4,7 +4,7 @@ import {
   describeEffects,
   describeObjectChange,
   shortenDigests,
-} from '../../src/api/stacks/wording.ts';
+} from '../../src/contract/wording/stacks.ts';
 import { count, sentence } from '../data/format.ts';
 import { hasWork } from '../data/stacks.ts';
 import type { Tone } from '../data/states.ts';

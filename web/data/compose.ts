@@ -6,7 +6,7 @@ import {
   memoryFiles,
   stackRequestOf,
   translateProject,
-} from '../../src/stack/index.ts';
+} from '../../src/compose/index.ts';
 import type { StackChange } from './stacks.ts';
 
 /** The directory that the files appear to be in. Its name gives no valid stack name, so the user must choose one. */

@@ -1,6 +1,6 @@
-import type { LogMessage } from '../../src/api/logs/schemas.ts';
 import { type LogLine, type LogOptions, readLog } from '../../src/client/live/logs.ts';
 import { linesOf } from '../../src/client/live/transport.ts';
+import type { LogMessage } from '../../src/contract/logs.ts';
 import { messageOf, streams, V1 } from './api.ts';
 
 export { type LogLine, mergeLogLines } from '../../src/client/live/logs.ts';

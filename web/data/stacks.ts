@@ -1,4 +1,4 @@
-import { describeRevisionState } from '../../src/api/stacks/wording.ts';
+import { describeRevisionState } from '../../src/contract/wording/stacks.ts';
 import { post, queries, useApi, V1 } from './api.ts';
 import { sentence } from './format.ts';
 import type { State, Tone } from './states.ts';

@@ -1,7 +1,7 @@
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useId, useRef, useState } from 'react';
 import { useLocation } from 'wouter';
-import { planRisks } from '../../src/api/stacks/wording.ts';
+import { planRisks } from '../../src/contract/wording/stacks.ts';
 import { Card, Empty, Failure, Loading, Notice, Page, useParam } from '../components/basics.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';

@@ -3,9 +3,9 @@ import { silentLog } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { simulatedError } from '../../../test/support/engine/simulated/errors.ts';
 import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
+import { distributionError } from '../../distribution/errors.ts';
 import type { Engine, EngineImage, PullOptions } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
-import { nodeError } from '../../node/index.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
   FAILED_PULL_TTL_MS,
@@ -203,7 +203,7 @@ describe('fetching a missing image from another node', () => {
   });
 
   test('reports why the transfer failed, for both an image name and an image ID', async () => {
-    const failure = nodeError('image-transfer-failed', { from: 'm', to: 'n', reason: 'the disk is full' });
+    const failure = distributionError('image-transfer-failed', { from: 'm', to: 'n', reason: 'the disk is full' });
     const { pulls, ensure, images } = createPuller(undefined, { fetch: async () => ({ isAvailable: false, failure }) });
     const task = ensure();
     await settled();

@@ -2,7 +2,7 @@
  * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import type { MovePlan, RestorePlan } from '../../control/index.ts';
+import { type MovePlan, type RestorePlan, stackOf } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   type Permissions,
@@ -13,7 +13,6 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_SPEC_BYTES } from '../http/body.ts';
-import { stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import type { Rule } from './rule-context.ts';
 import { visibleView } from './visibility.ts';

@@ -1,12 +1,12 @@
 /** Removes the objects and values that a user may not see from responses. */
 import { buffer } from 'node:stream/consumers';
 import { assert, maskPasswords } from '../../base/index.ts';
-import { type Permissions, SERVICE_ID_LABEL } from '../../model/index.ts';
+import { stackOf, stackOfTask } from '../../control/index.ts';
+import { type Permissions, SERVICE_ID_LABEL, STACK_LABEL } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import type { ApiEvent } from '../ports.ts';
-import { STACK_LABEL, stackOf, stackOfTask } from '../swarm/stacks.ts';
 import { accessError } from './errors.ts';
 
 /**

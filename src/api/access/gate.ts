@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Instant, RucheError, unreachable } from '../../base/index.ts';
 import { formatScope } from '../../model/index.ts';
+import type { ContainerLocator } from '../docker/remote/locator.ts';
+import { requireManager, tryCatchUp } from '../docker/swarm/manager-access.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
 import type { ApiResponse } from '../http/response.ts';
 import type { ApiPorts } from '../ports.ts';
-import type { ContainerLocator } from '../remote/locator.ts';
-import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
 import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter } from './filters.ts';
 import {

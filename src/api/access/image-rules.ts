@@ -1,6 +1,7 @@
 /** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
 import { formatList } from '../../base/index.ts';
-import { findUpload, lastPinOfTag } from '../../control/index.ts';
+import { registryLoginRequestSchema } from '../../contract/index.ts';
+import { findUpload, lastPinOfTag, stackOf } from '../../control/index.ts';
 import {
   type ImagePin,
   type ImageUpload,
@@ -12,9 +13,7 @@ import {
   type ServiceSpec,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { stackOf } from '../swarm/stacks.ts';
-import { registryLoginRequestSchema } from '../v1/image-schemas.ts';
-import { readUploadRequest, requestedStack } from '../v1/images.ts';
+import { readUploadRequest, requestedStack } from '../v1/images/routes.ts';
 import { denied, invalid } from './errors.ts';
 import { missingPrivileges } from './privileges.ts';
 import { readRequest } from './requests.ts';

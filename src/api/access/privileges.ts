@@ -3,7 +3,7 @@
  * safe until someone has reviewed it.
  */
 
-import { findRouteSecret } from '../../control/index.ts';
+import { findRouteSecret, stackOf } from '../../control/index.ts';
 import {
   type Config,
   type ContainerSpec,
@@ -27,14 +27,14 @@ import {
   type Secret,
   type SecretSpec,
   type ServiceSpec,
+  STACK_LABEL,
   STACK_NAME,
   secretReferences,
   type TaskSpec,
   taskNetworks,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { findNetwork } from '../swarm/networks/find.ts';
-import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
+import { findNetwork } from '../docker/swarm/networks/find.ts';
 import { endpointOf } from './identity.ts';
 
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */

@@ -3,22 +3,23 @@
  * same response as if it did not exist.
  */
 import { RucheError } from '../../base/index.ts';
+import type { ClusterStatus, ClusterUsage, NodeUsage } from '../../contract/index.ts';
+import { stackOf } from '../../control/index.ts';
 import {
   grantableNames,
   type Permissions,
   SERVICE_ID_LABEL,
   type SecretSpec,
   type Service,
+  STACK_LABEL,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import type { ContainerLocation } from '../docker/remote/location.ts';
+import { findObject } from '../docker/swarm/lookup.ts';
+import { findNetwork } from '../docker/swarm/networks/find.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
 import { parseFilters } from '../http/filters.ts';
-import type { ContainerLocation } from '../remote/location.ts';
-import { findObject } from '../swarm/lookup.ts';
-import { findNetwork } from '../swarm/networks/find.ts';
-import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { findNewestTask } from '../v1/find-task.ts';
-import type { ClusterStatus, ClusterUsage, NodeUsage } from '../v1/schemas.ts';
 import { denied } from './errors.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext } from './rule-context.ts';

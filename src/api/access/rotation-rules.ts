@@ -1,10 +1,9 @@
 /** A rotation writes files into services, so it requires everything that updating each of those services would. */
-import type { RotationScope } from '../../control/index.ts';
+import { type RotationScope, stackOf } from '../../control/index.ts';
 import type { Config, PayloadKind, Permissions, Secret } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { findPayloadVersion } from '../docker/swarm/lookup.ts';
 import { MAX_DATA_BODY_BYTES } from '../http/body.ts';
-import { findPayloadVersion } from '../swarm/lookup.ts';
-import { stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import { payloadRequirements, serviceRequirements } from './privileges.ts';
 import { pin } from './read-rules.ts';

@@ -3,7 +3,14 @@
  * resolved against the store, so its handler passes them to the `authorize` functions in the step that commits.
  */
 import { formatList } from '../../base/index.ts';
-import { type Candidate, contentOf, mayKeepPreviousSpec, payloadsOf, servicesOfStack } from '../../control/index.ts';
+import {
+  type Candidate,
+  contentOf,
+  mayKeepPreviousSpec,
+  payloadsOf,
+  servicesOfStack,
+  stackOf,
+} from '../../control/index.ts';
 import {
   canonicalNetworkSpec,
   type Network,
@@ -15,7 +22,6 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
-import { stackOf } from '../swarm/stacks.ts';
 import { denied, invalid } from './errors.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, bearer, PASSWORD, stackService, startAccessApi } from '../../../test/support/access.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { TokenScope } from '../../model/index.ts';
-import { MAX_CREDENTIALS } from './credentials.ts';
+import { MAX_CREDENTIALS } from '../v1/access/credentials.ts';
 
 const CREDENTIALS = '/ruche/v1/credentials';
 const LOGIN = '/ruche/v1/login';

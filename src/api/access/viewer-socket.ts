@@ -9,12 +9,12 @@ import {
   type Task,
   type TaskSpec,
 } from '../../model/index.ts';
+import { send } from '../docker/remote/forward.ts';
+import { tryCatchUp } from '../docker/swarm/manager-access.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { cancelWhenStopping } from '../http/pipeline.ts';
 import type { ApiResponse } from '../http/response.ts';
 import type { ApiEvent, ApiPorts, TunnelsPort } from '../ports.ts';
-import { send } from '../remote/forward.ts';
-import { tryCatchUp } from '../swarm/manager-access.ts';
 import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter, redact } from './filters.ts';
 

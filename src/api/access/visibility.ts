@@ -1,5 +1,6 @@
 /** The cluster's state as a user of some stacks may see it. Lookups, counts and errors for such a user go through it. */
 import { RucheError } from '../../base/index.ts';
+import { stackOf, stackOfTask } from '../../control/index.ts';
 import {
   grantableNames,
   type Network,
@@ -9,7 +10,6 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
-import { stackOf, stackOfTask } from '../swarm/stacks.ts';
 
 /**
  * Returns a view without the services, tasks, networks, secrets and configs that the permissions do not cover. It returns

@@ -1,6 +1,7 @@
 /** The rules for changes and for entering containers. They check both the stored and the submitted object. */
 
 import { formatList } from '../../base/index.ts';
+import { stackOf } from '../../control/index.ts';
 import {
   canonicalServiceSpec,
   checkLabelIsKnown,
@@ -10,17 +11,17 @@ import {
   registryOf,
   type Service,
   type ServiceSpec,
+  STACK_LABEL,
   secretSpecSchema,
   updatePolicy,
 } from '../../model/index.ts';
+import { subjectOf } from '../docker/remote/locator.ts';
+import { findObject } from '../docker/swarm/lookup.ts';
+import { findNetwork } from '../docker/swarm/networks/find.ts';
+import { readServiceSpec, registryCredentials } from '../docker/swarm/services/spec.ts';
 import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import { parseVersionParam } from '../http/query.ts';
-import { subjectOf } from '../remote/locator.ts';
-import { findObject } from '../swarm/lookup.ts';
-import { findNetwork } from '../swarm/networks/find.ts';
-import { readServiceSpec, registryCredentials } from '../swarm/services/spec.ts';
-import { STACK_LABEL, stackOf } from '../swarm/stacks.ts';
 import { denied } from './errors.ts';
 import { hidden } from './filters.ts';
 import { principalOf } from './identity.ts';

@@ -5,6 +5,14 @@
 import { posix } from 'node:path';
 import type { Static } from 'typebox';
 import { RucheError } from '../../base/index.ts';
+import type {
+  DestinationRequest,
+  EndpointUpdate,
+  RegistryLoginRequest,
+  RepositoryRequest,
+  RestoreRequest,
+  UploadRequest,
+} from '../../contract/index.ts';
 import {
   containerCreateSchema,
   decodeJson,
@@ -19,13 +27,9 @@ import {
   type SwarmSpec,
   type TokenScope,
 } from '../../model/index.ts';
-import type { EndpointUpdate } from '../access/schemas.ts';
 import type { Exchange } from '../http/exchange.ts';
-import type { DestinationRequest } from '../notifications/schemas.ts';
-import { maskUrl, parseWebhookUrl } from '../notifications/urls.ts';
-import type { RegistryLoginRequest, UploadRequest } from '../v1/image-schemas.ts';
-import type { RunRequestBody } from '../v1/runs.ts';
-import type { RepositoryRequest, RestoreRequest } from '../volumes/schemas.ts';
+import { maskUrl, parseWebhookUrl } from '../v1/notifications/urls.ts';
+import type { RunRequestBody } from '../v1/runs/routes.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;

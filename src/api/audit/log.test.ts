@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import type { AuditRecord } from '../../contract/index.ts';
 import { AuditLog, MAX_GROUPS, OPEN_MS, WINDOW_MS } from './log.ts';
-import type { AuditRecord } from './schemas.ts';
 
 const change: AuditRecord = {
   Time: '2030-01-01T00:00:00.000Z',

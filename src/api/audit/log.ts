@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type Cancel, compareText, messageOf, type Timers } from '../../base/index.ts';
-import type { AuditRecord } from './schemas.ts';
-import { type Retention, SegmentedFile } from './segments.ts';
+import type { AuditRecord } from '../../contract/index.ts';
+import { type Retention, SegmentedFile } from '../../os/index.ts';
 
 /** Successful and other requests each have this much space, so that denied requests cannot displace changes. */
 const RETENTION: Retention = { segmentBytes: 512 * 1024, segments: 64 };

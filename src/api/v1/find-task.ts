@@ -1,8 +1,8 @@
 import { isLive, newestOf } from '../../control/tasks/index.ts';
 import type { Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { tasksAt } from '../remote/task-names.ts';
-import { findObject } from '../swarm/lookup.ts';
+import { tasksAt } from '../docker/remote/task-names.ts';
+import { findObject } from '../docker/swarm/lookup.ts';
 
 /**
  * Finds a task like `findObject`. It also resolves `SERVICE.SLOT` and `SERVICE.NODE` to the newest task there, even if

@@ -1,4 +1,5 @@
 import { formatList, unreachable } from '../../base/index.ts';
+import type { Problem } from '../../contract/index.ts';
 import { isDirty, isKnownToRun } from '../../control/tasks/index.ts';
 import {
   imageReferenceOf,
@@ -11,7 +12,6 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { Problem } from './schemas.ts';
 
 const MAX_LISTED_IMAGES = 5;
 

@@ -1,8 +1,8 @@
 import type { Instant } from '../../base/index.ts';
+import type { CertificateStatus } from '../../contract/index.ts';
 import { type DesiredCertificate, describeOverruled, desiredCertificate } from '../../control/index.ts';
 import { secretNameOf, timestamp } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { CertificateStatus } from './schemas.ts';
 
 /** What the status of every certificate depends on. */
 export interface CertificateContext {

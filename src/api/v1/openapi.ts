@@ -1,6 +1,6 @@
 import type { TSchema } from 'typebox';
+import { errorSchema } from '../../contract/index.ts';
 import type { Route } from '../http/route.ts';
-import { errorSchema } from './schemas.ts';
 
 /** A route of `/ruche/v1`, with what the OpenAPI description needs to know about it. */
 export interface Operation {

@@ -1,4 +1,5 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
+import type { Problem } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
 import {
@@ -18,8 +19,7 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { serviceStatus } from '../swarm/services/status.ts';
-import type { Problem } from './schemas.ts';
+import { serviceStatus } from '../docker/swarm/services/status.ts';
 
 /** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
 export const RECENT_FAILURE_MS = 5 * 60_000;

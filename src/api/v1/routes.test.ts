@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startApi } from '../../../test/conformance/harness/start-api.ts';
 import { type ClusterInput, cluster, type TaskInput } from '../../../test/support/store/fixtures.ts';
+import { explanationSchema, statusSchema } from '../../contract/index.ts';
 import { WAITING_MESSAGE } from '../../control/index.ts';
 import { findViolation, interruptionMessages } from '../../model/index.ts';
 import { RECENT_FAILURE_MS } from './problems.ts';
-import { explanationSchema, statusSchema } from './schemas.ts';
 
 async function serve(input: ClusterInput) {
   const api = await startApi(cluster({ nodes: 1, service: { name: 'web' }, storeTime: Date.now(), ...input }));

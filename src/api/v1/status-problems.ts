@@ -1,5 +1,5 @@
+import type { ClusterStatus, NodeSummary } from '../../contract/index.ts';
 import type { ObservedProblem } from '../../control/index.ts';
-import type { ClusterStatus, NodeSummary } from './schemas.ts';
 
 /** Tasks normally take a while to pull their image and start, and a rolling update is missing some of them throughout. */
 const STARTING_HOLD_MS = 5 * 60_000;

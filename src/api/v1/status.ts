@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareText, formatList, type Instant } from '../../base/index.ts';
-import { addressWarning, deliveryProblems, toleratedConditions } from '../../control/index.ts';
+import { type ClusterStatus, type ServiceSummary, statusSchema } from '../../contract/index.ts';
+import { addressWarning, deliveryProblems, stackOf, toleratedConditions } from '../../control/index.ts';
 import {
   conditionsOf,
   conditionTraits,
@@ -18,31 +19,29 @@ import {
 import type { View } from '../../store/index.ts';
 import { ignoredUploads } from '../access/image-rules.ts';
 import { visibleView } from '../access/visibility.ts';
-import { historyWarnings } from '../history/routes.ts';
+import { requireManager, tryCatchUp } from '../docker/swarm/manager-access.ts';
+import { describeNoLeader } from '../docker/swarm/no-leader.ts';
+import { evictionPauseWarnings } from '../docker/swarm/system.ts';
 import { json } from '../http/response.ts';
 import { route } from '../http/route.ts';
 import type { ApiPorts, ManagerPort } from '../ports.ts';
-import { stackProblems } from '../stacks/describe.ts';
-import { requireManager, tryCatchUp } from '../swarm/manager-access.ts';
-import { describeNoLeader } from '../swarm/no-leader.ts';
-import { stackOf } from '../swarm/stacks.ts';
-import { evictionPauseWarnings } from '../swarm/system.ts';
-import { backupWarnings } from '../volumes/status.ts';
-import { autoscaleWarnings } from './autoscale.ts';
-import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
+import { historyWarnings } from './history/routes.ts';
 import { imageProblems } from './image-problems.ts';
-import { imageWarnings } from './images.ts';
-import { ingressProblems } from './ingress.ts';
+import { imageWarnings } from './images/routes.ts';
+import { ingressProblems } from './ingress/routes.ts';
 import type { Operation } from './openapi.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './problems.ts';
-import { rebalanceWarnings } from './rebalance.ts';
+import { rebalanceWarnings } from './rebalance/routes.ts';
 import { recordingWarnings } from './recording-warnings.ts';
-import { registryProblems } from './registries.ts';
-import { type ClusterStatus, type ServiceSummary, statusSchema } from './schemas.ts';
+import { registryProblems } from './registries/routes.ts';
+import { autoscaleWarnings } from './services/autoscale.ts';
+import { cronProblems } from './services/cron.ts';
+import { stackProblems } from './stacks/describe.ts';
 import { statusProblems } from './status-problems.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
+import { backupWarnings } from './volumes/status.ts';
 
 /** Examining services yields to the event loop after this time. */
 const SLICE_MS = 5;

@@ -1,5 +1,14 @@
 // Summaries are small, and they contain no environment values, commands, secrets or config data.
 
+import type {
+  FeedKind,
+  FeedObject,
+  NodeSummary,
+  RebalanceStatus,
+  ServiceSummary,
+  TaskSummary,
+} from '../../contract/index.ts';
+import { stackOf, stackOfTask } from '../../control/index.ts';
 import { mayRunGlobal } from '../../control/restart/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../control/tasks/index.ts';
 import {
@@ -25,9 +34,7 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { serviceStatus } from '../swarm/services/status.ts';
-import { stackOf, stackOfTask } from '../swarm/stacks.ts';
-import type { FeedKind, FeedObject, NodeSummary, RebalanceStatus, ServiceSummary, TaskSummary } from './schemas.ts';
+import { serviceStatus } from '../docker/swarm/services/status.ts';
 
 /** Returns the summary of an object, or `undefined` if it does not exist or is the task of a standalone container. */
 export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | undefined {

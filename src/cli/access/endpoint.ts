@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
-import type { EndpointInfo, EndpointUpdate } from '../../api/index.ts';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
+import type { EndpointInfo, EndpointUpdate } from '../../contract/index.ts';
 import { DEFAULT_HTTPS_PORT } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';

@@ -1,13 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
-import {
-  CERTIFICATE_MS,
-  type CredentialInfo,
-  type EndpointInfo,
-  type LoginRequest,
-  type UserInfo,
-} from '../../api/index.ts';
+import { CERTIFICATE_MS } from '../../api/index.ts';
 import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
+import type { CredentialInfo, EndpointInfo, LoginRequest, UserInfo } from '../../contract/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
 import { readSecret } from '../prompt.ts';

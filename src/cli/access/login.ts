@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { type Command, Option } from 'commander';
-import type { LoginOptions, LoginRequest, SessionInfo } from '../../api/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import {
   type DaemonAddress,
@@ -13,6 +12,7 @@ import {
   LoginContext,
   parseEndpoint,
 } from '../../client/index.ts';
+import type { LoginOptions, LoginRequest, SessionInfo } from '../../contract/index.ts';
 import { DEFAULT_CONTEXT, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable, printResult } from '../output.ts';

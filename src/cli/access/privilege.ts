@@ -1,5 +1,5 @@
-import type { SessionInfo } from '../../api/index.ts';
 import { callApi, type DaemonAddress } from '../../client/index.ts';
+import type { SessionInfo } from '../../contract/index.ts';
 import { Permissions } from '../../model/index.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
-import type { CredentialInfo, UserInfo } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
+import type { CredentialInfo, UserInfo } from '../../contract/index.ts';
 import { formatScope } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';

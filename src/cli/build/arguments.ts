@@ -1,7 +1,7 @@
 /** Translates the Compose key `build` to the arguments of `docker build`. */
 import { resolve } from 'node:path';
 import { formatList } from '../../base/index.ts';
-import type { StackBuild } from '../../stack/index.ts';
+import type { StackBuild } from '../../compose/index.ts';
 import type { Builder } from './builder.ts';
 
 type BuilderKind = Builder['kind'];

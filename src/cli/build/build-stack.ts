@@ -6,12 +6,12 @@
  */
 import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
-import type { CatalogImage, DeploymentStatus } from '../../api/index.ts';
 import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
+import type { CatalogImage, DeploymentStatus } from '../../contract/index.ts';
 import { type SavedImage, type SavedLayer, shortId } from '../../images/index.ts';
 import { imageReferenceOf, isInProgress, normalImageTag } from '../../model/index.ts';
-import { type Stack, type StackService, stackRequestOf } from '../../stack/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { uploadImage } from '../image-upload.ts';
 import { printable } from '../output.ts';

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { loadProject, memoryFiles, type Stack, translateProject } from '../../stack/index.ts';
+import { loadProject, memoryFiles, type Stack, translateProject } from '../../compose/index.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
 import { buildStack } from './build-stack.ts';
 import type { Builder } from './builder.ts';

@@ -1,4 +1,6 @@
 /** Decides which images a stack needs, and for which platforms. */
+
+import type { Stack, StackBuild, StackService } from '../../compose/index.ts';
 import { hostPlatform, parsePlatform, platformName } from '../../images/index.ts';
 import {
   imageReferenceOf,
@@ -7,7 +9,6 @@ import {
   normalImageTag,
   parseConstraints,
 } from '../../model/index.ts';
-import type { Stack, StackBuild, StackService } from '../../stack/index.ts';
 import { deployBuildError } from './errors.ts';
 
 /** A node as `GET /nodes` returns it. */

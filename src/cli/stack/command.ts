@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { fetchApi } from '../../client/index.ts';
 import {
   type DeploymentStatus,
   describeRevisionDetails,
@@ -6,8 +7,7 @@ import {
   describeRevisionUser,
   type StackInfo,
   type StackSummary,
-} from '../../api/index.ts';
-import { fetchApi } from '../../client/index.ts';
+} from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';

@@ -1,3 +1,4 @@
+import { sanitizeLine } from '../../base/index.ts';
 import {
   changedServices,
   describeEffects,
@@ -5,8 +6,7 @@ import {
   type FieldChange,
   type Plan,
   shortenDigests,
-} from '../../api/index.ts';
-import { sanitizeLine } from '../../base/index.ts';
+} from '../../contract/index.ts';
 import { paint, printable, type Style } from '../output.ts';
 
 type ServiceChange = Plan['Changes'][number];

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { DeploymentStatus } from '../../api/index.ts';
+import type { DeploymentStatus } from '../../contract/index.ts';
 import { progressDisplay } from './progress.ts';
 
 type Entry = DeploymentStatus['Services'][number];

@@ -1,5 +1,5 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
-import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../api/index.ts';
+import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { paint, printable, type Style } from '../output.ts';
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Plan } from '../../api/index.ts';
+import type { Plan } from '../../contract/index.ts';
 import { formatPlan } from './format-plan.ts';
 import { planAndApply, type SubmitFlags } from './submit.ts';
 

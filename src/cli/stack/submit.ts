@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { type Plan, planRisks } from '../../api/index.ts';
 import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type Plan, planRisks } from '../../contract/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';

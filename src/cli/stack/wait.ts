@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type DeploymentStatus, describeFailure } from '../../api/index.ts';
 import { formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
+import { type DeploymentStatus, describeFailure } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';

@@ -1,6 +1,6 @@
-import type { ClusterUsage, FeedMessage, FeedObject, NodeUsage, WorkloadUsage } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, followFeed, responseError, streamTransport } from '../../client/index.ts';
+import type { ClusterUsage, FeedMessage, FeedObject, NodeUsage, WorkloadUsage } from '../../contract/index.ts';
 
 export type Usage = Pick<NodeUsage['Samples'][number], 'NanoCPUs' | 'MemoryBytes'> &
   Partial<NodeUsage['Samples'][number]>;

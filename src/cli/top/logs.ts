@@ -1,6 +1,6 @@
-import type { FeedObject } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, type LogLine, mergeLogLines, readLog, streamTransport } from '../../client/index.ts';
+import type { FeedObject } from '../../contract/index.ts';
 import { printable } from '../output.ts';
 
 const MAX_LINES = 2_000;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { FeedObject } from '../../api/index.ts';
+import type { FeedObject } from '../../contract/index.ts';
 import type { LogView } from './logs.ts';
 import { logLines, wrap } from './screen.ts';
 

@@ -1,9 +1,9 @@
 import { createInterface, emitKeypressEvents, type Key } from 'node:readline';
 import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FeedObject, ServiceSummary } from '../../api/index.ts';
 import { messageOf, plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import type { FeedObject, ServiceSummary } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { cliError } from '../errors.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { FeedObject } from '../../api/index.ts';
+import type { FeedObject } from '../../contract/index.ts';
 import type { ClusterState } from './cluster.ts';
 import { tableLines } from './screen.ts';
 import { createTable, rowsOf } from './table.ts';

@@ -1,4 +1,4 @@
-import type { FeedObject } from '../../api/index.ts';
+import type { FeedObject } from '../../contract/index.ts';
 import type { Style } from '../output.ts';
 import type { ClusterState, Usage } from './cluster.ts';
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { BackupStatus } from '../../api/index.ts';
 import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import type { BackupStatus } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';

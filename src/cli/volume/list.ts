@@ -1,6 +1,6 @@
-import type { ClusterVolumes } from '../../api/index.ts';
 import { formatBytes } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
+import type { ClusterVolumes } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { formatUtcTime, printable, printJson, printTable } from '../output.ts';
 import { volumeCliError } from './errors.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { RepositoryInfo, RepositoryRequest } from '../../api/index.ts';
 import { fetchApi } from '../../client/index.ts';
+import type { RepositoryInfo, RepositoryRequest } from '../../contract/index.ts';
 import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { parseWholeNumber } from '../options.ts';

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../api/index.ts';
 import { formatBytes, formatList } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
+import type { RestoreInfo, RestorePlanInfo, RestoreRequest } from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';

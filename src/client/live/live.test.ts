@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { FeedMessage } from '../../api/index.ts';
 import { messageOf } from '../../base/index.ts';
+import type { FeedMessage } from '../../contract/index.ts';
 import { followFeed } from './feed.ts';
 import { readLog } from './logs.ts';
 import type { StreamTransport } from './transport.ts';

@@ -1,5 +1,5 @@
 /**
- * Decides when and what to back up, and drives restores. The I/O is in `src/node/volumes`, and the design is in
+ * Decides when and what to back up, and drives restores. The I/O is in `src/volumes`, and the design is in
  * docs/decisions/66-volume-backups.md.
  */
 export { type BackupIo, type BackupResult, backupJob, maintenanceJob } from './backup-job.ts';

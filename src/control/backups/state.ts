@@ -11,6 +11,7 @@ import {
   labelValue,
   nextOccurrence,
   parseInstant,
+  type RepositoryCredentials,
   type Service,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -84,4 +85,15 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   if (!Number.isFinite(dueAt)) return { ...state, dueAt: undefined, overdueAt: undefined };
   const lastDurationMs = Attempt === undefined ? 0 : Attempt.FinishedAt - Attempt.StartedAt;
   return { ...state, dueAt, overdueAt: dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs };
+}
+
+export interface RepositoryAccess {
+  readonly Location: string;
+  readonly Credentials: RepositoryCredentials;
+}
+
+/** @throws {RucheError} `backup-repository-missing` */
+export function repositoryAccess(view: View): RepositoryAccess {
+  const { Spec, Internal } = requireRepository(view);
+  return { Location: Spec.Location, Credentials: Internal.Credentials };
 }

@@ -1,5 +1,5 @@
 /**
- * Plans and drives the moves of volumes between nodes. The I/O is in `src/node/volumes`, and the design is in
+ * Plans and drives the moves of volumes between nodes. The I/O is in `src/volumes`, and the design is in
  * docs/decisions/71-volume-moves.md.
  */
 export { type MoveIo, moveJob } from './job.ts';

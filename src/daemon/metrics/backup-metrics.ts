@@ -1,5 +1,6 @@
-import { type BackupStatus, backupStatuses } from '../../api/index.ts';
+import { backupStatuses } from '../../api/index.ts';
 import type { Instant } from '../../base/index.ts';
+import type { BackupStatus } from '../../contract/index.ts';
 import { findRepository } from '../../control/index.ts';
 import type { BackupReport } from '../../node/index.ts';
 import type { View } from '../../store/index.ts';

@@ -1,8 +1,8 @@
 import type { ClientRequest, OutgoingHttpHeaders } from 'node:http';
 import { Agent, request } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClusterStatus, CredentialInfo, EndpointInfo } from '../../api/index.ts';
 import { callApi, fetchApi } from '../../client/index.ts';
+import type { ClusterStatus, CredentialInfo, EndpointInfo } from '../../contract/index.ts';
 import { labError } from '../errors.ts';
 import type { Host, Lab } from '../plan/lab.ts';
 import { hostPaths, labHostAddress } from '../plan/names.ts';

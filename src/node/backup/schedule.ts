@@ -1,9 +1,8 @@
 import { join } from 'node:path';
 import type { BackupPort } from '../../api/index.ts';
-import { type Clock, type Instant, messageOf, sleep } from '../../base/index.ts';
+import { type Clock, type Instant, type Log, messageOf, sleep } from '../../base/index.ts';
 import { openBackup } from '../../ca/index.ts';
 import { readHostFile } from '../../os/index.ts';
-import type { Log } from '../context.ts';
 import { BackupDirectory } from './directory.ts';
 
 /** The interval at which the schedule checks the node's role and the time. */

@@ -1,4 +1,4 @@
-import { type Clock, formatMs, messageOf, sleep } from '../../base/index.ts';
+import { type Clock, formatMs, type Log, messageOf, sleep } from '../../base/index.ts';
 import {
   type ConditionType,
   conditionTraits,
@@ -6,7 +6,6 @@ import {
   MAX_CONDITION_MESSAGE,
   type NodeCondition,
 } from '../../model/index.ts';
-import type { Log } from '../context.ts';
 
 /** The pause between two runs of a check. A problem must outlast it, so that a quick restart is not reported. */
 export const CHECK_INTERVAL_MS = 4_000;

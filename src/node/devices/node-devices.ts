@@ -1,11 +1,11 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ContainerWithDevices } from '../../agent/index.ts';
-import { type Clock, messageOf, sleep } from '../../base/index.ts';
+import { type Clock, type Log, messageOf, sleep } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
 import { CDI_RESOURCE_PREFIX, type CdiAlias, type GenericResource, MAX_CDI_NAMES } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
-import type { Log, NodeConfig } from '../context.ts';
+import type { NodeConfig } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import { withCdiDevices } from './cdi-edits.ts';
 import { type CdiDevice, type CdiSpec, distinctDevices, parseCdiSpec } from './cdi-spec.ts';

@@ -1,8 +1,6 @@
-import { statfs } from 'node:fs/promises';
-import { type Clock, messageOf, sleep } from '../../base/index.ts';
+import { type Clock, type Log, messageOf, sleep } from '../../base/index.ts';
 import type { DiskPressure } from '../../model/index.ts';
-import type { Log } from '../context.ts';
-import { type DiskThresholds, type DiskUsage, findShortage } from './thresholds.ts';
+import { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from '../../os/index.ts';
 
 export const CHECK_INTERVAL_MS = 2_000;
 
@@ -113,9 +111,4 @@ export class DiskMonitor {
       this.#usage.delete(path);
     }
   }
-}
-
-export async function measureDisk(path: string): Promise<DiskUsage> {
-  const { bsize, blocks, bavail, files, ffree } = await statfs(path);
-  return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
 }

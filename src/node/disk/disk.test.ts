@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { toImage, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { findShortage } from '../../os/disk-space.ts';
 import { isImageNeeded } from './needed-images.ts';
 import { PulledImages } from './pulled-images.ts';
-import { findShortage } from './thresholds.ts';
 
 const GIB = 1024 ** 3;
 

@@ -1,6 +1,7 @@
 import { isRetryable } from '../../base/index.ts';
+import { imagesToReplicate, imageUses } from '../../control/index.ts';
 import { parseImageId } from '../../engine/index.ts';
-import { imagesToReplicate, imageUses, type Manager } from '../../manager/index.ts';
+import type { Manager } from '../../manager/index.ts';
 import { type NodeId, normalImageTag } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import { imageNeeded, type Peers, rpcError } from '../../rpc/index.ts';

@@ -1,8 +1,7 @@
 import { readFile } from 'node:fs/promises';
-import { isRetryable, messageOf } from '../../base/index.ts';
+import { isRetryable, type Log, messageOf } from '../../base/index.ts';
 import { type Engine, type EngineImage, parseImageId } from '../../engine/index.ts';
 import { errorCode, replaceFile } from '../../os/index.ts';
-import type { Log } from '../context.ts';
 import type { ImageStorage } from '../runtime/node-engine.ts';
 
 /** Limits on the recorded images and on the references of each. The oldest are forgotten first. */

@@ -1,8 +1,7 @@
-import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { type Cancel, type Clock, type Log, messageOf } from '../../base/index.ts';
 import { desiredLock, type Lock } from '../../ca/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { Cluster } from '../../model/index.ts';
-import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
 /** The delay before a failed key file write is retried, for example after the disk was full. */

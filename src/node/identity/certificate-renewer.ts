@@ -1,8 +1,7 @@
-import { type Cancel, type Clock, messageOf, type Random } from '../../base/index.ts';
+import { type Cancel, type Clock, type Log, messageOf, type Random } from '../../base/index.ts';
 import { newSigningRequest, renewalReason, renewalRetryDelayMs, renewalTime } from '../../ca/index.ts';
 import type { NewCertificate } from '../../manager/index.ts';
 import type { NodeRole } from '../../model/index.ts';
-import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
 /**

@@ -7,11 +7,13 @@ import {
   type SessionClusterInfo,
   type TaskImage,
 } from '../../agent/index.ts';
-import type { History, HistoryHealth, ImagesPort } from '../../api/index.ts';
+import type { ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
+import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
+import type { History, HistoryHealth } from '../../history/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
-import type { ImageResolver, Manager } from '../../manager/index.ts';
+import type { Manager } from '../../manager/index.ts';
 import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
 import { hostRanges } from '../../network/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';

@@ -1,5 +1,4 @@
 import type { Clock } from '../../base/index.ts';
-import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import {
   autoscaleJob,
   certificateJobs,
@@ -10,10 +9,11 @@ import {
   type LeaderJob,
   type LogTailReader,
   type UsageReader,
-} from '../../manager/index.ts';
+} from '../../control/index.ts';
+import { runCredentialHelper } from '../../distribution/index.ts';
+import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
+import { certificateIssuer } from '../../ingress/index.ts';
 import { registryCredentialsOf, type Task } from '../../model/index.ts';
-import { certificateIssuer } from '../certificates/issuer.ts';
-import { runCredentialHelper } from '../images/credential-helper.ts';
 
 /** Only this much of each log record is decoded, because the node that sends it is not trusted. */
 const MAX_RECORD_BYTES = 2_048;

@@ -1,13 +1,7 @@
-import { fetchExcerpt, History } from '../../api/index.ts';
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import {
-  type ImageResolver,
-  type Manager,
-  nextEpoch,
-  type QueryManager,
-  startManager,
-  type UsageReader,
-} from '../../manager/index.ts';
+import type { ImageResolver, UsageReader } from '../../control/index.ts';
+import { fetchExcerpt, History } from '../../history/index.ts';
+import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { replaceFile } from '../../os/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';

@@ -1,24 +1,29 @@
-import type { ImagesPort } from '../../api/index.ts';
+import { type ImagesPort, uploadRejection } from '../../api/index.ts';
 import { messageOf, RucheError } from '../../base/index.ts';
+import { availableManagers } from '../../control/index.ts';
+import {
+  fetchWholeArchive,
+  ImageReplicas,
+  ImageReplicator,
+  ImageUploads,
+  isMiss,
+  loadLayers,
+  ManagerImageResolver,
+  managerSource,
+  queryRegistryCredentials,
+  serveLayers,
+  serveRegistryCredentials,
+  serveWholeArchives,
+  transferFailure,
+} from '../../distribution/index.ts';
 import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
 import type { ImageSource } from '../../images/index.ts';
-import { availableManagers } from '../../manager/index.ts';
 import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
+import { findShortage, measureDisk } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
-import { measureDisk } from '../disk/disk-monitor.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
-import { findShortage } from '../disk/thresholds.ts';
-import { ImageReplicas, isMiss } from '../images/image-replicas.ts';
-import { ImageReplicator } from '../images/image-replicator.ts';
-import { ManagerImageResolver } from '../images/image-resolver.ts';
-import { transferFailure } from '../images/image-search.ts';
-import { ImageUploads } from '../images/image-uploads.ts';
-import { loadLayers, serveLayers } from '../images/layer-transfer.ts';
-import { managerSource } from '../images/manager-source.ts';
-import { queryRegistryCredentials, serveRegistryCredentials } from '../images/registry-credentials.ts';
-import { fetchWholeArchive, serveWholeArchives } from '../images/whole-archives.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** Copies of images leave this much space for the Raft log, even if the disk pressure thresholds are turned off. */
@@ -66,6 +71,7 @@ export class MemberImages implements ImagesPort {
     });
     this.resolver = new ManagerImageResolver({
       ...{ nodeId, peers, clock, log, lookup: node.imageLookup },
+      uploadRejection,
       prefersLocalImages: context.configuration.preferLocalImages,
       view: () => this.#view(),
       replicate: (id, signal) => this.replicate(id, signal),

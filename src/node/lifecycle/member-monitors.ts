@@ -1,4 +1,5 @@
 import type { Agent } from '../../agent/index.ts';
+import { UsageArchive } from '../../history/index.ts';
 import type { NodeId, RecordingErrors } from '../../model/index.ts';
 import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts';
 import { diskCheck } from '../conditions/disk-check.ts';
@@ -8,7 +9,6 @@ import type { MemberContext } from '../context.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
-import { UsageArchive } from '../usage/archive.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import type { MemberConnections } from './member-connections.ts';

@@ -1,9 +1,8 @@
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, RucheError } from '../../base/index.ts';
+import { type Log, messageOf, RucheError } from '../../base/index.ts';
 import { replaceFile, syncDirectory } from '../../os/index.ts';
 import { isLogFileName } from '../../wal/index.ts';
-import type { Log } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import { isDiskFull } from './start-retry.ts';
 

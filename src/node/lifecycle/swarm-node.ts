@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import { agentError, type TaskImage } from '../../agent/index.ts';
-import type { History, ImagesPort } from '../../api/index.ts';
 import {
   apiError,
+  type ImagesPort,
   type LogsPort,
   type ResolvedInit,
   type ResolvedJoin,
@@ -20,8 +20,9 @@ import {
   withTimeout,
 } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
+import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
-import type { ImageResolver } from '../../manager/index.ts';
+import type { History } from '../../history/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type { Cluster, Node, NodeId, OwnHealth, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';

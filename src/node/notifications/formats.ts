@@ -3,7 +3,7 @@
  * puts them where its receiver interprets no markup and no mention, and never into a header.
  */
 import { plural, sanitizeLine, unreachable } from '../../base/index.ts';
-import type { Delivery } from '../../manager/index.ts';
+import type { Delivery } from '../../control/index.ts';
 import type { Notification, NotificationEvent } from '../../model/index.ts';
 
 export interface WebhookRequest {

@@ -1,6 +1,6 @@
 import { readFindings, type SwarmControl } from '../../api/index.ts';
 import type { Clock } from '../../base/index.ts';
-import { deliveryJob, type Findings, type LeaderJob, problemCheckJob, type SendDelivery } from '../../manager/index.ts';
+import { deliveryJob, type Findings, type LeaderJob, problemCheckJob, type SendDelivery } from '../../control/index.ts';
 
 export interface Notifier {
   readonly jobs: readonly LeaderJob[];

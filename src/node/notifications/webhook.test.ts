@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { messageOf } from '../../base/index.ts';
-import type { Delivery } from '../../manager/index.ts';
+import type { Delivery } from '../../control/index.ts';
 import { type DestinationFormat, timestamp } from '../../model/index.ts';
 import { formatDelivery } from './formats.ts';
 import { sendWebhook, WEBHOOK_TIMEOUT_MS } from './webhook.ts';

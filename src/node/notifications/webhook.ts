@@ -3,7 +3,7 @@ import https from 'node:https';
 import { unescape as decodePercent } from 'node:querystring';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { type Clock, wallTime, withTimeout } from '../../base/index.ts';
-import type { Delivery } from '../../manager/index.ts';
+import type { Delivery } from '../../control/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 import { formatDelivery, type WebhookRequest } from './formats.ts';

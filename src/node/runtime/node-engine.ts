@@ -5,7 +5,7 @@ import type { Engine, ImageArchives, ImageLayers, ImageLookup } from '../../engi
 import type { NodeTaskLogs } from '../../engine/task-logs/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
-import type { VolumeEngine } from '../volumes/host/volume-engine.ts';
+import type { VolumeEngine } from '../../volumes/index.ts';
 import type { SocketUsers } from './api-socket/socket-users.ts';
 
 /** A container engine, together with everything that the rest of the daemon needs from it. */

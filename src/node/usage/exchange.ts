@@ -1,9 +1,8 @@
 import { type Clock, type Instant, wallTime, withTimeout } from '../../base/index.ts';
+import { NODE_SERIES, type UsageArchive, type UsageHistory } from '../../history/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, UsageQuery, UsageReport } from '../../model/index.ts';
 import { type Peers, rpcError, usageQuery } from '../../rpc/index.ts';
-import { NODE_SERIES, type UsageArchive } from './archive.ts';
-import type { UsageHistory } from './history.ts';
 
 const QUERY_TIMEOUT_MS = 3_000;
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { UsageHistory } from '../../history/usage/history.ts';
 import { MAX_USAGE_SAMPLES, USAGE_INTERVAL_MS } from '../../model/index.ts';
-import { UsageHistory } from './history.ts';
 import { type TaskContainer, UsageSampler } from './sampler.ts';
 
 /** The kernel's files after `seconds`, for each cgroup version. */

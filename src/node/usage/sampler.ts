@@ -1,10 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Agent } from '../../agent/index.ts';
-import { type Clock, type Instant, messageOf, sleep, wallTime } from '../../base/index.ts';
+import { type Clock, type Instant, type Log, messageOf, sleep, wallTime } from '../../base/index.ts';
+import { NODE_SERIES, type TaskIdentity, type UsageArchive, UsageHistory } from '../../history/index.ts';
 import { addUsage, USAGE_INTERVAL_MS } from '../../model/index.ts';
-import type { Log } from '../context.ts';
-import type { DiskUsage } from '../disk/thresholds.ts';
-import { NODE_SERIES, type UsageArchive } from './archive.ts';
+import type { DiskUsage } from '../../os/index.ts';
 import {
   type CgroupMount,
   type ContainerCgroups,
@@ -17,7 +16,6 @@ import {
   readHost,
   readKernelFile,
 } from './counters.ts';
-import { type TaskIdentity, UsageHistory } from './history.ts';
 
 /** The number of containers that are read in one event loop turn. */
 const SLICE_CONTAINERS = 16;

@@ -1,5 +1,5 @@
 import { type Clock, Semaphore, wallTime } from '../../base/index.ts';
-import type { TaskUsage, UsageReader } from '../../manager/index.ts';
+import type { TaskUsage, UsageReader } from '../../control/index.ts';
 import { type NodeId, USAGE_INTERVAL_MS, type UsageQuery, type UsageReport } from '../../model/index.ts';
 
 const PARALLELISM = 32;

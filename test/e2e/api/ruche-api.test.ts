@@ -1,8 +1,9 @@
 import { get } from 'node:http';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { ApiEvent, ClusterUsage, FeedMessage, NodeUsage, WorkloadUsage } from '../../../src/api/index.ts';
-import { clusterUsageSchema, nodeUsageSchema, workloadUsageSchema } from '../../../src/api/v1/schemas.ts';
+import type { ApiEvent } from '../../../src/api/index.ts';
+import { clusterUsageSchema, nodeUsageSchema, workloadUsageSchema } from '../../../src/contract/cluster.ts';
+import type { ClusterUsage, FeedMessage, NodeUsage, WorkloadUsage } from '../../../src/contract/index.ts';
 import { findViolation } from '../../../src/model/index.ts';
 import { apiCall } from '../../support/api-call.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';

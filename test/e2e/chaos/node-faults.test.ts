@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { ClusterStatus } from '../../../src/api/index.ts';
+import type { ClusterStatus } from '../../../src/contract/index.ts';
 import { findLab, hostPaths, type Lab } from '../../../src/lab/index.ts';
 import { hostNamespace } from '../../../src/lab/plan/names.ts';
 import { ownerName } from '../../../src/node/index.ts';

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { HistoryEntry, HistoryReport } from '../../../src/api/index.ts';
+import type { HistoryEntry, HistoryReport } from '../../../src/contract/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import type { Cluster } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';

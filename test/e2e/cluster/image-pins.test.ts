@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { ClusterStatus } from '../../../src/api/v1/schemas.ts';
+import type { ClusterStatus } from '../../../src/contract/cluster.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages, rootArchive } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { CatalogImage } from '../../../src/api/index.ts';
+import type { CatalogImage } from '../../../src/contract/index.ts';
 import { computeDigest, digestHex } from '../../../src/images/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';

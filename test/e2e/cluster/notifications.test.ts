@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { NodeUsage, WorkloadUsage } from '../../../src/api/index.ts';
+import type { NodeUsage, WorkloadUsage } from '../../../src/contract/index.ts';
 import { labGateway } from '../../../src/lab/plan/names.ts';
 import type { Notification } from '../../../src/model/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { FoundLine } from '../../../src/api/index.ts';
+import type { FoundLine } from '../../../src/contract/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { findByArgument } from '../../../src/os/index.ts';

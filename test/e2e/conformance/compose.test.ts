@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { loadProject, translateProject } from '../../../src/compose/index.ts';
 import {
   canonicalNetworkSpec,
   canonicalServiceSpec,
@@ -13,7 +14,6 @@ import {
   networkCreateSchema,
   serviceSpecSchema,
 } from '../../../src/model/index.ts';
-import { loadProject, translateProject } from '../../../src/stack/index.ts';
 import { succeed } from '../../support/command.ts';
 import { CASE_HOME, parseComposeConfig, requestOf } from '../../support/compose-model.ts';
 import {

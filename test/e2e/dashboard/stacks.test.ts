@@ -1,8 +1,8 @@
 // Deploys a stack in Chromium as its operator. Each test builds on the state that the previous one left.
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { EndpointInfo } from '../../../src/api/index.ts';
 import { fetchApi } from '../../../src/client/index.ts';
+import type { EndpointInfo } from '../../../src/contract/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
 import { launchBrowser, load } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';

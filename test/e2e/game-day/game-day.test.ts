@@ -2,7 +2,7 @@
 import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Autoscaling, BackupStatus, ScheduledJobInfo } from '../../../src/api/index.ts';
+import type { Autoscaling, BackupStatus, ScheduledJobInfo } from '../../../src/contract/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { Customers } from '../../support/game-day/customers.ts';

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { IngressStatus } from '../../../src/api/index.ts';
+import type { IngressStatus } from '../../../src/contract/index.ts';
 import { hostPaths, labHostAddress } from '../../../src/lab/index.ts';
 import { HEALTH_PATH } from '../../../src/model/index.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';

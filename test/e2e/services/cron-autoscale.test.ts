@@ -1,7 +1,7 @@
 // Scheduled jobs and autoscaling with real containers, the docker CLI and a browser. The tests share one cluster.
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { ScheduledJobInfo } from '../../../src/api/index.ts';
+import type { ScheduledJobInfo } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';

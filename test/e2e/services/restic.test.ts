@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { systemEnvironment } from '../../../src/daemon/system.ts';
-import { Restic } from '../../../src/node/volumes/backups/restic.ts';
+import { Restic } from '../../../src/volumes/backups/restic.ts';
 import { freePort } from '../../support/access.ts';
 import { requiresRestic } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';

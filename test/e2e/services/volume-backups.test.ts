@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { BackupStatus } from '../../../src/api/index.ts';
+import type { BackupStatus } from '../../../src/contract/index.ts';
 import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME, requiresRestic } from '../../support/backups.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { importBusybox } from '../../support/busybox.ts';

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { MoveInfo, MovePlanInfo } from '../../../src/api/index.ts';
+import type { MoveInfo, MovePlanInfo } from '../../../src/contract/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { apiCall } from '../../support/api-call.ts';
 import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME } from '../../support/backups.ts';

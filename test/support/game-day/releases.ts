@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { StackInfo } from '../../../src/api/index.ts';
 import type { Random } from '../../../src/base/index.ts';
+import type { StackInfo } from '../../../src/contract/index.ts';
 import { isInProgress } from '../../../src/model/index.ts';
 import { waitFor } from '../command.ts';
 import { log, type Shop } from './shop.ts';

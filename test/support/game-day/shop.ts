@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { ClusterStatus, StackInfo } from '../../../src/api/index.ts';
+import type { ClusterStatus, StackInfo } from '../../../src/contract/index.ts';
 import { apiCallOk } from '../api-call.ts';
 import { type CommandOptions, type CommandResult, run, succeed, waitFor } from '../command.ts';
 import { LabSwarm } from '../lab-swarm.ts';

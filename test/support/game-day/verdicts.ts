@@ -1,5 +1,5 @@
 // Pure functions that evaluate the records of a game day. Times are in milliseconds since the epoch.
-import type { RevisionInfo } from '../../../src/api/index.ts';
+import type { RevisionInfo } from '../../../src/contract/index.ts';
 import type { FaultKind } from './plan.ts';
 
 export interface Order {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { certificateIssuer } from '../../../src/node/certificates/issuer.ts';
+import { certificateIssuer } from '../../../src/ingress/acme/issuer.ts';
 import { waitFor } from '../command.ts';
 
 const ACME_PORT = 14_000;

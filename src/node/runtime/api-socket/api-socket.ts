@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, rm, symlink } from 'node:fs/promises';
 import { join, resolve as resolvePath } from 'node:path';
-import { type Cancel, type Clock, messageOf, Semaphore } from '../../../base/index.ts';
+import { type Cancel, type Clock, type Log, messageOf, Semaphore } from '../../../base/index.ts';
 import type { ContainerInspect } from '../../../engine/index.ts';
 import { DOCKER_SOCKETS, SERVICE_NAME_LABEL, TASK_ID_LABEL, VIEWER_SOCKET_SOURCE } from '../../../model/index.ts';
 import {
@@ -16,7 +16,7 @@ import {
   startHelperProcess,
   waitUntilReady,
 } from '../../../os/index.ts';
-import type { Log, NodeConfig } from '../../context.ts';
+import type { NodeConfig } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import { SOCKET_NAME, UPSTREAM_NAME } from './relay.ts';
 import type { SocketUsers } from './socket-users.ts';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readlink, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
-import { type Clock, messageOf, RucheError, sleep } from '../../../base/index.ts';
+import { type Clock, type Log, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine } from '../../../engine/index.ts';
 import {
@@ -18,7 +18,6 @@ import {
   type RunWithInput,
   tableName,
 } from '../../../network/index.ts';
-import type { Log } from '../../context.ts';
 import type { NamedContainer } from './standalone-containers.ts';
 
 const TIMEOUT_MS = 30_000;

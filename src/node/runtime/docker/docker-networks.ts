@@ -1,10 +1,9 @@
 import { type AgentNetwork, type DataPlane, portsPublishedByNode, type TaskNetwork } from '../../../agent/index.ts';
-import type { NameServerFor } from '../../../api/proxy/index.ts';
-import { type Cancel, type Clock, messageOf } from '../../../base/index.ts';
+import type { NameServerFor } from '../../../api/docker/proxy/index.ts';
+import { type Cancel, type Clock, type Log, messageOf } from '../../../base/index.ts';
 import type { DriverPlugin, EngineConnection } from '../../../engine/docker/index.ts';
 import type { Engine } from '../../../engine/index.ts';
 import type { EndpointRecord, NetworkId, NodeId, ServiceId } from '../../../model/index.ts';
-import type { Log } from '../../context.ts';
 import type { AttachmentPort, NodeEngine } from '../node-engine.ts';
 import { type OpenNetworksOptions, openNetworks, openTunnelKeys } from '../node-networks.ts';
 import { listTaskContainers, portsOfTasks, requireNetwork } from '../task-containers.ts';

@@ -1,5 +1,5 @@
+import { createDockerProxy } from '../../../api/docker/proxy/index.ts';
 import type { ApiEvent, EngineInfo } from '../../../api/index.ts';
-import { createDockerProxy } from '../../../api/proxy/index.ts';
 import { type Clock, sleep } from '../../../base/index.ts';
 import {
   DockerEngine,
@@ -12,8 +12,8 @@ import {
 import { Launcher } from '../../../engine/embedded/index.ts';
 import type { ResolveBindSource } from '../../../engine/index.ts';
 import { copyLogBeforeRemoval, NodeTaskLogs } from '../../../engine/task-logs/index.ts';
+import { dockerVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext } from '../../context.ts';
-import { dockerVolumeEngine } from '../../volumes/host/volume-engine.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
 import { ownerName } from '../embedded/embedded.ts';
 import { openLogArchive } from '../log-archive.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import type { Log } from '../../../base/index.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
 import type { NetworkId } from '../../../model/index.ts';
-import type { Log } from '../../context.ts';
 import { EngineNetworks } from './engine-networks.ts';
 
 const network = (name: string) => ({ Id: `e-${name}`, Name: name, Labels: { 'ruche.network': name } });

@@ -1,4 +1,4 @@
-import { messageOf, RucheError } from '../../../base/index.ts';
+import { type Log, messageOf, RucheError } from '../../../base/index.ts';
 import { type EngineConnection, encodePathSegment, NETWORK_OPTION } from '../../../engine/docker/index.ts';
 import {
   formatAddress,
@@ -9,7 +9,6 @@ import {
   parsePrefix,
   TASK_ID_LABEL,
 } from '../../../model/index.ts';
-import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 
 /** Timeout for engine requests. Creating or removing a network includes the engine's calls to Ruche's driver. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import type { Log } from '../../../base/index.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
 import { engineError } from '../../../engine/index.ts';
-import type { Log } from '../../context.ts';
 import { retryMissedStarts } from './missed-starts.ts';
 
 test('starts containers that failed at engine startup for lack of the network driver, once networks are available', async () => {

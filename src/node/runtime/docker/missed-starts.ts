@@ -1,7 +1,6 @@
-import { type Clock, messageOf, sleep } from '../../../base/index.ts';
+import { type Clock, type Log, messageOf, sleep } from '../../../base/index.ts';
 import { type EngineConnection, encodePathSegment } from '../../../engine/docker/index.ts';
 import { engineError } from '../../../engine/index.ts';
-import type { Log } from '../../context.ts';
 
 const TIMEOUT_MS = 30_000;
 /** Enough attempts for the node to find its managers, if any are reachable. */

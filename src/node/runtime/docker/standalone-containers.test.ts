@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import type { Log } from '../../../base/index.ts';
 import type { NetworkId, NodeId, TaskId, TaskInNetwork } from '../../../model/index.ts';
 import type { AttachedContainer } from '../../../rpc/index.ts';
-import type { Log } from '../../context.ts';
 import { StandaloneContainers } from './standalone-containers.ts';
 
 const ipv4 = { network: 'open', subnet: '10.0.1.0/24' };

@@ -1,9 +1,8 @@
-import { type Cancel, type Clock, type Instant, messageOf, withTimeoutSignal } from '../../../base/index.ts';
+import { type Cancel, type Clock, type Instant, type Log, messageOf, withTimeoutSignal } from '../../../base/index.ts';
 import type { EngineSubnet } from '../../../engine/docker/index.ts';
 import { managerError } from '../../../manager/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
 import { type NodeNetworks, stripPrefixLength } from '../../../network/index.ts';
-import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 

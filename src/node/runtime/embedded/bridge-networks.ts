@@ -1,4 +1,4 @@
-import type { BridgeNetwork } from '../../../api/engine/index.ts';
+import type { BridgeNetwork } from '../../../api/docker/engine/index.ts';
 import { messageOf, RucheError, Semaphore } from '../../../base/index.ts';
 import { formatPrefix, LOCAL_BRIDGE_ID, type NetworkSpec, requestedSubnets } from '../../../model/index.ts';
 import { type AddressPool, allocateBridge, overlappingRange, subnetContains } from '../../../network/index.ts';

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { ConfigNetwork, ConfigNetworkStore } from '../../../api/engine/index.ts';
+import type { ConfigNetwork, ConfigNetworkStore } from '../../../api/docker/engine/index.ts';
 import { Semaphore } from '../../../base/index.ts';
 import type { NetworkSettings } from '../../../model/index.ts';
 import { replaceFile } from '../../../os/index.ts';

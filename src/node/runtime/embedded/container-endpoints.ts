@@ -1,5 +1,5 @@
-import type { BridgeNetwork } from '../../../api/engine/index.ts';
-import { type Clock, messageOf, withTimeout } from '../../../base/index.ts';
+import type { BridgeNetwork } from '../../../api/docker/engine/index.ts';
+import { type Clock, type Log, messageOf, withTimeout } from '../../../base/index.ts';
 import type { EndpointRequest, Sandbox, SandboxEndpoint } from '../../../engine/index.ts';
 import {
   type ContainerId,
@@ -9,7 +9,6 @@ import {
   type TaskId,
 } from '../../../model/index.ts';
 import { chooseAddresses, stripPrefixLength, subnetContains } from '../../../network/index.ts';
-import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import type { BridgeNetworks } from './bridge-networks.ts';
 import type { LocalPlan, Member } from './local-plan.ts';

@@ -1,5 +1,5 @@
 import { withServiceDiscovery } from '../../../agent/index.ts';
-import type { BridgeNetwork, BridgeNetworkStore } from '../../../api/engine/index.ts';
+import type { BridgeNetwork, BridgeNetworkStore } from '../../../api/docker/engine/index.ts';
 import { messageOf, type Random } from '../../../base/index.ts';
 import type {
   ContainerNetworking,

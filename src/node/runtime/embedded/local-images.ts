@@ -1,4 +1,4 @@
-import type { LocalImages } from '../../../api/engine/index.ts';
+import type { LocalImages } from '../../../api/docker/engine/index.ts';
 import type { Builder, EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import type { Images } from '../../../images/index.ts';
 

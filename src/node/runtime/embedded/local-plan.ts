@@ -1,8 +1,7 @@
-import { type Clock, withTimeoutSignal } from '../../../base/index.ts';
+import { type Clock, type Log, withTimeoutSignal } from '../../../base/index.ts';
 import type { Sandbox, SandboxRequest } from '../../../engine/index.ts';
 import { type ContainerId, isId, type TaskId } from '../../../model/index.ts';
 import { type LocalBridge, type LocalEndpoint, type NodeNetworks, overlappingRange } from '../../../network/index.ts';
-import type { Log } from '../../context.ts';
 import { hostRoutes } from '../node-networks.ts';
 
 /** A change normally reaches the kernel in milliseconds, and the managers announce a new address within a second. */

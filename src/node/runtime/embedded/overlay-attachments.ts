@@ -1,8 +1,7 @@
-import { type Cancel, type Clock, isRetryable, messageOf, sleep } from '../../../base/index.ts';
+import { type Cancel, type Clock, isRetryable, type Log, messageOf, sleep } from '../../../base/index.ts';
 import { managerError } from '../../../manager/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../../rpc/index.ts';
-import type { Log } from '../../context.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 
 /** How long a lookup waits for a manager. A container with a restart policy starts before the node has found one. */

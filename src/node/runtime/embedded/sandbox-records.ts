@@ -1,4 +1,4 @@
-import type { BridgeNetwork } from '../../../api/engine/index.ts';
+import type { BridgeNetwork } from '../../../api/docker/engine/index.ts';
 import { compareText, trueFirst } from '../../../base/index.ts';
 import type { Sandbox, SandboxEndpoint, SandboxRequest } from '../../../engine/index.ts';
 import { LOCAL_BRIDGE_ID, type NetworkId, type TaskId, upstreamNameServers } from '../../../model/index.ts';

@@ -1,0 +1,40 @@
+import { baseError } from '../../../base/index.ts';
+import type { LocalVolumes } from '../../../engine/index.ts';
+import { volumeCreateSchema } from '../../../model/index.ts';
+import type { EngineHandlers } from '../../engine-routes.ts';
+import { apiError } from '../../errors.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type Filters, parseFilters } from '../../http/filters.ts';
+import { flag } from '../../http/query.ts';
+import { type ApiResponse, empty, json } from '../../http/response.ts';
+
+/** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
+const PRUNE_ANONYMOUS_API_MINOR = 42;
+
+export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
+  return {
+    'GET /volumes': ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
+    'POST /volumes/create': (exchange) => create(volumes, exchange),
+    'POST /volumes/prune': async (exchange) => json(await volumes.prune(pruneFilters(exchange))),
+    'GET /volumes/{name:.*}': (exchange) => json(volumes.inspect(exchange.param('name'))),
+    'DELETE /volumes/{name:.*}': async (exchange) => {
+      await volumes.remove(exchange.param('name'), { force: flag(exchange.query, 'force') });
+      return empty(204);
+    },
+  };
+}
+
+async function create(volumes: LocalVolumes, exchange: Exchange): Promise<ApiResponse> {
+  const request = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
+  if (request.ClusterVolumeSpec !== undefined) throw baseError('not-implemented', { what: 'creating cluster volumes' });
+  const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = request;
+  return json(await volumes.create({ name, driver, options, labels }), 201);
+}
+
+function pruneFilters({ query, apiMinor }: Exchange): Filters {
+  const filters = parseFilters(query);
+  if (apiMinor >= PRUNE_ANONYMOUS_API_MINOR) return filters;
+  if (filters.has('all')) throw apiError('invalid-filter', { key: 'all' });
+  return new Map([...filters, ['all', ['true']]]);
+}

@@ -1,0 +1,83 @@
+import { payloadCreation, payloadRemoval, payloadUpdate } from '../../../control/index.ts';
+import {
+  configSpecSchema,
+  type PayloadKind,
+  present,
+  type SecretSpec,
+  secretSpecSchema,
+} from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
+import { MAX_DATA_BODY_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { allowKeys, anyValue, labelsMatch, parseFilters } from '../../http/filters.ts';
+import { parseVersionParam } from '../../http/query.ts';
+import { type ApiResponse, empty, json, list } from '../../http/response.ts';
+import { type Route, route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { commitWrite } from './commit-write.ts';
+import { findObject, findSubject } from './lookup.ts';
+import { commit, consistentView } from './manager-access.ts';
+
+/** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
+export function secretAndConfigRoutes(ports: ApiPorts): readonly Route[] {
+  return (['secret', 'config'] as const).flatMap((table): Route[] => [
+    route(`GET /${table}s`, table, 'list', (exchange) => listData(ports, exchange, table)),
+    route(`GET /${table}s/{id}`, table, 'read', (exchange) => inspectData(ports, exchange, table)),
+    route(`POST /${table}s/create`, table, 'create', (exchange) => createData(ports, exchange, table)),
+    route(`POST /${table}s/{id}/update`, table, 'update', (exchange) => updateData(ports, exchange, table)),
+    route(`DELETE /${table}s/{id}`, table, 'delete', (exchange) => deleteData(ports, exchange, table)),
+  ]);
+}
+
+async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
+  const filters = parseFilters(exchange.query);
+  const view = await consistentView(ports.swarm, exchange.signal);
+  allowKeys(filters, 'id', 'name', 'label', ...(table === 'secret' ? ['names'] : []));
+  return list(view.list(table), (object) => {
+    const name = object.Spec.Name ?? '';
+    const isMatch =
+      anyValue(filters, 'id', (prefix) => object.ID.startsWith(prefix)) &&
+      anyValue(filters, 'name', (prefix) => name.toLowerCase().startsWith(prefix.toLowerCase())) &&
+      anyValue(filters, 'names', (exactName) => name === exactName) &&
+      labelsMatch(filters, 'label', object.Spec.Labels);
+    return isMatch ? present(table, object, exchange.apiMinor) : undefined;
+  });
+}
+
+async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
+  const view = await consistentView(ports.swarm, exchange.signal);
+  return json(present(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
+}
+
+async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
+  const requested = await readSpec(exchange, table);
+  const { id } = await commitWrite(ports, exchange, `the ${table}`, (view, context) =>
+    payloadCreation(view, table, requested, context),
+  );
+  return json({ ID: id }, 201);
+}
+
+async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
+  const requested = await readSpec(exchange, table);
+  const index = parseVersionParam(exchange.query, table);
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+    const stored = findSubject(view, table, exchange);
+    // As in Swarm, a forbidden change is reported before a stale version.
+    const transaction = payloadUpdate(table, stored, requested);
+    if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
+    return transaction;
+  });
+  return empty();
+}
+
+async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) =>
+    payloadRemoval(view, table, findSubject(view, table, exchange)),
+  );
+  return empty(204);
+}
+
+/** A config spec is a secret spec without a driver, so one return type covers both. */
+function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
+  return readDocument(exchange, table === 'secret' ? secretSpecSchema : configSpecSchema, MAX_DATA_BODY_BYTES);
+}

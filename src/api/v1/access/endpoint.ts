@@ -1,0 +1,165 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { isIPv6 } from 'node:net';
+import { createSecureContext } from 'node:tls';
+import { type Instant, messageOf } from '../../../base/index.ts';
+import { createRoot, crossSign } from '../../../ca/index.ts';
+import {
+  caRotationSchema,
+  type EndpointUpdate,
+  endpointSchema,
+  endpointUpdateSchema,
+} from '../../../contract/index.ts';
+import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint, timestamp } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { crossCertificatesOf, type EndpointListener, isHostName } from '../../access/endpoint-listener.ts';
+import { invalid } from '../../access/errors.ts';
+import { endpointOf, wallTime } from '../../access/identity.ts';
+import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
+import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+import { discover } from './sso.ts';
+
+const CA_NAME = 'ruche-endpoint-ca';
+/** Rotations within a grace period extend the chain of the server's certificate. Clients limit its length. */
+const MAX_CROSS_CERTIFICATES = 4;
+
+const defaultSpec: HttpsEndpoint['Spec'] = { Enabled: false, Port: DEFAULT_HTTPS_PORT, Names: [], GroupGrants: [] };
+
+export function endpointOperations(ports: ApiPorts, listener: EndpointListener): readonly Operation[] {
+  const inspect = async ({ signal }: Exchange) =>
+    json({
+      ...describeEndpoint(await consistentView(ports.swarm, signal), wallTime(ports)),
+      Error: await listener.reconcile(),
+    });
+  return [
+    {
+      id: 'getEndpoint',
+      summary: 'Get the settings of the HTTPS endpoint and of single sign-on',
+      response: endpointSchema,
+      route: route('GET /ruche/v1/endpoint', 'endpoint', 'read', inspect),
+    },
+    {
+      id: 'updateEndpoint',
+      summary: 'Change the given settings of the HTTPS endpoint and of single sign-on',
+      request: endpointUpdateSchema,
+      response: endpointSchema,
+      route: route('POST /ruche/v1/endpoint', 'endpoint', 'update', async (exchange) => {
+        await updateEndpoint(ports, await readRequest(exchange, endpointUpdateSchema), exchange.signal);
+        return inspect(exchange);
+      }),
+    },
+    {
+      id: 'rotateEndpointCA',
+      summary: 'Replace the CA of the HTTPS endpoint, which ends all logins that use a certificate',
+      request: caRotationSchema,
+      response: endpointSchema,
+      route: route('POST /ruche/v1/endpoint/rotate-ca', 'endpoint', 'update', async (exchange) => {
+        const { GraceSeconds } = await readRequest(exchange, caRotationSchema);
+        await rotateCa(ports, GraceSeconds * 1_000, exchange.signal);
+        return inspect(exchange);
+      }),
+    },
+  ];
+}
+
+/** Returns the URLs of the endpoint: its names, and then the address of each manager. */
+export function endpointUrls(view: View): string[] {
+  const { Spec = defaultSpec } = endpointOf(view) ?? {};
+  const names = Spec.Names.filter((name) => !name.startsWith('*')).map((name) => (isIPv6(name) ? `[${name}]` : name));
+  const managers = Array.from(view.find('node', 'has', 'managerStatus'), (node) =>
+    node.ManagerStatus?.Addr.replace(/:\d+$/, ''),
+  );
+  return Spec.Enabled ? [...names, ...managers.sort()].map((host) => `https://${host}:${Spec.Port}`) : [];
+}
+
+function describeEndpoint(view: View, now: Instant): object {
+  const { Version, Spec = defaultSpec, Internal } = endpointOf(view) ?? {};
+  const rotation = Internal?.Rotation;
+  return {
+    Version: Version?.Index ?? 0,
+    ...Spec,
+    URLs: endpointUrls(view),
+    CACertificate: Internal?.Tls ? undefined : Internal?.CACert,
+    Rotation: rotation && {
+      At: timestamp(rotation.At),
+      // Clients verify a supplied certificate without the CA.
+      GraceUntil: now < rotation.GraceUntil && !Internal?.Tls ? timestamp(rotation.GraceUntil) : undefined,
+    },
+    Sso: Internal?.Sso && { ...Internal.Sso, ClientSecret: undefined },
+  };
+}
+
+async function updateEndpoint(ports: ApiPorts, update: EndpointUpdate, signal: AbortSignal): Promise<void> {
+  const { Version, Tls: newTls, Sso: newSso, ...fields } = update;
+  const badName = fields.Names?.find((name) => !isHostName(name));
+  if (badName !== undefined) throw invalid(`${badName} is neither a DNS name nor an IP address`);
+  for (const { Grants } of fields.GroupGrants ?? []) checkGrants(Grants);
+  if (newTls) checkCertificate(newTls.Certificate, newTls.Key, wallTime(ports));
+  if (newSso) await discover(newSso);
+  const initial = endpointOf(await consistentView(ports.swarm, signal)) ?? (await newEndpoint(wallTime(ports)));
+  await commit(ports.swarm, signal, 'the endpoint', (view) => {
+    const stored = endpointOf(view) ?? initial;
+    checkUnchanged(stored, Version);
+    const Spec = { ...stored.Spec, ...fields };
+    const [publisher] =
+      Spec.Enabled && (fields.Enabled || fields.Port) ? view.find('service', 'port', `tcp/${Spec.Port}`) : [];
+    if (publisher !== undefined)
+      throw invalid(`service ${publisher.Spec.Name} publishes port ${Spec.Port}; choose another port`);
+    const { Tls: oldTls, Sso: oldSso, ...internal } = stored.Internal;
+    const { Tls = oldTls, Sso = oldSso } = update;
+    const object = { ...stored, Spec, Internal: { ...internal, ...(Tls && { Tls }), ...(Sso && { Sso }) } };
+    const target = { table: 'endpoint', id: stored.ID } as const;
+    const revision = internal.Revision;
+    return {
+      preconditions: [revision === 0 ? { kind: 'absent', ...target } : { kind: 'revision', ...target, revision }],
+      changes: [{ kind: 'put', table: 'endpoint', object, newVersion: true }],
+    };
+  });
+}
+
+/**
+ * Replaces the CA and deletes its key. Managers stop accepting its client certificates with this commit. The old CA signs
+ * the new one, so that its clients can still connect for `graceMs` and read the error that tells them to log in again.
+ */
+async function rotateCa(ports: ApiPorts, graceMs: number, signal: AbortSignal): Promise<void> {
+  const before = endpointOf(await consistentView(ports.swarm, signal));
+  if (before === undefined) throw invalid('the HTTPS endpoint has no CA yet; run: ruche endpoint enable');
+  const now = wallTime(ports);
+  const Generation = (before.Internal.Rotation?.Generation ?? 0) + 1;
+  // Each CA has its own name, because some clients take a certificate whose issuer is its subject for a root.
+  const { certificate: CACert, privateKey: CAKey } = await createRoot(now, `${CA_NAME}-${Generation}`);
+  const link = await crossSign(CACert, { certificate: before.Internal.CACert, privateKey: before.Internal.CAKey });
+  const CrossCertificates = [link, ...crossCertificatesOf(before, now)].slice(0, MAX_CROSS_CERTIFICATES);
+  // Without a grace period, no link is stored, so that a manager whose clock is behind cannot present one.
+  const Rotation = {
+    Generation,
+    At: now,
+    GraceUntil: now + graceMs,
+    CrossCertificates: graceMs > 0 ? CrossCertificates : [],
+  };
+  const object = { ...before, Internal: { ...before.Internal, CACert, CAKey, Rotation } };
+  await commit(ports.swarm, signal, 'the endpoint', () => ({
+    preconditions: [{ kind: 'version', table: 'endpoint', id: before.ID, index: before.Version.Index }],
+    changes: [{ kind: 'put', table: 'endpoint', object, newVersion: true }],
+  }));
+}
+
+async function newEndpoint(now: Instant): Promise<HttpsEndpoint> {
+  const { certificate: CACert, privateKey: CAKey } = await createRoot(now, CA_NAME);
+  return { ID: HTTPS_ENDPOINT_ID, ...unsavedMeta, Spec: defaultSpec, Internal: { Revision: 0, CACert, CAKey } };
+}
+
+function checkCertificate(cert: string, key: string, now: Instant): void {
+  try {
+    const leaf = new X509Certificate(cert);
+    if (!leaf.checkPrivateKey(createPrivateKey(key))) throw new Error('the key does not belong to it');
+    if (leaf.validToDate.getTime() < now) throw new Error('it has expired');
+    createSecureContext({ cert, key });
+  } catch (error) {
+    throw invalid(`the certificate is unusable (${messageOf(error)}); supply a PEM chain and its unencrypted key`);
+  }
+}

@@ -1,0 +1,137 @@
+import {
+  emptySchema,
+  type UserInfo,
+  userCreateSchema,
+  userSchema,
+  usersSchema,
+  userUpdateSchema,
+} from '../../../contract/index.ts';
+import { controlError } from '../../../control/index.ts';
+import { type Credential, newId, type User } from '../../../model/index.ts';
+import type { Change, Transaction, View } from '../../../store/index.ts';
+import { accessError, invalid } from '../../access/errors.ts';
+import { grantsOf } from '../../access/identity.ts';
+import { hashPassword } from '../../access/passwords.ts';
+import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
+import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, json, list } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+
+export function userOperations(ports: ApiPorts): readonly Operation[] {
+  return [
+    {
+      id: 'listUsers',
+      summary: 'List the users',
+      response: usersSchema,
+      route: route('GET /ruche/v1/users', 'user', 'list', async ({ signal }) => {
+        const view = await consistentView(ports.swarm, signal);
+        return list(view.list('user'), (user) => describeUser(view, user));
+      }),
+    },
+    {
+      id: 'createUser',
+      summary: 'Create a user',
+      request: userCreateSchema,
+      response: userSchema,
+      route: route('POST /ruche/v1/users', 'user', 'create', (exchange) => createUser(ports, exchange)),
+    },
+    {
+      id: 'getUser',
+      summary: 'Get a user by name or ID',
+      response: userSchema,
+      route: route('GET /ruche/v1/users/{id}', 'user', 'read', async (exchange) =>
+        userResponse(await consistentView(ports.swarm, exchange.signal), exchange.param('id')),
+      ),
+    },
+    {
+      id: 'updateUser',
+      summary: 'Change the given fields of a user',
+      request: userUpdateSchema,
+      response: userSchema,
+      route: route('POST /ruche/v1/users/{id}', 'user', 'update', (exchange) => updateUser(ports, exchange)),
+    },
+    {
+      id: 'deleteUser',
+      summary: 'Remove a user and their credentials',
+      response: emptySchema,
+      route: route('DELETE /ruche/v1/users/{id}', 'user', 'delete', async (exchange) => {
+        await commit(ports.swarm, exchange.signal, 'the user', (view) => {
+          const user = findUser(view, exchange.param('id'));
+          exchange.subject = { id: user.ID, name: user.Spec.Name };
+          const revocations = [...view.find('credential', 'user', user.ID)].map(revocation);
+          return { ...saveUser(user), changes: [{ kind: 'remove', table: 'user', id: user.ID }, ...revocations] };
+        });
+        return json({});
+      }),
+    },
+  ];
+}
+
+/** Finds a user by ID or name. An ID prefix does not match, because a mistyped name must not select someone else. */
+export function findUser(view: View, id: string): User {
+  const user = view.get('user', id) ?? view.byName('user', id)[0];
+  if (user === undefined) throw controlError('object-not-found', { object: 'user', id });
+  return user;
+}
+
+export function describeUser(view: View, user: User): UserInfo {
+  const { ID, Version, CreatedAt, Spec, Internal } = user;
+  const Login = Internal.Sso ? 'sso' : Internal.PasswordHash ? 'password' : 'token';
+  return { ID, Version: Version.Index, ...Spec, Grants: [...grantsOf(view, user)], Login, CreatedAt };
+}
+
+export const revocation = ({ ID }: Credential): Change => ({ kind: 'remove', table: 'credential', id: ID });
+
+/** Returns a transaction that writes a new or changed user together with other changes. */
+export function saveUser(user: User, changes: readonly Change[] = [], isNewVersion = false): Transaction {
+  const { ID: id, Spec, Internal } = user;
+  return {
+    preconditions: [
+      Internal.Revision === 0
+        ? { kind: 'nameFree', table: 'user', name: Spec.Name }
+        : { kind: 'revision', table: 'user', id, revision: Internal.Revision },
+    ],
+    changes: [{ kind: 'put', table: 'user', object: user, ...(isNewVersion && { newVersion: true }) }, ...changes],
+  };
+}
+
+/** Returns a transaction that sets a password. It ends the logins with the old one, except that of the caller. */
+export function savePassword(view: View, user: User, PasswordHash: string, { identity }: Exchange): Transaction {
+  const logins = [...view.find('credential', 'user', user.ID)].filter(
+    ({ ID, Spec }) => Spec.Type !== 'token' && Spec.TokenID === undefined && ID !== identity?.credential.ID,
+  );
+  return saveUser({ ...user, Internal: { ...user.Internal, PasswordHash } }, logins.map(revocation), true);
+}
+
+const userResponse = (view: View, id: string) => json(describeUser(view, findUser(view, id)));
+
+async function createUser({ swarm, random }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { Name, Grants, Password } = await readRequest(exchange, userCreateSchema);
+  checkGrants(Grants);
+  const Internal = { Revision: 0, ...(Password && { PasswordHash: await hashPassword(Password, exchange.signal) }) };
+  const user = { ID: newId(random), ...unsavedMeta, Spec: { Name, Grants, Disabled: false }, Internal };
+  await commit(swarm, exchange.signal, 'the user', (view) => {
+    if (view.byName('user', Name).length > 0) throw accessError('user-name-taken', { name: Name });
+    return saveUser(user);
+  });
+  return userResponse(requireManager(swarm).view(), user.ID);
+}
+
+async function updateUser({ swarm }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { Version, Password, ...fields } = await readRequest(exchange, userUpdateSchema);
+  checkGrants(fields.Grants);
+  const hash = Password && (await hashPassword(Password, exchange.signal));
+  await commit(swarm, exchange.signal, 'the user', (view) => {
+    const stored = findUser(view, exchange.param('id'));
+    exchange.subject = { id: stored.ID, name: stored.Spec.Name };
+    checkUnchanged(stored, Version);
+    if (stored.Internal.Sso && (hash || fields.Grants))
+      throw invalid('a single sign-on user has no password, and gets roles from groups; see: ruche sso grant --help');
+    const user = { ...stored, Spec: { ...stored.Spec, ...fields } };
+    return hash ? savePassword(view, user, hash, exchange) : saveUser(user, [], true);
+  });
+  return userResponse(requireManager(swarm).view(), exchange.param('id'));
+}

@@ -1,0 +1,103 @@
+import { messageOf, RucheError, withTimeout } from '../../../base/index.ts';
+import { type AuditRecord, type AuditReport, auditReportSchema, auditResults } from '../../../contract/index.ts';
+import { findViolation, type Node, nameOf, parseInstant } from '../../../model/index.ts';
+import { newest } from '../../audit/log.ts';
+import { forward } from '../../docker/remote/forward.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { requireManager } from '../../docker/swarm/manager-access.ts';
+import { apiError } from '../../errors.ts';
+import { readObject } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+
+const DEFAULT_LIMIT = 100;
+const MAX_LIMIT = 5_000;
+const NODE_TIMEOUT_MS = 10_000;
+
+export function auditOperation(ports: ApiPorts): Operation {
+  return {
+    id: 'getAudit',
+    summary: 'Get the audit records of all managers',
+    query: {
+      since: 'Selects records from this RFC 3339 time on.',
+      until: 'Selects records up to this RFC 3339 time.',
+      user: 'The name of a user.',
+      action: 'An action such as service.update, or only its resource or verb.',
+      object: "The start of an object's name.",
+      result: `One of: ${auditResults.join(', ')}.`,
+      node: 'Reads the records of this node instead. It can be a worker.',
+      limit: `The number of records, up to ${MAX_LIMIT}. The default is ${DEFAULT_LIMIT}.`,
+    },
+    response: auditReportSchema,
+    route: route('GET /ruche/v1/audit', 'audit', 'list', async (exchange) => json(await collect(ports, exchange))),
+  };
+}
+
+/** Merges the records of the selected nodes. It needs no leader, because the log matters most during an incident. */
+async function collect(ports: ApiPorts, exchange: Exchange): Promise<AuditReport> {
+  const { swarm, audit } = ports;
+  const { matches, limit } = parseQuery(exchange.query);
+  const readLocal = async () => (await audit?.query(matches, limit)) ?? [];
+  const selected = exchange.query.get('node');
+  if (exchange.caller.kind === 'node' || (!selected && swarm.manager() === undefined))
+    return { Records: await readLocal(), Missing: [] };
+  const view = requireManager(swarm).view();
+  const membership = swarm.membership();
+  const self = 'nodeId' in membership ? membership.nodeId : undefined;
+  const nodes = selected ? [findObject(view, 'node', selected)] : [...view.find('node', 'has', 'managerStatus')];
+  const Missing: AuditReport['Missing'] = [];
+  const lists = await Promise.all(
+    nodes.map(async (node) => {
+      const Node = nameOf('node', node) || node.ID;
+      try {
+        const records = await (node.ID === self ? readLocal() : readRemote(ports, node, exchange));
+        return records.map((record) => ({ ...record, Node }));
+      } catch (error) {
+        const isUnreachable = error instanceof RucheError && error.code === 'task-node-unreachable';
+        Missing.push({ Node, Error: isUnreachable ? String(error.params.reason) : messageOf(error) });
+        return [];
+      }
+    }),
+  );
+  // This closes the tunnels to the nodes that have not responded.
+  if (Missing.length > 0) exchange.cancel('the request has ended');
+  return { Records: newest(lists.flat(), limit), Missing };
+}
+
+async function readRemote(ports: ApiPorts, node: Node, exchange: Exchange): Promise<AuditRecord[]> {
+  const response = await withTimeout(ports.clock, { what: 'reading the records', timeoutMs: NODE_TIMEOUT_MS }, () =>
+    forward(ports, node.ID, exchange, { isStream: false, upgradeBody: undefined, onStreamEnd: () => undefined }),
+  );
+  const body = response.kind === 'bytes' ? readObject(response.body) : {};
+  if (findViolation(auditReportSchema, body) === undefined) return (body as AuditReport).Records;
+  throw apiError('task-node-unreachable', { node: node.ID, reason: String(body.message ?? 'its response is invalid') });
+}
+
+function parseQuery(query: URLSearchParams): { matches: (record: AuditRecord) => boolean; limit: number } {
+  const invalid = (name: string, expected: string) =>
+    apiError('query-invalid', { name, value: query.get(name) ?? '', expected });
+  const [since, until] = ['since', 'until'].map((name) => {
+    const text = query.get(name);
+    if (!text) return undefined;
+    const instant = parseInstant(text);
+    if (instant === undefined) throw invalid(name, 'an RFC 3339 time');
+    return new Date(instant).toISOString();
+  });
+  const [user, action, object, result] = ['user', 'action', 'object', 'result'].map((name) => query.get(name));
+  if (result && !auditResults.some((known) => known === result))
+    throw invalid('result', `one of ${auditResults.join(', ')}`);
+  const limit = Number(query.get('limit') ?? DEFAULT_LIMIT);
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIMIT)
+    throw invalid('limit', `a number from 1 to ${MAX_LIMIT}`);
+  const matches = (record: AuditRecord) =>
+    (!since || record.Time >= since) &&
+    (!until || record.Time <= until) &&
+    (!user || record.User?.toLowerCase() === user.toLowerCase()) &&
+    (!action || `.${record.Action}.`.includes(`.${action}.`)) &&
+    (!object || record.Object?.startsWith(object) === true) &&
+    (!result || record.Result === result);
+  return { matches, limit };
+}

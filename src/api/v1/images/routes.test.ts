@@ -1,0 +1,143 @@
+import type { RequestOptions } from 'node:https';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type AccessApi, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { clusterObject, nodeObject, put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
+import { type CopyReport, findUpload, recordCopy } from '../../../control/index.ts';
+import type { NodeId } from '../../../model/index.ts';
+import { Store } from '../../../store/index.ts';
+import { invalid } from '../../access/errors.ts';
+import { checkKeptUpload, uploadRejection } from '../../access/image-rules.ts';
+import { imageWarnings } from './routes.ts';
+
+const ID = `sha256:${'1'.repeat(64)}`;
+const image = { ID, Platform: 'linux/amd64', SizeBytes: 1 };
+
+let api: AccessApi;
+let shop: RequestOptions;
+let blog: RequestOptions;
+beforeAll(async () => {
+  api = await startAccessApi(undefined, {
+    imageCopies: () => ({
+      addLayer: async () => undefined,
+      addImages: async () => ({ images: [image] }),
+      replicate: async () => undefined,
+    }),
+    registries: {
+      verifyLogin: async ({ password }) => {
+        if (password === 'wrong') throw invalid('the registry rejected the password');
+      },
+      runCredentialHelper: async () => ({ username: 'AWS', password: 'confidential' }),
+    },
+  });
+  shop = await api.user('ada', { Role: 'operator', Stack: 'shop' });
+  blog = await api.user('bob', { Role: 'operator', Stack: 'blog' });
+});
+afterAll(() => api.stop());
+
+const status = async (...request: Parameters<AccessApi['send']>) => (await api.send(...request)).status;
+const upload = (client: RequestOptions, fields: object) =>
+  status(client, 'POST', '/ruche/v1/images', { Name: 'postgres:17', Configs: [''], ...fields });
+
+test('an operator uploads and removes images only in their own stack, and others do not see them', async () => {
+  const attempts = [{ Stack: 'shop' }, { Stack: 'blog' }, {}, { stack: 'shop' }, { Stack: 'shop', Name: ID }];
+  expect(await Promise.all(attempts.map((fields) => upload(shop, fields)))).toEqual([200, 403, 403, 400, 400]);
+  for (const query of ['', '?stack=blog', '?stack=blog&stack=shop'])
+    expect(await status(shop, 'PUT', `/ruche/v1/layers/${ID}${query}`, 'x')).toBe(403);
+  expect((await api.send(shop, 'GET', '/ruche/v1/images')).body).toMatchObject([
+    { Name: 'postgres:17', Stack: 'shop' },
+  ]);
+  expect((await api.send(blog, 'GET', '/ruche/v1/images')).body).toEqual([]);
+  const remove = (client: RequestOptions) => status(client, 'DELETE', '/ruche/v1/images?name=postgres:17&stack=shop');
+  expect([await remove(blog), await remove(shop), await remove(shop)]).toEqual([403, 200, 404]);
+});
+
+test("a service cannot run an upload if it has privileges that the upload's user lacks", async () => {
+  const Mounts = [{ Type: 'bind', Source: '/', Target: '/host' }];
+  const rejection = (container: object) => {
+    const view = api.swarm.manager()?.view() ?? expect.unreachable();
+    const stored = findUpload(view, 'shop', 'postgres:17') ?? expect.unreachable();
+    return uploadRejection(view, stored, stackService('shop_db', container));
+  };
+  await upload(shop, { Stack: 'shop' });
+  expect(rejection({})).toBeUndefined();
+  expect(rejection({ Mounts })).toMatch(/^ada uploaded the image postgres:17, but lacked .*\(bind:\/\)/);
+  await api.root('POST', '/ruche/v1/images', { Name: 'postgres:17', Stack: 'shop', Configs: [''] });
+  expect(rejection({ Mounts })).toBeUndefined();
+});
+
+test("an update cannot add privileges to a service that keeps an operator's upload", async () => {
+  const specWith = (container: object) => stackService('shop_db', { Image: 'postgres:17', ...container });
+  const stored = serviceObject({ spec: specWith({}) });
+  const pinTo = (id: string) => ({ Source: 'cluster', Images: [{ ID: id }] }) as const;
+  const otherId = `sha256:${'2'.repeat(64)}`;
+  const privileged = { CapabilityAdd: ['SYS_ADMIN'] };
+  function update(runningId: string, container: object, next: Parameters<typeof checkKeptUpload>[3] = {}): void {
+    const view = api.swarm.manager()?.view() ?? expect.unreachable();
+    const Internal = { ...stored.Internal, Image: { State: 'pinned', Pin: pinTo(runningId) } } as const;
+    checkKeptUpload(view, { ...stored, Spec: specWith({}), Internal }, specWith(container), next);
+  }
+  await upload(shop, { Stack: 'shop' });
+  expect(() => update(ID, { Env: ['A=1'] })).not.toThrow();
+  for (const next of [{}, { resolvesTag: true }, { pin: pinTo(ID) }])
+    expect(() => update(ID, privileged, next)).toThrow(/capability:SYS_ADMIN.*ada uploaded/);
+  expect(() => update(ID, privileged, { pin: pinTo(otherId) })).not.toThrow();
+
+  // The operator must not be able to hide the origin of the image by removing its name.
+  await status(shop, 'DELETE', '/ruche/v1/images?name=postgres:17&stack=shop');
+  expect(() => update(ID, privileged, { resolvesTag: true })).toThrow('an earlier upload');
+
+  await api.root('POST', '/ruche/v1/images', { Name: 'postgres:17', Stack: 'shop', Configs: [''] });
+  expect(() => update(ID, privileged)).not.toThrow();
+  expect(() => update(otherId, privileged)).toThrow('an earlier upload');
+  expect(() => update(otherId, privileged, { resolvesTag: true })).not.toThrow();
+});
+
+test('an operator cannot search for images by the start of their IDs', async () => {
+  const create = (Image: string) => status(shop, 'POST', '/services/create', stackService('shop_guess', { Image }));
+  for (const image of ['sha256:a', 'docker.io/library/sha256:a1']) expect(await create(image)).toBe(403);
+  expect(await create(ID)).toBe(201);
+});
+
+test('an operator manages only the registry logins of their stack, and no response has a secret', async () => {
+  const account = { Username: 'ada', Password: 'confidential' };
+  const login = (fields: object) => status(shop, 'POST', '/ruche/v1/registries', { Registry: 'ghcr.io', ...fields });
+  expect(await login({ Stack: 'shop', ...account })).toBe(200);
+  expect(await login({ Stack: 'shop', Username: 'eve', Password: 'wrong' })).toBe(400);
+  for (const fields of [account, { Stack: 'blog', ...account }, { Stack: 'shop', Helper: 'ecr-login' }])
+    expect(await login(fields)).toBe(403);
+  await api.root('POST', '/ruche/v1/registries', { Registry: 'ecr.example', Helper: 'ecr-login' });
+  const list = async (client: RequestOptions) => (await api.send(client, 'GET', '/ruche/v1/registries')).body;
+  const UpdatedAt = expect.any(String);
+  const shared = { Registry: 'ecr.example', Username: 'AWS', Helper: 'ecr-login', UpdatedAt };
+  expect(await list(shop)).toEqual([shared, { Registry: 'ghcr.io', Stack: 'shop', Username: 'ada', UpdatedAt }]);
+  expect(await list(blog)).toEqual([shared]);
+  const logout = (client: RequestOptions, path: string) => status(client, 'DELETE', `/ruche/v1/registries/${path}`);
+  expect([await logout(shop, 'ecr.example'), await logout(blog, 'ghcr.io?stack=shop')]).toEqual([403, 403]);
+  expect(await logout(shop, 'ghcr.io?stack=shop')).toBe(200);
+  const audit = JSON.stringify(await api.root('GET', '/ruche/v1/audit'));
+  expect([audit.includes('registryLogin.create'), audit.includes('confidential')]).toEqual([true, false]);
+});
+
+test('the status reports a needed image with fewer than two copies on available managers', () => {
+  const store = new Store();
+  const manager = (id: string, Reachability: 'reachable' | 'unreachable' = 'reachable') =>
+    put('node', { ...nodeObject({ id, role: 'manager' }), ManagerStatus: { Reachability, Addr: '' } });
+  const report = (node: string, outcome: CopyReport) =>
+    write(store, recordCopy(store, ID, node as NodeId, outcome, 0)?.changes ?? []);
+  const messages = () => Object.values(imageWarnings(store)).map((list) => list.map(({ Message }) => Message));
+  write(store, [
+    put('cluster', clusterObject()),
+    manager('m1'),
+    manager('m2'),
+    put('service', serviceObject({ image: ID })),
+  ]);
+  report('m1', { kind: 'stored', image });
+  expect(messages()).toEqual([[], [expect.stringContaining('has only one copy, on m1')]]);
+  report('m2', { kind: 'failed', reason: 'the disk is full' });
+  expect(messages()).toEqual([[expect.stringContaining('only one copy, on m1 (m2: the disk is full)')], []]);
+  write(store, [manager('m1', 'unreachable')]);
+  expect(messages()).toEqual([[expect.stringContaining('of service1 has no copy on an available manager')], []]);
+  write(store, [manager('m1')]);
+  report('m2', { kind: 'stored', image });
+  expect(messages()).toEqual([[], []]);
+});

@@ -1,0 +1,147 @@
+import { messageOf, wallTime } from '../../../base/index.ts';
+import {
+  type DestinationInfo,
+  type DestinationRequest,
+  type DestinationTest,
+  destinationRequestSchema,
+  destinationSchema,
+  destinationsSchema,
+  destinationTestSchema,
+  emptySchema,
+} from '../../../contract/index.ts';
+import { controlError, deliveryOf, destinationWrite } from '../../../control/index.ts';
+import {
+  clockOffsetMs,
+  type Destination,
+  destinationId,
+  type Notification,
+  newId,
+  timestamp,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { invalid } from '../../access/errors.ts';
+import { readRequest } from '../../access/requests.ts';
+import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+import { defaultFormat, maskUrl, parseWebhookUrl } from './urls.ts';
+
+const DEFAULT_HEARTBEAT_SECONDS = 60;
+
+export function notificationOperations(ports: ApiPorts): readonly Operation[] {
+  const { swarm } = ports;
+  return [
+    {
+      id: 'listDestinations',
+      summary: 'List the destinations of notifications, without their URLs',
+      response: destinationsSchema,
+      route: route('GET /ruche/v1/destinations', 'destination', 'list', async ({ signal }) => {
+        const view = await consistentView(swarm, signal);
+        const destinations = Array.from(view.list('destination'), (each) => describeDestination(view, each));
+        return json(destinations.sort((a, b) => a.Name.localeCompare(b.Name)));
+      }),
+    },
+    {
+      id: 'addDestination',
+      summary: 'Add or replace a destination of notifications or heartbeats',
+      request: destinationRequestSchema,
+      response: destinationSchema,
+      route: route('POST /ruche/v1/destinations', 'destination', 'create', (exchange) => add(ports, exchange)),
+    },
+    {
+      id: 'testDestination',
+      summary: 'Send a test message or a heartbeat from this manager, and wait for the response',
+      response: destinationTestSchema,
+      route: route('POST /ruche/v1/destinations/{id}/test', 'destination', 'update', (exchange) =>
+        sendTest(ports, exchange),
+      ),
+    },
+    {
+      id: 'removeDestination',
+      summary: 'Remove a destination and its unsent notifications',
+      response: emptySchema,
+      route: route('DELETE /ruche/v1/destinations/{id}', 'destination', 'delete', async (exchange) => {
+        await commit(swarm, exchange.signal, 'the destination', (view) => {
+          const { ID } = findDestination(view, exchange.param('id'));
+          return { preconditions: [], changes: [{ kind: 'remove', table: 'destination', id: ID }] };
+        });
+        return json({});
+      }),
+    },
+  ];
+}
+
+function findDestination(view: View, name: string): Destination {
+  const destination = view.get('destination', destinationId(name));
+  if (destination === undefined) throw controlError('object-not-found', { object: 'destination', id: name });
+  return destination;
+}
+
+async function add({ swarm }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const request = await readRequest(exchange, destinationRequestSchema);
+  const url = parseWebhookUrl(request.URL);
+  if (url === undefined) throw invalid('the URL must start with https:// or http://, and it cannot contain spaces');
+  const write = { Spec: specOf(request, url), Url: url.href, mayReplace: request.Replace === true };
+  await commit(swarm, exchange.signal, 'the destination', (view, now) => destinationWrite(view, write, now));
+  const view = await consistentView(swarm, exchange.signal);
+  return json(describeDestination(view, findDestination(view, request.Name)));
+}
+
+function specOf(request: DestinationRequest, url: URL): Destination['Spec'] {
+  const { Name, Format = defaultFormat(url), Stacks = [], ClusterName, IntervalSeconds } = request;
+  if (Format !== 'heartbeat') {
+    if (IntervalSeconds !== undefined) throw invalid('only the format heartbeat has an interval');
+    return { Name, Format, Stacks: [...new Set(Stacks)], ...(ClusterName !== undefined && { ClusterName }) };
+  }
+  if (Stacks.length > 0 || ClusterName !== undefined)
+    throw invalid('a heartbeat has no content, so it cannot have stacks or a cluster name');
+  return { Name, Format, Stacks, IntervalMs: (IntervalSeconds ?? DEFAULT_HEARTBEAT_SECONDS) * 1_000 };
+}
+
+async function sendTest(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { swarm, sendNotification, clock, random } = ports;
+  const view = await consistentView(swarm, exchange.signal);
+  const destination = findDestination(view, exchange.param('id'));
+  if (sendNotification === undefined) throw apiError('manager-not-ready');
+  const { Name } = destination.Spec;
+  const Message = `destination ${Name} works`;
+  const notification: Notification = {
+    ID: newId(random),
+    Events: [{ Type: 'test', Key: 'test', Message, Time: timestamp(wallTime(clock)) }],
+    OmittedEvents: 0,
+    OpenProblems: destination.Internal.Open.length,
+  };
+  const membership = swarm.membership();
+  const self = membership.kind === 'active' ? view.get('node', membership.nodeId) : undefined;
+  const Node = self?.Description?.Hostname ?? 'this manager';
+  try {
+    await sendNotification(deliveryOf(view, destination, notification), exchange.signal);
+  } catch (error) {
+    throw apiError('destination-test-failed', { name: Name, node: Node, reason: messageOf(error) });
+  }
+  return json({ Node } satisfies DestinationTest);
+}
+
+/** Copies an allowlist of fields, because the URL is a secret. */
+function describeDestination(view: View, { Spec, Internal }: Destination): DestinationInfo {
+  const { Name, Format, Stacks, ClusterName, IntervalMs } = Spec;
+  const { Url, Failure, DeliveredAt, Open, Outbox } = Internal;
+  const workingState = DeliveredAt === undefined ? 'unused' : 'ok';
+  return {
+    Name,
+    Format,
+    MaskedURL: maskUrl(new URL(Url)),
+    Stacks: [...Stacks],
+    ...(ClusterName !== undefined && { ClusterName }),
+    ...(IntervalMs !== undefined && { IntervalSeconds: IntervalMs / 1_000 }),
+    State: Failure === undefined ? workingState : 'failing',
+    ...(Failure && { Failure: { Reason: Failure.Reason, Since: timestamp(Failure.Since + clockOffsetMs(view)) } }),
+    ...(DeliveredAt !== undefined && Format !== 'heartbeat' && { DeliveredAt }),
+    OpenProblems: Open.length,
+    QueuedEvents: Outbox.reduce((sum, { Events, OmittedEvents }) => sum + Events.length + OmittedEvents, 0),
+  };
+}

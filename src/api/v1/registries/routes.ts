@@ -1,0 +1,130 @@
+import {
+  emptySchema,
+  type RegistryLoginInfo,
+  type RegistryLoginRequest,
+  registryLoginRequestSchema,
+  registryLoginSchema,
+  registryLoginsSchema,
+} from '../../../contract/index.ts';
+import { controlError, registryLoginCreation } from '../../../control/index.ts';
+import {
+  type ClusterProblem,
+  LEVEL_0_3,
+  type Permissions,
+  parseRegistryHost,
+  type RegistryAccount,
+  type RegistryLogin,
+  registryCredentialsOf,
+  registryLoginId,
+  registryServerAddress,
+} from '../../../model/index.ts';
+import { requireFeature, type View } from '../../../store/index.ts';
+import { invalid } from '../../access/errors.ts';
+import { readRequest } from '../../access/requests.ts';
+import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts, RegistriesPort } from '../../ports.ts';
+import { requestedStack, stackParameter } from '../images/routes.ts';
+import type { Operation } from '../openapi.ts';
+
+export function registryOperations(ports: ApiPorts): readonly Operation[] {
+  return [
+    {
+      id: 'listRegistryLogins',
+      summary: 'List the registry logins of the cluster and its stacks, without their secrets',
+      response: registryLoginsSchema,
+      route: route('GET /ruche/v1/registries', 'registryLogin', 'list', async ({ signal, identity }) =>
+        json(registryLogins(await consistentView(ports.swarm, signal), identity?.permissions)),
+      ),
+    },
+    {
+      id: 'loginToRegistry',
+      summary: 'Verify and store registry credentials for the cluster or for one stack',
+      request: registryLoginRequestSchema,
+      response: registryLoginSchema,
+      route: route('POST /ruche/v1/registries', 'registryLogin', 'create', (exchange) => login(ports, exchange)),
+    },
+    {
+      id: 'logoutFromRegistry',
+      summary: 'Remove the credentials for a registry',
+      query: stackParameter,
+      response: emptySchema,
+      route: route('DELETE /ruche/v1/registries/{id}', 'registryLogin', 'delete', async (exchange) => {
+        const name = parseRegistry(exchange.param('id'));
+        const id = registryLoginId(requestedStack(exchange), name);
+        exchange.subject = { id, name };
+        await commit(ports.swarm, exchange.signal, 'the registry login', (view) => {
+          if (view.get('registryLogin', id) === undefined)
+            throw controlError('object-not-found', { object: 'login for registry', id: name });
+          return { preconditions: [], changes: [{ kind: 'remove', table: 'registryLogin', id }] };
+        });
+        return json({});
+      }),
+    },
+  ];
+}
+
+function parseRegistry(address: string): string {
+  const host = parseRegistryHost(address);
+  if (host === undefined)
+    throw invalid('the registry must be written as in an image name, such as ghcr.io or registry.example.com:5000');
+  return host;
+}
+
+async function login({ swarm, registries }: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { signal } = exchange;
+  const request = await readRequest(exchange, registryLoginRequestSchema);
+  const { Stack, Helper, Verify = true } = request;
+  const Registry = parseRegistry(request.Registry);
+  const id = registryLoginId(Stack, Registry);
+  exchange.subject = { id, name: Registry };
+  requireFeature(await consistentView(swarm, signal), { name: 'a registry login', level: LEVEL_0_3 });
+  if (registries === undefined) throw apiError('manager-not-ready');
+  // The password is stored instead of an identity token from the registry, because that token may expire.
+  const account = await accountOf(registries, { ...request, Registry }, signal);
+  if (Verify) await registries.verifyLogin({ ...account, serveraddress: registryServerAddress(Registry) }, signal);
+  const spec = { Registry, ...(Stack && { Stack }), Username: account.username, ...(Helper && { Helper }) };
+  const credentials = registryCredentialsOf(Registry, account);
+  await commit(swarm, signal, 'the registry login', (view, now) => registryLoginCreation(view, spec, credentials, now));
+  const stored = (await consistentView(swarm, signal)).get('registryLogin', id);
+  if (stored === undefined) throw controlError('object-not-found', { object: 'login for registry', id: Registry });
+  return json(describeLogin(stored));
+}
+
+async function accountOf(
+  registries: RegistriesPort,
+  { Registry, Username, Password, Helper }: RegistryLoginRequest,
+  signal: AbortSignal,
+): Promise<RegistryAccount> {
+  if (Helper === undefined && Username !== undefined && Password !== undefined)
+    return { username: Username, password: Password };
+  if (Helper !== undefined && Username === undefined && Password === undefined)
+    return await registries.runCredentialHelper(Helper, Registry, signal);
+  throw invalid('a registry login needs either Username and Password, or Helper');
+}
+
+function describeLogin({ Spec, UpdatedAt, Internal: { Problem } }: RegistryLogin): RegistryLoginInfo {
+  return { ...Spec, UpdatedAt, ...(Problem !== undefined && { Problem }) };
+}
+
+/** Every user sees that the cluster has a login, because it applies to their services. Only its secret stays hidden. */
+function registryLogins(view: View, permissions: Permissions | undefined): RegistryLoginInfo[] {
+  return [...view.list('registryLogin')]
+    .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))
+    .map(describeLogin)
+    .sort((a, b) => (a.Stack ?? '').localeCompare(b.Stack ?? '') || a.Registry.localeCompare(b.Registry));
+}
+
+/** Describes the logins whose credential helper fails, for `ruche status`. */
+export function registryProblems(view: View, permissions?: Permissions): ClusterProblem[] {
+  return registryLogins(view, permissions)
+    .filter(({ Problem }) => Problem !== undefined)
+    .map(({ Registry, Stack, Problem }) => ({
+      Key: `registry/${Stack ?? ''}/${Registry}`,
+      Message: `the leader cannot refresh the credentials for ${Registry}: ${Problem}`,
+      ...(Stack && { Stack }),
+    }));
+}

@@ -1,0 +1,68 @@
+import type * as Type from 'typebox';
+import { assert } from '../../../base/index.ts';
+import { flag, list, named, text } from '../../../contract/index.ts';
+import { decideRotation, type RotationStep } from '../../../control/index.ts';
+import { isJob, type PayloadKind, rotationRequestSchema } from '../../../model/index.ts';
+import { authorizeRotation } from '../../access/rotation-rules.ts';
+import { findPayloadVersion } from '../../docker/swarm/lookup.ts';
+import { commit } from '../../docker/swarm/manager-access.ts';
+import { MAX_DATA_BODY_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+
+const rotationResultSchema = named('RotationResult', {
+  ID: text('The version that has the new content.'),
+  Name: text(),
+  Services: list(
+    named('RotatedService', { ID: text(), Name: text(), IsJob: flag('A job is not run again.') }),
+    'The services that use this version. Their rolling updates have only started.',
+  ),
+  Warnings: list(text()),
+});
+export type RotationResult = Type.Static<typeof rotationResultSchema>;
+
+export function rotationOperations(ports: ApiPorts): readonly Operation[] {
+  return (['secret', 'config'] as const).map((kind) => ({
+    id: kind === 'secret' ? 'rotateSecret' : 'rotateConfig',
+    summary: `Create the next version of a ${kind}, and update the services that use an earlier one`,
+    request: rotationRequestSchema,
+    response: rotationResultSchema,
+    route: route(`POST /ruche/v1/${kind}s/{id}/rotate`, kind, 'update', (exchange) =>
+      rotate(ports, exchange, kind).then(json),
+    ),
+  }));
+}
+
+async function rotate({ swarm, random }: ApiPorts, exchange: Exchange, kind: PayloadKind): Promise<RotationResult> {
+  const { Data = '' } = await readDocument(exchange, rotationRequestSchema, MAX_DATA_BODY_BYTES);
+  const { identity } = exchange;
+  const permissions = identity?.permissions;
+  const isRestricted = identity !== undefined && !identity.permissions.isAdmin;
+  const author = isRestricted ? { Name: identity.user.Spec.Name, Grants: identity.permissions.grants } : undefined;
+  const Warnings: string[] = [];
+  const commitStep = async (reference: string): Promise<RotationStep> => {
+    let step: RotationStep | undefined;
+    await commit(swarm, exchange.signal, `the ${kind}`, (view, now) => {
+      const member = findPayloadVersion(view, kind, reference);
+      step = decideRotation(view, kind, member, Data, {
+        now,
+        random,
+        author,
+        authorize: (scope) => authorizeRotation(view, permissions, kind, member, scope),
+      });
+      return step.transaction;
+    });
+    assert(step !== undefined, 'a committed step must have been decided');
+    exchange.subject = { id: step.successor.ID, name: step.successor.Spec.Name, services: step.services };
+    Warnings.push(...step.warnings);
+    return step;
+  };
+
+  let step = await commitStep(exchange.param('id'));
+  while (!step.isComplete) step = await commitStep(step.successor.ID);
+  const Services = step.services.map(({ ID, Spec }) => ({ ID, Name: Spec.Name ?? '', IsJob: isJob(Spec) }));
+  return { ID: step.successor.ID, Name: step.successor.Spec.Name ?? '', Services, Warnings };
+}

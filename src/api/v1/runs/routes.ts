@@ -1,0 +1,142 @@
+import * as Type from 'typebox';
+import type { Instant } from '../../../base/index.ts';
+import { flag, integer, list, named, oneOf, text } from '../../../contract/index.ts';
+import { findRunTask, runCreation, runRenewal, runStart } from '../../../control/index.ts';
+import { endedOnItsOwn, isTerminal, RUN_LEASE_MS, type Service, type Task } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { readRequest } from '../../access/requests.ts';
+import { authorizeRun } from '../../access/stack-rules.ts';
+import { commitWrite } from '../../docker/swarm/commit-write.ts';
+import { findObject, findSubject, taskName } from '../../docker/swarm/lookup.ts';
+import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+
+const optional = Type.Optional;
+
+const runRequestSchema = Type.Object(
+  {
+    Command: optional(list(text(), "Replaces the service's arguments. The entrypoint stays.")),
+    Entrypoint: optional(text('Replaces the entrypoint. An empty string removes it.')),
+    Env: optional(list(Type.String({ pattern: '^[^=]+=' }), 'Entries of the form `NAME=VALUE`.')),
+    User: optional(text()),
+    WorkingDir: optional(text()),
+    Tty: optional(flag()),
+    OpenStdin: optional(flag('The input is closed when the attached client closes it.')),
+    Node: optional(text('The hostname or ID of the node to run on.')),
+    Slot: optional(integer('The replica whose volumes to use. The default is the first one.')),
+  },
+  { title: 'RunRequest', additionalProperties: false },
+);
+export type RunRequestBody = Type.Static<typeof runRequestSchema>;
+
+const runStatusSchema = named('RunStatus', {
+  ID: text('The ID of the temporary service. Removing that service ends the run.'),
+  Name: text(),
+  State: oneOf('pending', 'preparing', 'ready', 'starting', 'running', 'exited', 'aborted'),
+  Message: optional(text('What the run waits for, or why it was aborted.')),
+  TaskID: optional(text()),
+  Container: optional(text('The name under which to attach in the state `ready`.')),
+  Node: optional(text('The hostname of the node.')),
+  ExitCode: optional(integer('Set in the state `exited`, in which the command has ended on its own.')),
+});
+export type RunStatus = Type.Static<typeof runStatusSchema>;
+
+export function runOperations(ports: ApiPorts): readonly Operation[] {
+  const { swarm } = ports;
+  const respond = (view: View, id: string) => json(describeRun(view, findObject(view, 'service', id)));
+  const change = async (exchange: Exchange, write: (view: View, run: Service, now: Instant) => Transaction) => {
+    await commit(swarm, exchange.signal, 'the run', (view, now) =>
+      write(view, findSubject(view, 'service', exchange), now),
+    );
+    return respond(requireManager(swarm).view(), exchange.param('id'));
+  };
+  return [
+    {
+      id: 'createRun',
+      summary: 'Prepare a one-off task of a service. It waits for the request that starts it',
+      request: runRequestSchema,
+      response: runStatusSchema,
+      route: route('POST /ruche/v1/services/{id}/run', 'service', 'exec', async (exchange) => {
+        const id = await createRun(ports, exchange);
+        return respond(requireManager(swarm).view(), id);
+      }),
+    },
+    {
+      id: 'getRun',
+      summary: 'Get the state of a one-off task',
+      response: runStatusSchema,
+      route: route('GET /ruche/v1/runs/{id}', 'service', 'read', async (exchange) =>
+        respond(await consistentView(swarm, exchange.signal), exchange.param('id')),
+      ),
+    },
+    {
+      id: 'startRun',
+      summary: 'Start a one-off task that is ready',
+      query: { task: 'The `TaskID` of the container that the client has attached to.' },
+      response: runStatusSchema,
+      route: route('POST /ruche/v1/runs/{id}/start', 'service', 'exec', (exchange) =>
+        change(exchange, (view, run) => runStart(view, run, exchange.query.get('task') ?? '')),
+      ),
+    },
+    {
+      id: 'renewRun',
+      summary: `Keep a one-off task for another ${RUN_LEASE_MS / 1_000} seconds`,
+      response: runStatusSchema,
+      route: route('POST /ruche/v1/runs/{id}/renew', 'service', 'exec', (exchange) =>
+        change(exchange, (_view, run, now) => runRenewal(run, now)),
+      ),
+    },
+  ];
+}
+
+async function createRun(ports: ApiPorts, exchange: Exchange): Promise<string> {
+  const body = await readRequest(exchange, runRequestSchema);
+  const { id, name } = await commitWrite(ports, exchange, 'the run', (view, { now, random }) => {
+    const origin = findSubject(view, 'service', exchange);
+    authorizeRun(view, exchange.identity?.permissions, origin);
+    const request = {
+      command: body.Command ?? [],
+      entrypoint: body.Entrypoint,
+      env: body.Env ?? [],
+      user: body.User,
+      workingDirectory: body.WorkingDir,
+      hasTerminal: body.Tty ?? false,
+      hasInput: body.OpenStdin ?? false,
+      slot: body.Slot,
+      nodeId: body.Node === undefined ? undefined : findObject(view, 'node', body.Node).ID,
+    };
+    // The client's API version is left out, because it would drop the newer fields of the stored spec.
+    return runCreation(view, origin, request, { now, random });
+  });
+  exchange.subject = exchange.subject && { ...exchange.subject, run: name };
+  return id;
+}
+
+function describeRun(view: View, service: Service): RunStatus {
+  const identity = { ID: service.ID, Name: service.Spec.Name ?? '' };
+  const task = findRunTask(view, service);
+  if (task === undefined && service.Internal.Run?.StartedTask !== undefined)
+    return { ...identity, State: 'aborted', Message: 'its task was deleted' };
+  if (task === undefined) return { ...identity, State: 'pending' };
+  const Node = view.get('node', task.NodeID ?? '')?.Description?.Hostname;
+  return { ...identity, TaskID: task.ID, Container: taskName(view, task), ...(Node && { Node }), ...stateOf(task) };
+}
+
+function stateOf(task: Task): Pick<RunStatus, 'State' | 'Message' | 'ExitCode'> {
+  const { State, Message, Err, ContainerStatus } = task.Status;
+  const isOwnExit = endedOnItsOwn(task) && (State === 'complete' || Err?.startsWith('task: non-zero exit') === true);
+  const detail = Err === undefined ? {} : { Message: Err };
+  if (isOwnExit)
+    return { State: 'exited', ExitCode: State === 'complete' ? 0 : ContainerStatus?.ExitCode || 1, ...detail };
+  if (isTerminal(State) && State !== 'shutdown') return { State: 'aborted', Message: Err ?? Message };
+  // A command can exit with 0 after a stop signal, although it has not done its work.
+  if (State === 'shutdown' || (task.DesiredState !== 'ready' && task.DesiredState !== 'complete'))
+    return { State: 'aborted', Message: Err ?? 'the cluster stopped it, because its node was drained or is down' };
+  if (task.DesiredState === 'complete') return { State: State === 'running' ? 'running' : 'starting', ...detail };
+  if (State === 'ready') return { State: 'ready' };
+  return { State: task.NodeID === undefined ? 'pending' : 'preparing', ...detail };
+}

@@ -1,0 +1,102 @@
+import { messageOf, withTimeout } from '../../../base/index.ts';
+import { type Explanation, explanationSchema, type Problem } from '../../../contract/index.ts';
+import { isLive } from '../../../control/tasks/index.ts';
+import { describeProbes, type Task } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { findNewestTask } from '../find-task.ts';
+import { describeImage, imageProblems } from '../image-problems.ts';
+import type { Operation } from '../openapi.ts';
+import { serviceProblems, taskProblems } from '../problems.ts';
+import { summarizeService, summarizeTask } from '../summaries.ts';
+
+const MAX_PROBLEMS = 10;
+const LOG_LINES = 10;
+const MAX_LINE_BYTES = 1_000;
+const LOG_TIMEOUT_MS = 3_000;
+
+/** The verb of these routes is `logs`, because an explanation quotes the output of containers. */
+export function explainOperations(ports: ApiPorts): readonly Operation[] {
+  const now = () => requireManager(ports.swarm).storeNow();
+  return [
+    {
+      id: 'explainService',
+      summary: 'Explain why the tasks of a service are not running',
+      response: explanationSchema,
+      route: route('GET /ruche/v1/services/{id}/explanation', 'service', 'logs', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const service = findObject(view, 'service', exchange.param('id'));
+        const Service = summarizeService(view, service);
+        const problems = [...serviceProblems(view, service, now()), ...imageProblems(view, service)];
+        return json({
+          Service,
+          ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),
+          ...probeResults([...view.tasksOfService(service.ID)].filter(isLive)),
+          ...(await withLogs(ports, view, problems, exchange.signal)),
+        });
+      }),
+    },
+    {
+      id: 'explainTask',
+      summary: 'Explain why a task is not running',
+      response: explanationSchema,
+      route: route('GET /ruche/v1/tasks/{id}/explanation', 'task', 'logs', async (exchange) => {
+        const view = await consistentView(ports.swarm, exchange.signal);
+        const task = findNewestTask(view, exchange.param('id'));
+        const Task = summarizeTask(view, task);
+        return json({
+          Task,
+          ...probeResults([task]),
+          ...(await withLogs(ports, view, taskProblems(view, task, now()), exchange.signal)),
+        });
+      }),
+    },
+  ];
+}
+
+/** Counts the tasks by the last reported result of each probe. The most common results come first. */
+function probeResults(tasks: readonly Task[]): Pick<Explanation, 'Probes'> {
+  const results = tasks.flatMap(({ Status }) => describeProbes(Status));
+  if (results.length === 0) return {};
+  const counts = Array.from(
+    Map.groupBy(results, (result) => result),
+    ([Result, { length }]) => ({ Result, Count: length }),
+  );
+  return { Probes: counts.sort((a, b) => b.Count - a.Count).slice(0, MAX_PROBLEMS) };
+}
+
+async function withLogs(
+  ports: ApiPorts,
+  view: View,
+  problems: readonly Problem[],
+  signal: AbortSignal,
+): Promise<Explanation> {
+  const timeout = { what: 'reading the log', timeoutMs: LOG_TIMEOUT_MS, signal };
+  const listed = problems.slice(0, MAX_PROBLEMS).map(async (problem): Promise<Problem> => {
+    const task = view.get('task', problem.Task?.ID ?? '');
+    if (task === undefined || !['crash', 'health', 'probe', 'exited'].includes(problem.Reason)) return problem;
+    try {
+      return { ...problem, Logs: await withTimeout(ports.clock, timeout, (inner) => lastLines(ports, task, inner)) };
+    } catch (error) {
+      return { ...problem, LogsError: messageOf(error) };
+    }
+  });
+  return { Problems: await Promise.all(listed), OmittedProblems: problems.length - listed.length };
+}
+
+async function lastLines({ logs }: ApiPorts, task: Task, signal: AbortSignal): Promise<string[]> {
+  let lines: string[] = [];
+  for await (const batch of logs.taskLogs(
+    task,
+    { stdout: true, stderr: true, follow: false, tail: LOG_LINES },
+    signal,
+  )) {
+    const texts = batch.map(({ bytes }) => Buffer.from(bytes.subarray(0, MAX_LINE_BYTES)).toString().trimEnd());
+    lines = [...lines, ...texts].slice(-LOG_LINES);
+  }
+  return lines;
+}

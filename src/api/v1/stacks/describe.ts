@@ -1,0 +1,171 @@
+import type {
+  DeploymentStatus,
+  Revision,
+  RevisionChanges,
+  RevisionInfo,
+  StackInfo,
+  StackSummary,
+} from '../../../contract/index.ts';
+import { contentOf, latestRecord, matchesRevision, servicesOfStack, stackOf } from '../../../control/index.ts';
+import {
+  type ClusterProblem,
+  type Deployment,
+  httpRoutes,
+  isJob,
+  isTerminal,
+  type Permissions,
+  pinDigest,
+  presentServiceSpec,
+  proxySettings,
+  type RevisionRecord,
+  type ServiceProgress,
+  type StoredStack,
+  stackId,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { compareFields } from './fields.ts';
+
+/** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
+export function listStacks(view: View): StackSummary[] {
+  const labeled = Array.from(view.list('service')).flatMap((service) => stackOf(service) ?? []);
+  const stored = Array.from(view.list('stack'), ({ Spec }) => Spec.Name);
+  return [...new Set([...labeled, ...stored])].sort().map((name) => summarizeStack(view, name));
+}
+
+function summarizeStack(view: View, Name: string): StackSummary {
+  const stack = view.get('stack', stackId(Name));
+  return {
+    Name,
+    Services: servicesOfStack(view, Name).size,
+    ...(stack?.Current !== undefined && { Current: stack.Current }),
+    ...(stack && { Latest: describeRecord(latestRecord(stack)) }),
+  };
+}
+
+export function describeStack(view: View, stack: StoredStack): StackInfo {
+  const { Spec, Current, History, Volumes } = stack;
+  return {
+    ...summarizeStack(view, Spec.Name),
+    Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
+    History: History.map(describeRecord),
+    Volumes: [...Volumes],
+  };
+}
+
+/** Copies an allowlist of fields, because the content of a revision has registry credentials. */
+export function describeRevision(view: View, stack: StoredStack, record: RevisionRecord): Revision {
+  return {
+    Revision: describeRecord(record),
+    Services: contentOf(view, stack, record.Number).Services.map(({ Spec, Pin, DependsOn }) => ({
+      Spec: presentServiceSpec(Spec),
+      ...(Pin && { ImageDigest: pinDigest(Pin) }),
+      DependsOn: [...DependsOn],
+    })),
+  };
+}
+
+/**
+ * Compares a revision with the one that ran when it was submitted, or else with the one before it.
+ *
+ * @param showsValues See `compareFields`.
+ */
+export function describeRevisionChanges(
+  view: View,
+  stack: StoredStack,
+  record: RevisionRecord,
+  showsValues: boolean,
+): RevisionChanges {
+  const earlier = stack.History.filter((each) => each.Number < record.Number);
+  const base =
+    earlier.find((each) => each.Number === record.RollbackTo) ??
+    earlier.findLast(({ State }) => State === 'succeeded') ??
+    earlier.at(-1);
+  const servicesOf = (revision: RevisionRecord | undefined) => {
+    const services = revision === undefined ? [] : contentOf(view, stack, revision.Number).Services;
+    return new Map(services.map((service) => [service.Spec.Name ?? '', service]));
+  };
+  const [before, after] = [servicesOf(base), servicesOf(record)];
+  const Services: RevisionChanges['Services'] = [];
+  for (const [Name, service] of after) {
+    const Fields = compareFields(view, before.get(Name), service, showsValues);
+    if (Fields.length > 0) Services.push({ Name, Action: before.has(Name) ? 'update' : 'create', Fields });
+  }
+  for (const Name of before.keys()) if (!after.has(Name)) Services.push({ Name, Action: 'remove', Fields: [] });
+  return { ...(base && { From: base.Number }), Services };
+}
+
+export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
+  const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
+  return {
+    Index: stack.Internal.Revision,
+    Revision: describeRecord(record),
+    Services: (deployment?.Services ?? []).map((entry) => describeProgress(view, entry)),
+    Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
+    Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
+    ...describeFailureLog(deployment),
+    URLs: deployment !== undefined && record.State === 'succeeded' ? urlsOf(view, stack.Spec.Name) : [],
+  };
+}
+
+function describeFailureLog(
+  deployment: Deployment | undefined,
+): Pick<DeploymentStatus, 'FailureLog' | 'FailureLogError'> {
+  const log = deployment?.FailureLog;
+  if (log?.State === 'read') return { FailureLog: [...log.Lines] };
+  if (log?.State === 'unavailable') return { FailureLogError: log.Reason };
+  return log !== undefined && deployment?.Phase === 'ended' ? { FailureLogError: 'it was not read in time' } : {};
+}
+
+function urlsOf(view: View, stack: string): string[] {
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined) return [];
+  const routes = [...servicesOfStack(view, stack).values()].flatMap(({ Spec }) => httpRoutes(Spec.Labels));
+  return routes.flatMap(({ Hosts, Path, Tls }) => {
+    const [scheme, port, defaultPort] =
+      Tls === 'off' ? ['http', settings.HttpPort, 80] : ['https', settings.HttpsPort, 443];
+    const suffix = `${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
+    return Hosts.map((host) => `${scheme}://${host}${suffix}`);
+  });
+}
+
+/** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
+export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
+  return Array.from(view.list('stack')).flatMap((stack) => {
+    const { Name } = stack.Spec;
+    const { State, Number: revision } = latestRecord(stack);
+    if (State !== 'failed' && State !== 'rollback-failed') return [];
+    if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
+    const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
+    const advice = `see "ruche stack history ${Name}", and deploy it again or roll it back`;
+    return {
+      Key: `stack/${Name}`,
+      Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
+      Stack: Name,
+    };
+  });
+}
+
+function describeRecord({ Notes = [], ...record }: RevisionRecord): RevisionInfo {
+  return { ...record, Notes: [...Notes] };
+}
+
+function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus['Services'][number] {
+  const { Name, Action, State, WaitsFor = [], Message, TaskID, Ready, Desired } = entry;
+  const [live] = view.byName('service', Name);
+  const status = view.get('task', TaskID ?? '')?.Status;
+  const isRoutine =
+    State === 'rolling' && status !== undefined && status.Err === undefined && !isTerminal(status.State);
+  return {
+    Name,
+    Action,
+    Job: isJob(live?.Spec ?? {}),
+    State,
+    WaitsFor: [...WaitsFor],
+    ...(Message && { Message }),
+    ...(TaskID && { TaskID }),
+    ...(isRoutine && { Routine: true }),
+    ...(State === 'rolling' && live?.Internal.Canary?.IsWaiting && { AwaitsPromotion: true }),
+    Ready,
+    Desired,
+  };
+}

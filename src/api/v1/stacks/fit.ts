@@ -1,0 +1,54 @@
+import { RucheError, Semaphore, withTimeout } from '../../../base/index.ts';
+import type { Plan } from '../../../contract/index.ts';
+import { Forecast, predictFit } from '../../../control/index.ts';
+import { requireManager } from '../../docker/swarm/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { runInSlices } from '../slices.ts';
+import type { Decision } from './plan.ts';
+
+/** Each forecast holds a copy of the state's indexes, so further requests wait. */
+const MAX_CONCURRENT_FORECASTS = 2;
+/** A plan goes without its forecast after this time, in milliseconds. */
+const FORECAST_TIMEOUT_MS = 10_000;
+/** Each new task is an object in the manager's memory during the forecast. */
+const MAX_NEW_TASKS = 10_000;
+
+/** Adds to a plan whether its tasks find nodes. If that cannot be predicted, the plan says why. */
+export type FitChecker = (plan: Plan, decision: Decision, signal: AbortSignal) => Promise<Plan>;
+
+export function fitChecker({ swarm, clock, random }: ApiPorts): FitChecker {
+  const forecasts = new Semaphore(MAX_CONCURRENT_FORECASTS);
+  const predict = async ({ candidate, submission }: Decision, signal: AbortSignal) => {
+    const manager = requireManager(swarm);
+    const forecast = await runInSlices(Forecast.of(manager.view(), manager.storeNow(), random), signal);
+    return runInSlices(predictFit(forecast, candidate, submission.changes), signal);
+  };
+  return async (plan, decision, signal) => {
+    if (plan.Unchanged || decision.candidate.origin === 'removal') return plan;
+    const unknown = (Reason: string): Plan => ({ ...plan, Fit: { State: 'unknown', Reason, Unplaced: [] } });
+    const newTasks = plan.Changes.reduce((sum, { Tasks }) => sum + Tasks.Started + Tasks.Replaced, 0);
+    if (newTasks > MAX_NEW_TASKS) return unknown(`the deployment starts more than ${MAX_NEW_TASKS} tasks`);
+    try {
+      const deadline = { what: 'the forecast', timeoutMs: FORECAST_TIMEOUT_MS, signal };
+      const { unplaced, stopsFirst, lostData } = await withTimeout(clock, deadline, (inner) =>
+        forecasts.run(() => predict(decision, inner), inner),
+      );
+      const Unplaced = Array.from(unplaced, ([Service, Reason]) => ({ Service, Reason }));
+      const Fit = { State: Unplaced.length === 0 ? 'fits' : 'does-not-fit', Unplaced } as const;
+      const fallbacks = stopsFirst.map(
+        (name) => `${name}: a new task does not fit beside the old one, so the update stops the old task first`,
+      );
+      return {
+        ...plan,
+        Fit,
+        Warnings: [...plan.Warnings, ...fallbacks],
+        DataWarnings: [...plan.DataWarnings, ...lostData],
+      };
+    } catch (error) {
+      if (!(error instanceof RucheError)) throw error;
+      // The submission has checked the claims, so the other owner is a service of this stack that gives its claim up.
+      const isClaimConflict = error.code === 'port-in-use' || error.code === 'route-in-use';
+      return unknown(isClaimConflict ? 'a port or a route passes from one service to another' : error.message);
+    }
+  };
+}

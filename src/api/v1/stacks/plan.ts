@@ -1,0 +1,150 @@
+import { hash } from 'node:crypto';
+import type { FieldChange, Plan } from '../../../contract/index.ts';
+import {
+  anonymousVolumeWarnings,
+  asRevisionService,
+  type Candidate,
+  contentOf,
+  dataLeftBehind,
+  manualChanges,
+  type ServiceChange,
+  type Submission,
+  taskEffects,
+} from '../../../control/index.ts';
+import {
+  equalCanonical,
+  isJob,
+  pinDigest,
+  type RevisionPayload,
+  serviceModeKind,
+  stackId,
+  updatePolicy,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { compareFields } from './fields.ts';
+
+/** A decision about a request, and the state on which it was made. */
+export interface Decision {
+  /** The store without the candidate's preparations. */
+  readonly view: View;
+  readonly candidate: Candidate;
+  readonly submission: Submission;
+}
+
+/**
+ * Identifies what a decision takes from the cluster and from registries. With the same request, an equal fingerprint means
+ * an equal plan. It covers nothing of the request itself, so it reveals no secret, and the preparations do not change it.
+ */
+export function fingerprintOf({ candidate, submission }: Decision): string {
+  const { Networks, Payloads } = candidate.content;
+  const inputs = [
+    submission.revision,
+    candidate.copyOf,
+    submission.changes.map(({ name, action, live, desired }) => [
+      name,
+      action,
+      live?.ID,
+      live?.Version.Index,
+      desired?.Pin && pinDigest(desired.Pin),
+    ]),
+    // An object that is yet to be created gets another ID in every decision.
+    Networks.map(({ ID, Name, Spec }) => (Spec === undefined ? ID : Name)),
+    Payloads.map(({ ID, Name, External }) => (External ? ID : Name)),
+  ];
+  return hash('sha256', JSON.stringify(inputs)).slice(0, 32);
+}
+
+/**
+ * Describes a decision, except for what needs a forecast. It must run before the store changes.
+ *
+ * @param showsValues See `compareFields`. The content of a secret or config is never part of a plan.
+ */
+export function describePlan(decision: Decision, showsValues: boolean): Plan {
+  const { view, candidate, submission } = decision;
+  const { changes } = submission;
+  const stored = view.get('stack', stackId(candidate.stack));
+  const ManualChanges = (stored === undefined ? [] : manualChanges(view, stored)).map(({ name, recorded, live }) => {
+    if (live === undefined) return { Name: name, Action: 'remove', Fields: [] } as const;
+    if (recorded === undefined) return { Name: name, Action: 'create', Fields: [] } as const;
+    const actual = asRevisionService(live);
+    // A revision without a pin accepts any image.
+    const Fields = compareFields(view, recorded, recorded.Pin ? actual : { ...recorded, Spec: live.Spec }, showsValues);
+    return { Name: name, Action: 'update', Fields } as const;
+  });
+  const manualFields = new Map(ManualChanges.map(({ Name, Fields }) => [Name, Fields]));
+  return {
+    Stack: candidate.stack,
+    Revision: submission.revision,
+    ...(stored?.Current !== undefined && { Current: stored.Current }),
+    ...(candidate.copyOf !== undefined && { CopyOf: candidate.copyOf }),
+    ...(submission.adopted !== undefined && { Adopts: submission.adopted }),
+    Unchanged: submission.transaction === undefined,
+    Fingerprint: fingerprintOf(decision),
+    Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
+    Objects: describeObjects(decision),
+    ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
+    DataWarnings: dataLeftBehind(view, candidate.stack, changes),
+    Warnings: [...candidate.warnings, ...submission.warnings, ...anonymousVolumeWarnings(changes)],
+  };
+}
+
+function describeChange(
+  { candidate: { view }, submission }: Decision,
+  change: ServiceChange,
+  manual: readonly FieldChange[] = [],
+  showsValues: boolean,
+): Plan['Changes'][number] {
+  const { name, action, startsTasks, reason, live, desired } = change;
+  const spec = desired?.Spec ?? live?.Spec ?? {};
+  const hasFields = desired !== undefined && action !== 'none';
+  const fields = hasFields ? compareFields(view, live && asRevisionService(live), desired, showsValues) : [];
+  const changedManually = new Set(manual.map(({ Field }) => Field));
+  const { started, replaced, stopped } = taskEffects(view, change);
+  const { order, parallelism } = updatePolicy(spec);
+  const Canary = submission.canaries?.get(name);
+  return {
+    Name: name,
+    Action: action,
+    Mode: serviceModeKind(spec),
+    StartsTasks: startsTasks,
+    ...(reason && { Reason: reason }),
+    WaitsFor: desired?.DependsOn.map(({ Service }) => Service) ?? [],
+    Tasks: { Started: started, Replaced: replaced, Stopped: stopped },
+    ...(replaced > 0 &&
+      !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),
+    Fields: fields.map((field) => (changedManually.has(field.Field) ? { ...field, OverwritesManual: true } : field)),
+  };
+}
+
+function describeObjects({ view, candidate }: Decision): Plan['Objects'] {
+  const { Networks, Payloads } = candidate.content;
+  const stored = view.get('stack', stackId(candidate.stack));
+  const current = stored?.Current === undefined ? undefined : contentOf(view, stored, stored.Current);
+  const objects: Plan['Objects'] = [];
+  for (const { ID, Name } of Networks)
+    if (view.get('network', ID) === undefined) objects.push({ Kind: 'network', Name, Action: 'create' });
+  for (const { ID, Name, Spec } of current?.Networks ?? []) {
+    const isDropped = Spec !== undefined && !Networks.some((network) => network.Name === Name);
+    if (isDropped && view.get('network', ID) !== undefined) objects.push({ Kind: 'network', Name, Action: 'remove' });
+  }
+
+  const nameInStack = ({ Kind, ID, Name }: RevisionPayload) => candidate.view.get(Kind, ID)?.Internal.VersionOf ?? Name;
+  const keyOf = (payload: RevisionPayload) => `${payload.Kind} ${nameInStack(payload)}`;
+  const previous = new Map(current?.Payloads.filter(({ External }) => !External).map((each) => [keyOf(each), each]));
+  for (const payload of Payloads) {
+    const { Kind, ID, External } = payload;
+    const Name = nameInStack(payload);
+    const before = previous.get(keyOf(payload));
+    previous.delete(keyOf(payload));
+    if (External) continue;
+    const existing = view.get(Kind, ID);
+    const isOtherVersion = before === undefined ? existing === undefined && Name !== payload.Name : before.ID !== ID;
+    if (isOtherVersion) objects.push({ Kind, Name, Action: 'update', Version: payload.Name });
+    else if (existing === undefined) objects.push({ Kind, Name, Action: 'create' });
+    else if (!equalCanonical(existing.Spec.Labels, candidate.view.get(Kind, ID)?.Spec.Labels))
+      objects.push({ Kind, Name, Action: 'relabel' });
+  }
+  for (const payload of previous.values())
+    objects.push({ Kind: payload.Kind, Name: nameInStack(payload), Action: 'remove' });
+  return objects;
+}

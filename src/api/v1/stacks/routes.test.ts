@@ -1,0 +1,241 @@
+import type { RequestOptions } from 'node:https';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { isInProgress } from '../../../model/index.ts';
+
+const SHOP = '/ruche/v1/stacks/shop';
+const Labels = inStack('shop');
+const hostRoot = { Mounts: [{ Type: 'bind', Source: '/', Target: '/host' }] };
+const web = (container = {}, task = {}) => ({ Services: [{ Spec: stackService('shop_web', container, task) }] });
+
+let api: AccessApi;
+let operator: RequestOptions;
+beforeEach(async () => {
+  api = await startAccessApi();
+  operator = await api.user('olga', { Role: 'operator', Stack: 'shop' });
+});
+afterEach(() => api.stop());
+
+const storeIndex = () => api.swarm.manager()?.view().index;
+
+/** Advances the clock until the deployment ends, and returns its revision. */
+async function finish() {
+  for (let step = 0; step < 200; step++) {
+    const { Revision } = await api.root('GET', `${SHOP}/deployment`);
+    if (!isInProgress(Revision.State)) return Revision;
+    api.clock.advance(1_000);
+    await nextTurn();
+  }
+  return expect.unreachable('the deployment did not end');
+}
+
+async function deployAsRoot(body: object) {
+  await api.root('POST', `${SHOP}/deploy`, body);
+  expect(await finish()).toMatchObject({ State: 'succeeded' });
+}
+
+test('an operator deploys, follows and rolls back a stack, and the audit log has each step', async () => {
+  const body = { ...web({ User: 'nobody' }), Secrets: [{ Name: 'shop_key', Labels, Data: btoa('hunter2') }] };
+  const index = storeIndex();
+  const plan = await api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  const { Fit: _onlyInDryRun, ...decided } = plan.body;
+  expect([decided.Changes, storeIndex()]).toMatchObject([
+    [{ Name: 'shop_web', Action: 'update', StartsTasks: true }],
+    index,
+  ]);
+  expect((await api.send(operator, 'POST', `${SHOP}/deploy?dry-run=yes`, body)).status).toBe(400);
+  expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).body).toEqual(decided);
+  expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).status).toBe(409);
+  expect(await finish()).toMatchObject({ Number: 2, User: 'olga', State: 'succeeded' });
+  expect((await api.send(operator, 'POST', `${SHOP}/deploy`, body)).body).toMatchObject({ Unchanged: true });
+  expect((await api.send(operator, 'POST', `${SHOP}/rollback`, { Revision: 9 })).raw).toContain('revisions are 1, 2');
+  expect((await api.send(operator, 'POST', `${SHOP}/rollback`, {})).body).toMatchObject({ Revision: 3, CopyOf: 1 });
+  await finish();
+  const audit = JSON.stringify(await api.root('GET', '/ruche/v1/audit'));
+  expect(audit).toContain('"Details":{"revision":"3","copyOf":"1","images":"busybox:latest"}');
+  expect(audit).not.toContain(btoa('hunter2'));
+});
+
+test('the changes of a revision show the values of variables only to operators who ask for them', async () => {
+  await deployAsRoot(web({ Env: ['KEY=old'] }));
+  await deployAsRoot(web({ Env: ['KEY=hunter2'], User: 'nobody' }));
+  const viewer = await api.user('vera', { Role: 'viewer', Stack: 'shop' });
+  const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
+  const read = (user: RequestOptions, query = '') => api.send(user, 'GET', `${SHOP}/revisions/3/changes${query}`);
+  const user = { Field: 'user', Action: 'add', After: 'nobody' };
+  const hidden = { Field: 'environment.KEY', Action: 'change', Redacted: true };
+  const expected = {
+    From: 2,
+    Services: [{ Name: 'shop_web', Action: 'update', Fields: expect.arrayContaining([user, hidden]) }],
+  };
+  expect((await read(operator)).body).toEqual(expected);
+  expect((await read(viewer, '?show-values=true')).body).toEqual(expected);
+  expect((await read(operator, '?show-values=true')).raw).toContain('"Before":"old","After":"hunter2"');
+  expect((await read(outsider)).status).toBe(404);
+});
+
+const secretOf = (SecretName: string) => ({ Secrets: [{ SecretName, File: { Name: 'key' } }] });
+
+const forbidden = [
+  ['a bind mount', web(hostRoot), 403, 'bind:/'],
+  ['a privileged container', web({ Labels: { 'ruche.container.privileged': 'true' } }), 403, 'privileged'],
+  ['the host network', web({}, { Networks: [{ Target: 'host' }] }), 403, 'network:host'],
+  ['a foreign volume', web({ Mounts: [{ Type: 'volume', Source: 'blog_db', Target: '/d' }] }), 403, 'volume:blog_db'],
+  ['a foreign network', web({}, { Networks: [{ Target: 'blog_net' }] }), 400, 'does not exist'],
+  ['a foreign secret', web(secretOf('blog_data')), 400, 'does not exist'],
+  ['a foreign label', { Services: [{ Spec: stackService('blog_web') }] }, 400, 'needs the label'],
+  ['a foreign name', { Services: [{ Spec: { ...stackService('blog_web'), Labels } }] }, 403, 'must start with shop_'],
+  [
+    'the name of a foreign secret',
+    { ...web(secretOf('blog_data')), Secrets: [{ Name: 'blog_data', Labels, Data: 'AA==' }] },
+    403,
+    'must start with shop_',
+  ],
+  [
+    'a chosen subnet',
+    { ...web(), Networks: [{ Name: 'shop_lan', Labels, IPAM: { Config: [{ Subnet: '192.0.2.0/24' }] } }] },
+    403,
+    'network-options',
+  ],
+  ['an ingress network', { ...web(), Networks: [{ Name: 'shop_in', Labels, Ingress: true }] }, 403, 'admin role'],
+] as const;
+
+test('an operator cannot deploy what the Docker API would deny, and nothing is written', async () => {
+  const Configs = [{ Name: 'shop_new', Labels, Data: 'AA==' }];
+  const index = storeIndex();
+  for (const [title, body, status, message] of forbidden) {
+    const response = await api.send(operator, 'POST', `${SHOP}/deploy`, { ...body, Configs });
+    expect([response.status, response.body.message], title).toEqual([status, expect.stringContaining(message)]);
+  }
+  expect(storeIndex()).toBe(index);
+});
+
+test("an operator's volume is marked, so that the node checks who owns it", async () => {
+  const Mounts = [{ Type: 'volume', Source: 'shop_db', Target: '/d', VolumeOptions: { Labels } }];
+  await api.send(operator, 'POST', `${SHOP}/deploy`, web({ Mounts }));
+  await finish();
+  expect(JSON.stringify((await api.root('GET', '/services/shop_web')).Spec)).toContain('ruche.volume.claimed');
+});
+
+test('an operator cannot restore a privileged revision, or touch the stack while it runs', async () => {
+  await deployAsRoot(web(hostRoot));
+  for (const [method, path, body] of [
+    ['POST', `${SHOP}/deploy`, web()],
+    ['POST', `${SHOP}/rollback`, {}],
+    ['DELETE', SHOP, undefined],
+  ] as const)
+    expect((await api.send(operator, method, path, body)).raw).toContain('the current spec of service shop_web');
+  await api.root('POST', `${SHOP}/deploy`, web({ User: 'nobody' }));
+  api.clock.advance(100);
+  await nextTurn();
+  expect((await api.send(operator, 'POST', `${SHOP}/cancel`, {})).body.message).toMatch(/a rollback can restore.*bind/);
+  await finish();
+  expect((await api.send(operator, 'POST', `${SHOP}/rollback`, { Revision: 2 })).body.message).toContain('bind:/');
+});
+
+test('a failure on purpose does not restore a privilege that an administrator has removed manually', async () => {
+  await deployAsRoot(web(hostRoot));
+  const { Version } = await api.root('GET', '/services/shop_web');
+  await api.root('POST', `/services/shop_web/update?version=${Version.Index}`, stackService('shop_web'));
+  await api.send(operator, 'POST', `${SHOP}/deploy`, web({ User: 'nobody' }));
+  expect((await api.send(operator, 'POST', `${SHOP}/cancel`, {})).status).toBe(200);
+  expect(await finish()).toMatchObject({ State: 'rolled-back' });
+  expect((await api.root('GET', '/services/shop_web')).Spec.TaskTemplate.ContainerSpec.Mounts).toBeUndefined();
+});
+
+const withCanary = { Labels: { ...Labels, 'ruche.update.canary': '1' } };
+const withRollback = { UpdateConfig: { FailureAction: 'rollback' } };
+
+test.each([
+  ['a canary', {}, withCanary],
+  ['the failure action rollback', {}, withRollback],
+  ['the failure action rollback in the revision to return to', withRollback, {}],
+])('%s cannot run a privileged previous spec', async (_title, current, next) => {
+  await deployAsRoot(web(hostRoot));
+  const { Version } = await api.root('GET', '/services/shop_web');
+  const unprivileged = { ...stackService('shop_web'), ...current };
+  await api.root('POST', `/services/shop_web/update?version=${Version.Index}`, unprivileged);
+  const body = { Services: [{ Spec: { ...stackService('shop_web', { User: 'nobody' }), ...next } }] };
+  const plan = () => api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  expect((await plan()).body.message).toMatch(/update of service shop_web is unfinished.*bind:\//);
+
+  for (let second = 0; second < 30; second++) {
+    api.clock.advance(1_000);
+    await nextTurn();
+  }
+  expect((await plan()).status).toBe(200);
+});
+
+test('a revision hides from viewers what a service hides, and from everyone the credentials', async () => {
+  await deployAsRoot({ Services: [{ Spec: stackService('shop_web'), RegistryAuth: 'topsecret' }] });
+  const viewer = await api.user('vera', { Role: 'viewer', Stack: 'shop' });
+  const revision = async (client: RequestOptions) => (await api.send(client, 'GET', `${SHOP}/revisions/2`)).raw;
+  expect(await revision(viewer)).toContain('KEY=<redacted>');
+  expect(await revision(operator)).toContain('KEY=confidential');
+  expect(await revision(operator)).not.toContain('topsecret');
+  const blogger = await api.user('bea', { Role: 'operator', Stack: 'blog' });
+  expect((await api.send(blogger, 'GET', '/ruche/v1/stacks')).body).toEqual([{ Name: 'blog', Services: 1 }]);
+  expect((await api.send(blogger, 'GET', SHOP)).body.message).toBe('stack shop not found');
+});
+
+test('the status reports a stack that a failed deployment has left behind', async () => {
+  await api.root('DELETE', '/services/shop_web');
+  const unplaceable = web({}, { Placement: { Constraints: ['node.labels.gpu==yes'] } });
+  await api.root('POST', `${SHOP}/deploy`, { ...unplaceable, TimeoutSeconds: 1 });
+  expect(await finish()).toMatchObject({ State: 'failed' });
+  const { Warnings } = await api.root('GET', '/ruche/v1/status');
+  expect(Warnings).toEqual([
+    { Key: 'stack/shop', Stack: 'shop', Message: expect.stringContaining('revision 1 of stack shop failed') },
+  ]);
+});
+
+test('a deployment does not remove a network that the operator could not remove directly', async () => {
+  const lan = { Name: 'shop_lan', Labels, Driver: 'overlay', IPAM: { Config: [{ Subnet: '10.77.0.0/24' }] } };
+  await deployAsRoot({ ...web(), Networks: [lan] });
+  const plan = (body: object) => api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, body);
+  expect((await plan({ ...web({ User: 'nobody' }), Networks: [lan] })).status).toBe(200);
+  expect((await plan(web())).body.message).toMatch(/network shop_lan.*network-options/);
+  // Without services, the stack has no revision to return to, but its history still has the network.
+  await api.root('DELETE', '/services/shop_web');
+  expect((await plan(web())).body.message).toMatch(/network shop_lan.*network-options/);
+});
+
+test("an operator's rotation does not replace the file of a service that gains privileges later", async () => {
+  const Configs = [{ ConfigName: 'shop_init', File: { Name: '/init.sh' } }];
+  const project = (content: string, container = {}) => ({
+    ...web({ Configs, ...container }),
+    Configs: [{ Name: 'shop_init', Labels, Data: btoa(content) }],
+  });
+  const plan = (body: object) => api.root('POST', `${SHOP}/deploy?dry-run=true`, body);
+  const rotate = '/ruche/v1/configs/shop_init/rotate';
+  await deployAsRoot(project('original'));
+  expect((await api.send(operator, 'POST', rotate, { Data: btoa('by olga') })).status).toBe(200);
+  await expect(plan(project('original', hostRoot))).rejects.toThrow(/olga rotated the config shop_init.v2.*bind:\//);
+
+  const kept = [expect.stringContaining('keeps the content of its rotation')];
+  expect((await plan(project('original'))).Warnings).toEqual(kept);
+  expect((await plan(project('by olga', hostRoot))).Warnings).toEqual([]);
+  await api.root('POST', rotate, { Data: btoa('by root') });
+  expect((await plan(project('original', hostRoot))).Warnings).toEqual(kept);
+});
+
+test('the routes of a host name and of a deployment are limited, because each is compared with the others', async () => {
+  /** Returns services that have 20 routes each. */
+  const routed = (count: number, hostsOf: (service: number) => string) => ({
+    Services: Array.from({ length: count }, (_, service) => {
+      const spec = stackService(`shop_${service}`);
+      const labels = Array.from({ length: 20 }, (_, route) => [
+        [`ruche.http.r${route}.host`, hostsOf(service)],
+        [`ruche.http.r${route}.path`, `/${service}/${route}`],
+        [`ruche.http.r${route}.port`, '80'],
+      ]);
+      return { Spec: { ...spec, Labels: { ...Labels, ...Object.fromEntries(labels.flat()) } } };
+    }),
+  });
+  const plan = (body: object) => api.root('POST', `${SHOP}/deploy?dry-run=true&check-only=true`, body);
+  await plan(routed(5, () => 'shop.test'));
+  await expect(plan(routed(6, () => 'shop.test'))).rejects.toThrow('shop.test would have more than 100 routes');
+  const twentyHosts = (service: number) => Array.from({ length: 20 }, (_, at) => `${at}.s${service}.test`).join();
+  await expect(plan(routed(6, twentyHosts))).rejects.toThrow('at most 2000 pairs');
+});

@@ -1,0 +1,95 @@
+import type { Instant } from '../../../base/index.ts';
+import type { Plan } from '../../../contract/index.ts';
+import { type Candidate, type CandidateContext, decideSubmission } from '../../../control/index.ts';
+import { storeError, type View } from '../../../store/index.ts';
+import { authorizeCandidate } from '../../access/stack-rules.ts';
+import { visibleView } from '../../access/visibility.ts';
+import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { type FitChecker, fitChecker } from './fit.ts';
+import { type Decision, describePlan, fingerprintOf } from './plan.ts';
+
+export interface SubmitRequest {
+  /** Resolves the request against a view. It is called again in the step that commits. */
+  readonly candidateOf: (view: View, context: CandidateContext) => Candidate;
+  readonly timeoutSeconds?: number | undefined;
+  readonly forgetsVolumes?: boolean;
+  /** Leaves the prediction out of a dry run. */
+  readonly skipsFit?: boolean;
+  readonly warnings?: readonly string[];
+}
+
+/** Returns the name under which a request appears in the history of a stack. */
+export function userOf({ identity, caller }: Exchange): string | undefined {
+  return identity?.user.Spec.Name ?? (caller.kind === 'tls' ? caller.subject : undefined);
+}
+
+/** Reads a query parameter that decides whether something is written, so a misspelled value must not count as false. */
+export function booleanParameter({ query }: Exchange, name: string): boolean {
+  const value = query.get(name) ?? 'false';
+  if (value !== 'true' && value !== 'false')
+    throw apiError('query-invalid', { name, value, expected: 'true or false' });
+  return value === 'true';
+}
+
+/**
+ * Authorizes a new revision, and stores it unless the request is a dry run. Nothing is written before the whole revision
+ * has been validated and authorized. The response does not wait for the deployment.
+ */
+export type Submit = (exchange: Exchange, request: SubmitRequest) => Promise<Plan>;
+
+export function submitter(ports: ApiPorts): Submit {
+  const checkFit = fitChecker(ports);
+  return (exchange, request) => submit(ports, checkFit, exchange, request);
+}
+
+async function submit(
+  ports: ApiPorts,
+  checkFit: FitChecker,
+  exchange: Exchange,
+  request: SubmitRequest,
+): Promise<Plan> {
+  const { swarm, random } = ports;
+  const { signal } = exchange;
+  const isDryRun = booleanParameter(exchange, 'dry-run');
+  // Only the operators of a stack get this far, and they can inspect its services anyway.
+  const showsValues = booleanParameter(exchange, 'show-values');
+  const permissions = exchange.identity?.permissions;
+  const decide = (view: View, now: Instant): Decision => {
+    const visible = (full: View) => visibleView(full, permissions);
+    const candidate = request.candidateOf(view, { now, random, permissions, visible });
+    const submission = decideSubmission(candidate, {
+      now,
+      random,
+      user: userOf(exchange),
+      timeoutMs: request.timeoutSeconds ? request.timeoutSeconds * 1_000 : undefined,
+      forgetsVolumes: request.forgetsVolumes ?? false,
+      authorize: (fallback) => authorizeCandidate(view, permissions, candidate, fallback),
+    });
+    const specs = candidate.content.Services.map(({ Spec }) => Spec);
+    const revision = { number: submission.revision, copyOf: candidate.copyOf, specs };
+    exchange.subject = { id: undefined, name: candidate.stack, revision };
+    return { view, candidate, submission };
+  };
+
+  const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
+  const described = describePlan(planned, showsValues);
+  const plan = { ...described, Warnings: [...(request.warnings ?? []), ...described.Warnings] };
+  const outdated = () => apiError('stack-plan-outdated', { name: plan.Stack });
+  if ((exchange.query.get('plan') ?? plan.Fingerprint) !== plan.Fingerprint) throw outdated();
+  if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
+
+  const { preparations } = planned.candidate;
+  if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
+  await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
+  await commit(swarm, signal, 'the stack', (view, now) => {
+    const decided = decide(view, now);
+    if (decided.candidate.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+    // The response must describe what is deployed. From here on, the loop notices changes by others.
+    if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
+    return decided.submission.transaction ?? { preconditions: [], changes: [] };
+  });
+  return plan;
+}

@@ -1,0 +1,193 @@
+import { messageOf, wallTime } from '../../../base/index.ts';
+import {
+  type ClusterUsage,
+  clusterUsageSchema,
+  type NodeUsage,
+  nodeUsageSchema,
+  type WorkloadUsage,
+  workloadUsageSchema,
+} from '../../../contract/index.ts';
+import {
+  addUsage,
+  MAX_USAGE_SAMPLES,
+  MAX_USAGE_WINDOW_MS,
+  meanUsage,
+  type NodeId,
+  nodeUsageFields,
+  taskUsageFields,
+  timestamp,
+  USAGE_INTERVAL_MS,
+  type UsagePoint,
+  type UsageQuery,
+  type UsageReport,
+  usageSteps,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { latestView } from '../../docker/swarm/manager-access.ts';
+import { apiError } from '../../errors.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { findNewestTask } from '../find-task.ts';
+import type { Operation } from '../openapi.ts';
+
+/** The number of nodes that one request queries at a time. */
+const PARALLELISM = 32;
+/** The nodes that have not been queried after this time are reported as missing. */
+const GATHER_TIMEOUT_MS = 10_000;
+/** A sample is reported only after this time, so that all nodes have taken it and sums are complete. */
+const SETTLE_MS = 2_000;
+const MAX_CACHED_RESPONSES = 32;
+const DEFAULT_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
+/** Nodes store the means of services, but not of tasks. */
+const maxWindowSeconds = {
+  node: MAX_USAGE_WINDOW_MS / 1_000,
+  service: MAX_USAGE_WINDOW_MS / 1_000,
+  task: DEFAULT_WINDOW_SECONDS,
+};
+
+/** Each node keeps its own samples. A manager collects them on request, and shares the result until the next sample. */
+export function usageOperations(ports: ApiPorts): readonly Operation[] {
+  const cache = new Map<string, Promise<unknown>>();
+  let cachedOrigin = 0;
+  const respond = async (view: View, selection: Omit<UsageQuery, 'origin'>) => {
+    const origin = Math.floor((wallTime(ports.clock) - SETTLE_MS) / USAGE_INTERVAL_MS) * USAGE_INTERVAL_MS;
+    if (origin !== cachedOrigin || cache.size > MAX_CACHED_RESPONSES) cache.clear();
+    cachedOrigin = origin;
+    const key = JSON.stringify(selection);
+    const stepMs = stepOf(selection);
+    const query = { ...selection, origin: Math.floor(origin / stepMs) * stepMs };
+    const response = cache.get(key) ?? collectors[selection.kind](ports, view, query);
+    cache.set(key, response);
+    return json(await response);
+  };
+  const history = (kind: 'node' | 'service' | 'task', id: string): Operation => ({
+    id,
+    summary: `Get the recent resource usage of a ${kind}`,
+    query: {
+      window: `The length of the history in seconds. The default is ${DEFAULT_WINDOW_SECONDS}, and the maximum is ${maxWindowSeconds[kind]}.`,
+    },
+    response: kind === 'node' ? nodeUsageSchema : workloadUsageSchema,
+    route: route(`GET /ruche/v1/${kind}s/{id}/usage`, kind, 'read', async (exchange) => {
+      const window = parseWindow(exchange.query.get('window'), maxWindowSeconds[kind]);
+      const view = await latestView(ports.swarm, exchange.signal);
+      const reference = exchange.param('id');
+      const { ID } = kind === 'task' ? findNewestTask(view, reference) : findObject(view, kind, reference);
+      return respond(view, { kind, id: ID, ...window });
+    }),
+  });
+  return [
+    {
+      id: 'getUsage',
+      summary: 'Get the current resource usage of all nodes and services',
+      response: clusterUsageSchema,
+      route: route('GET /ruche/v1/usage', 'cluster', 'read', async ({ signal }) =>
+        respond(await latestView(ports.swarm, signal), { kind: 'summary', id: '', maxAge: MAX_USAGE_SAMPLES }),
+      ),
+    },
+    history('node', 'getNodeUsage'),
+    history('service', 'getServiceUsage'),
+    history('task', 'getTaskUsage'),
+  ];
+}
+
+/** Converts a window in seconds to the finest step with which it fits in a report, and to the age of its oldest sample. */
+function parseWindow(value: string | null, maxSeconds: number): Pick<UsageQuery, 'maxAge' | 'stepMs'> {
+  if (value === null) return { maxAge: MAX_USAGE_SAMPLES - 1 };
+  if (!/^[1-9]\d*$/.test(value) || Number(value) > maxSeconds)
+    throw apiError('query-invalid', { name: 'window', value, expected: `1 to ${maxSeconds} seconds` });
+  const countAt = (stepMs: number) => Math.ceil((Number(value) * 1_000) / stepMs);
+  if (countAt(USAGE_INTERVAL_MS) <= MAX_USAGE_SAMPLES) return { maxAge: countAt(USAGE_INTERVAL_MS) - 1 };
+  const [fine, coarse] = usageSteps;
+  const stepMs = countAt(fine) <= MAX_USAGE_SAMPLES ? fine : coarse;
+  return { maxAge: countAt(stepMs) - 1, stepMs };
+}
+
+const stepOf = ({ stepMs }: Pick<UsageQuery, 'stepMs'>) => stepMs ?? USAGE_INTERVAL_MS;
+
+const collectors = { summary: clusterUsage, node: nodeUsage, service: workloadUsage, task: workloadUsage };
+
+const allNodes = (view: View) => Array.from(view.list('node'), ({ ID }) => ID);
+
+async function clusterUsage(ports: ApiPorts, view: View, query: UsageQuery): Promise<ClusterUsage> {
+  const Nodes: ClusterUsage['Nodes'] = [];
+  const services = new Map<string, readonly number[]>();
+  const Missing = await gather(ports, allNodes(view), query, ({ points: [point], latest }, ID) => {
+    if (point !== undefined) Nodes.push({ ID, Sample: toSample(nodeUsageFields, point, query) });
+    for (const { id, values } of latest)
+      if (view.get('service', id) !== undefined) services.set(id, addUsage(services.get(id), values));
+  });
+  const sums = Array.from(services, ([id, values]) => ({ id, values, age: 0 }));
+  return { Nodes, Services: toLatest(sums, query), Missing };
+}
+
+async function nodeUsage(ports: ApiPorts, _view: View, query: UsageQuery): Promise<NodeUsage> {
+  const usage: NodeUsage = { StepSeconds: stepOf(query) / 1_000, Samples: [], Tasks: [], Missing: [] };
+  usage.Missing = await gather(ports, [query.id as NodeId], query, ({ points, latest }) => {
+    usage.Samples = points.map((point) => toSample(nodeUsageFields, point, query));
+    usage.Tasks = toLatest(latest, query);
+  });
+  return usage;
+}
+
+async function workloadUsage(ports: ApiPorts, view: View, query: UsageQuery): Promise<WorkloadUsage> {
+  const service = query.kind === 'service' ? view.get('service', query.id) : undefined;
+  const tasks = service === undefined ? [view.get('task', query.id)] : [...view.tasksOfService(service.ID)];
+  const hosts = new Set(tasks.flatMap((task) => task?.NodeID ?? []));
+  let totals: readonly UsagePoint[] = [];
+  const Tasks: WorkloadUsage['Tasks'] = [];
+  // Any node may have samples of a service's tasks that have been removed from the store since.
+  const nodes = service === undefined ? hosts : new Set([...hosts, ...allNodes(view)]);
+  const missing = await gather(ports, [...nodes], query, ({ points, latest }, nodeId) => {
+    // Combining each report as it arrives keeps a large cluster from blocking the event loop.
+    if (points.length > 0) totals = meanUsage([...totals, ...points]);
+    Tasks.push(
+      ...toLatest(
+        latest.filter(({ id }) => view.get('task', id)?.NodeID === nodeId),
+        query,
+      ),
+    );
+  });
+  const Samples = totals.map((point) => toSample(taskUsageFields, point, query));
+  // The store no longer shows where the service ran days ago.
+  const Missing = query.stepMs === undefined ? missing.filter(({ ID }) => hosts.has(ID)) : missing;
+  return { StepSeconds: stepOf(query) / 1_000, Samples, Tasks, Missing };
+}
+
+/** Passes the report of each node to `add`, and returns the nodes that did not report. */
+async function gather(
+  { usage, clock }: ApiPorts,
+  nodes: readonly NodeId[],
+  query: UsageQuery,
+  add: (report: UsageReport, nodeId: NodeId) => void,
+) {
+  const missing: Array<{ ID: NodeId; Error: string }> = [];
+  const deadline = clock.now() + GATHER_TIMEOUT_MS;
+  const queue = nodes.values();
+  const work = async () => {
+    for (const ID of queue) {
+      try {
+        const report = clock.now() < deadline ? await usage.queryUsage(ID, query) : undefined;
+        if (report === undefined)
+          missing.push({ ID, Error: 'the node was not queried, because other nodes took too long' });
+        else if (report.stepMs !== query.stepMs)
+          missing.push({ ID, Error: 'the node or its manager runs a version that keeps only one hour' });
+        else add(report, ID);
+      } catch (error) {
+        missing.push({ ID, Error: messageOf(error) });
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: PARALLELISM }, work));
+  return missing;
+}
+
+function toLatest(latest: UsageReport['latest'], query: UsageQuery): WorkloadUsage['Tasks'] {
+  return latest.map((point) => ({ ID: point.id, Sample: toSample(taskUsageFields, point, query) }));
+}
+
+function toSample<Field extends string>(fields: readonly Field[], { age, values }: UsagePoint, query: UsageQuery) {
+  const named = Object.fromEntries(fields.map((field, at) => [field, values[at] ?? 0])) as Record<Field, number>;
+  return { Time: timestamp(query.origin - age * stepOf(query)), ...named };
+}

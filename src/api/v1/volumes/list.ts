@@ -1,0 +1,95 @@
+import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
+import { type ClusterVolumes, clusterVolumesSchema } from '../../../contract/index.ts';
+import { replicasWithVolumes, volumeMountsOn } from '../../../control/index.ts';
+import { nameOf, type Permissions } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { hasHiddenContainers, visibleView } from '../../access/visibility.ts';
+import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { json } from '../../http/response.ts';
+import { unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+import { backupStatuses } from './status.ts';
+
+/** The limit is shared by all requests, because any viewer can send them. */
+const MAX_CONCURRENT_NODES = 16;
+const NODE_TIMEOUT_MS = 30_000;
+
+type ClusterVolume = ClusterVolumes['Volumes'][number];
+
+export function volumeListOperation(ports: ApiPorts): Operation {
+  const permits = new Semaphore(MAX_CONCURRENT_NODES);
+  return {
+    id: 'listClusterVolumes',
+    summary: 'List the volumes of all nodes, with their services and their last backup',
+    query: { sizes: 'Also measures the plain local volumes, which visits every file.' },
+    response: clusterVolumesSchema,
+    // With the resource `volume`, the parameter `node` would forward the request past the filter of its handler.
+    route: unboundedRoute('GET /ruche/v1/volumes', 'volumeLocation', 'list', async (exchange) =>
+      json(await listVolumes(ports, permits, exchange)),
+    ),
+  };
+}
+
+async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchange): Promise<ClusterVolumes> {
+  const { signal, query } = exchange;
+  const permissions = exchange.identity?.permissions;
+  const withSizes = flag(query, 'sizes');
+  const view = await consistentView(ports.swarm, signal);
+  const port = requireVolumes(ports);
+  const users = servicesByVolume(view, permissions);
+  const backups = lastBackups(view, requireManager(ports.swarm).storeNow(), permissions);
+  const result: ClusterVolumes = { Volumes: [], Missing: [] };
+  // The simulated workers of a lab have no volumes.
+  const nodes = [...view.list('node')].filter(({ Description }) => Description?.Engine?.EngineVersion !== 'simulated');
+  await Promise.all(
+    nodes.map(async (node) => {
+      const Hostname = nameOf('node', node);
+      if (node.Status.State !== 'ready') return void result.Missing.push({ Hostname, Reason: 'the node is not ready' });
+      const what = withSizes ? 'measuring the volumes (skip that with --no-size)' : 'listing the volumes';
+      const list = () =>
+        withTimeout(ports.clock, { timeoutMs: NODE_TIMEOUT_MS, what, signal }, (inner) =>
+          port.listVolumes(node.ID, withSizes, inner),
+        );
+      try {
+        for (const volume of await permits.run(list, signal)) {
+          if (hasHiddenContainers(permissions) && !permissions?.views(volume.Stack)) continue;
+          const key = `${node.ID}/${volume.Name}`;
+          const LastBackup = backups.get(key);
+          const Services = [...(users.get(key) ?? [])].sort();
+          result.Volumes.push({ ...volume, NodeID: node.ID, Hostname, Services, ...(LastBackup && { LastBackup }) });
+        }
+      } catch (error) {
+        result.Missing.push({ Hostname, Reason: messageOf(error) });
+      }
+    }),
+  );
+  signal.throwIfAborted();
+  result.Volumes.sort((a, b) => a.Name.localeCompare(b.Name) || a.Hostname.localeCompare(b.Hostname));
+  result.Missing.sort((a, b) => a.Hostname.localeCompare(b.Hostname));
+  return result;
+}
+
+/** Returns the names of the services that use each volume, by node ID and volume name. */
+function servicesByVolume(view: View, permissions: Permissions | undefined): Map<string, Set<string>> {
+  const users = new Map<string, Set<string>>();
+  for (const replica of replicasWithVolumes(visibleView(view, permissions))) {
+    const node = view.get('node', replica.nodeId ?? '');
+    for (const { Source } of node === undefined ? [] : volumeMountsOn(replica, node)) {
+      const key = `${replica.nodeId}/${Source}`;
+      users.set(key, (users.get(key) ?? new Set()).add(nameOf('service', replica.service)));
+    }
+  }
+  return users;
+}
+
+function lastBackups(view: View, now: number, permissions: Permissions | undefined) {
+  const backups = new Map<string, ClusterVolume['LastBackup']>();
+  const snapshots = backupStatuses(view, now, permissions).flatMap(({ Snapshots }) => Snapshots);
+  for (const { NodeID, Volumes, Time, Kind } of snapshots.sort((a, b) => Date.parse(a.Time) - Date.parse(b.Time)))
+    for (const name of Volumes) backups.set(`${NodeID}/${name}`, { Time, Kind });
+  return backups;
+}

@@ -1,0 +1,198 @@
+import { withTimeout } from '../../../base/index.ts';
+import {
+  type ClusterStatus,
+  type DataReplica,
+  dataReplicasSchema,
+  type MoveInfo,
+  type MovePlanInfo,
+  movePlanSchema,
+  moveRequestSchema,
+  moveSchema,
+  movesSchema,
+} from '../../../contract/index.ts';
+import {
+  controlError,
+  moveCancellation,
+  moveCreation,
+  nameOfReplica,
+  planMove,
+  replicasWithDataOn,
+} from '../../../control/index.ts';
+import {
+  type ClusterProblem,
+  isMoveFinished,
+  nameOf,
+  newId,
+  type Permissions,
+  type VolumeMove,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { authorizeMove } from '../../access/backup-rules.ts';
+import { denied, invalid } from '../../access/errors.ts';
+import { readRequest } from '../../access/requests.ts';
+import { visibleView } from '../../access/visibility.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, json } from '../../http/response.ts';
+import { route, unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+
+export function moveOperations(ports: ApiPorts): readonly Operation[] {
+  const { swarm } = ports;
+  return [
+    {
+      id: 'listDataReplicas',
+      summary: 'List the replicas whose data is in the local volumes of a node',
+      response: dataReplicasSchema,
+      route: route('GET /ruche/v1/nodes/{id}/data-replicas', 'volumeLocation', 'list', async (exchange) =>
+        json(dataReplicas(await consistentView(swarm, exchange.signal), exchange)),
+      ),
+    },
+    {
+      id: 'listMoves',
+      summary: 'List the moves of volumes that are in progress or have ended within a day, oldest first',
+      response: movesSchema,
+      route: route('GET /ruche/v1/moves', 'volumeMove', 'list', async ({ signal, identity }) =>
+        json(visibleMoves(await consistentView(swarm, signal), identity?.permissions).map(describeMove)),
+      ),
+    },
+    {
+      id: 'startMove',
+      summary: 'Move the volumes of a replica to another node with all tasks that use them, or get the plan for that',
+      request: moveRequestSchema,
+      response: movePlanSchema,
+      route: unboundedRoute('POST /ruche/v1/moves', 'volumeMove', 'create', (exchange) => startMove(ports, exchange)),
+    },
+    {
+      id: 'getMove',
+      summary: 'Get the progress or the result of a move',
+      response: moveSchema,
+      route: route('GET /ruche/v1/moves/{id}', 'volumeMove', 'read', async (exchange) =>
+        json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange))),
+      ),
+    },
+    {
+      id: 'cancelMove',
+      summary: 'Cancel a move whose tasks are not starting on the target yet',
+      response: moveSchema,
+      route: route('POST /ruche/v1/moves/{id}/cancel', 'volumeMove', 'update', async (exchange) => {
+        await commit(swarm, exchange.signal, 'the move', (view, now) => {
+          const move = findMove(view, exchange);
+          exchange.subject = { id: move.ID, name: subjectName(move.Spec) };
+          if (exchange.identity?.permissions.operates(move.Spec.Stack) === false)
+            throw denied('canceling a move requires the operator role for its stack');
+          return moveCancellation(view, move, now);
+        });
+        return json(describeMove(findMove(await consistentView(swarm, exchange.signal), exchange)));
+      }),
+    },
+  ];
+}
+
+const subjectName = ({ Replica, Target }: VolumeMove['Spec']) => `${Replica} to ${Target.Hostname}`;
+
+function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
+  const node = findObject(view, 'node', exchange.param('id'));
+  return replicasWithDataOn(visibleView(view, exchange.identity?.permissions), node)
+    .map((replica) => ({
+      Name: nameOfReplica(replica),
+      ServiceID: replica.service.ID,
+      Slot: replica.slot ?? 0,
+      Volumes: replica.volumes,
+    }))
+    .sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true }));
+}
+
+async function startMove(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { swarm, clock } = ports;
+  const { signal } = exchange;
+  const permissions = exchange.identity?.permissions;
+  const request = await readRequest(exchange, moveRequestSchema);
+  const ID = newId(ports.random);
+  const decide = (view: View, now: number) => {
+    const service = findObject(visibleView(view, permissions), 'service', request.Service);
+    const target = findObject(view, 'node', request.Node);
+    const plan = authorizeMove(view, permissions, planMove(view, { service, slot: request.Slot, target }));
+    return { ...plan, creation: moveCreation(view, ID, plan, now) };
+  };
+
+  // A dry run fails for the same reasons as the move would.
+  const { spec, replicas, warnings } = decide(await consistentView(swarm, signal), 0);
+  exchange.subject = { id: request.DryRun ? undefined : ID, name: subjectName(spec) };
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${spec.Target.Hostname}`, signal };
+  const existing = await withTimeout(clock, deadline, (inner) =>
+    requireVolumes(ports).listVolumes(spec.Target.NodeID, false, inner),
+  );
+  const Volumes = spec.Volumes.map(({ Name }) => ({ Name, Exists: existing.some((volume) => volume.Name === Name) }));
+  const plan: MovePlanInfo = {
+    Source: spec.Source.Hostname,
+    Target: spec.Target.Hostname,
+    Volumes,
+    Replicas: replicas.map(nameOfReplica),
+    Services: [...new Set(replicas.map(({ service }) => nameOf('service', service)))],
+    Warnings: [...warnings],
+    NeedsConfirmation: replicas.length > 1 || warnings.length > 0 || Volumes.some(({ Exists }) => Exists),
+  };
+  if (request.DryRun) return json(plan);
+  if (plan.NeedsConfirmation && !request.Confirmed)
+    throw invalid('the move replaces a volume, stops other replicas or has warnings, so it must be confirmed');
+  await commit(swarm, signal, 'the move', (view, now) => decide(view, now).creation);
+  return json({ ID, ...plan });
+}
+
+function visibleMoves(view: View, permissions: Permissions | undefined): VolumeMove[] {
+  return [...view.list('volumeMove')]
+    .filter(({ Spec }) => permissions?.views(Spec.Stack) ?? true)
+    .sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+}
+
+function findMove(view: View, exchange: Exchange): VolumeMove {
+  const id = exchange.param('id');
+  const move = view.get('volumeMove', id);
+  if (move === undefined || exchange.identity?.permissions.views(move.Spec.Stack) === false)
+    throw controlError('object-not-found', { object: 'move', id });
+  return move;
+}
+
+function describeMove({ ID, CreatedAt, Spec, Status }: VolumeMove): MoveInfo {
+  const { Phase, StoppedAt, FinishedAt } = Status;
+  const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && FinishedAt !== undefined;
+  return {
+    ID,
+    CreatedAt,
+    Replica: Spec.Replica,
+    ...(Spec.Stack !== undefined && { Stack: Spec.Stack }),
+    Source: Spec.Source.Hostname,
+    Target: Spec.Target.Hostname,
+    Volumes: Spec.Volumes.map(({ Name }) => Name),
+    Phase,
+    ...(Status.Error !== undefined && { Error: Status.Error }),
+    SentBytes: Status.SentBytes ?? 0,
+    TotalBytes: Status.TotalBytes ?? 0,
+    KeptVolumes: [...(Status.KeptVolumes ?? [])],
+    ...(hasDowntime && { StoppedMs: Math.round(FinishedAt - StoppedAt) }),
+  };
+}
+
+type Warnings = ClusterStatus['Warnings'];
+
+/** Returns the lines for `ruche status`. The problems make the cluster degraded. */
+export function moveWarnings(
+  view: View,
+  permissions: Permissions | undefined,
+): { problems: ClusterProblem[]; notes: Warnings } {
+  const problems: ClusterProblem[] = [];
+  const notes: Warnings = [];
+  for (const { ID, Spec, Status } of visibleMoves(view, permissions).filter((move) => !isMoveFinished(move))) {
+    const what = `move ${ID} of ${subjectName(Spec)}`;
+    const stack = Spec.Stack && { Stack: Spec.Stack };
+    if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
+    else problems.push({ Key: `move/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
+  }
+  return { problems, notes };
+}

@@ -1,0 +1,187 @@
+import { baseError, withTimeout } from '../../../base/index.ts';
+import {
+  type RestoreInfo,
+  type RestorePlanInfo,
+  restorePlanSchema,
+  restoreRequestSchema,
+  restoreSchema,
+  snapshotsSchema,
+} from '../../../contract/index.ts';
+import {
+  controlError,
+  planRestore,
+  repositoryAccess,
+  restoreCancellation,
+  restoreCreation,
+} from '../../../control/index.ts';
+import { type BackupSnapshot, nameOf, newId, type Permissions, type VolumeRestore } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { authorizeRestore, authorizeSnapshot, isSnapshotVisible } from '../../access/backup-rules.ts';
+import { invalid } from '../../access/errors.ts';
+import { readRequest } from '../../access/requests.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { type ApiResponse, json, prefetchFirst } from '../../http/response.ts';
+import { route, unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+/** Each export keeps a restic process for as long as its client reads. */
+const MAX_EXPORTS_PER_USER = 2;
+
+export function restoreOperations(ports: ApiPorts): readonly Operation[] {
+  const { swarm } = ports;
+  const exports = new Set<Exchange>();
+  return [
+    {
+      id: 'listSnapshots',
+      summary: 'List the snapshots in the backup repository, oldest first',
+      response: snapshotsSchema,
+      route: unboundedRoute('GET /ruche/v1/snapshots', 'snapshot', 'list', async (exchange) =>
+        json(await visibleSnapshots(ports, exchange)),
+      ),
+    },
+    {
+      id: 'exportSnapshot',
+      summary: 'Get the content of a snapshot. A failure closes the connection before the response is complete.',
+      response: { type: 'string', format: 'binary' },
+      contentType: 'application/octet-stream',
+      route: unboundedRoute('POST /ruche/v1/snapshots/{id}/export', 'snapshot', 'export', (exchange) =>
+        exportSnapshot(ports, exchange, exports),
+      ),
+    },
+    {
+      id: 'startRestore',
+      summary: 'Restore the volumes of one replica, or get the plan for that',
+      request: restoreRequestSchema,
+      response: restorePlanSchema,
+      route: unboundedRoute('POST /ruche/v1/restores', 'volumeRestore', 'create', (exchange) =>
+        startRestore(ports, exchange),
+      ),
+    },
+    {
+      id: 'getRestore',
+      summary: 'Get the progress or the result of a restore',
+      response: restoreSchema,
+      route: route('GET /ruche/v1/restores/{id}', 'volumeRestore', 'read', async (exchange) =>
+        json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange))),
+      ),
+    },
+    {
+      id: 'cancelRestore',
+      summary: 'Cancel a restore that has not replaced any data',
+      query: { force: 'Also abandons a restore whose node has not confirmed the swap.' },
+      response: restoreSchema,
+      route: route('POST /ruche/v1/restores/{id}/cancel', 'volumeRestore', 'update', async (exchange) => {
+        await commit(swarm, exchange.signal, 'the restore', (view, now) =>
+          restoreCancellation(view, findRestore(view, exchange), flag(exchange.query, 'force'), now),
+        );
+        return json(describeRestore(findRestore(await consistentView(swarm, exchange.signal), exchange)));
+      }),
+    },
+  ];
+}
+
+async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
+  const view = await consistentView(ports.swarm, signal);
+  const snapshots = await requireVolumes(ports).listSnapshots(repositoryAccess(view), signal);
+  return snapshots.filter((snapshot) => isSnapshotVisible(view, identity?.permissions, snapshot));
+}
+
+function findSnapshot(snapshots: readonly BackupSnapshot[], prefix: string): BackupSnapshot {
+  const [found, other] = prefix === '' ? [] : snapshots.filter(({ ID }) => ID.startsWith(prefix));
+  if (found === undefined) throw controlError('object-not-found', { object: 'snapshot', id: prefix });
+  if (other !== undefined) throw invalid(`several snapshots start with ${prefix}`);
+  return found;
+}
+
+async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>): Promise<ApiResponse> {
+  const { signal, identity } = exchange;
+  const snapshot = findSnapshot(await visibleSnapshots(ports, exchange), exchange.param('id'));
+  exchange.subject = { id: snapshot.ID, name: snapshot.Path.slice(1) };
+  const view = await consistentView(ports.swarm, signal);
+  authorizeSnapshot(view, identity?.permissions, snapshot);
+  signal.throwIfAborted();
+  if (identity !== undefined) {
+    if ([...exports].filter((other) => other.identity?.user.ID === identity.user.ID).length >= MAX_EXPORTS_PER_USER)
+      throw baseError('queue-full', { what: 'your exports of snapshots', limit: MAX_EXPORTS_PER_USER });
+    exports.add(exchange);
+    exchange.once('close', () => exports.delete(exchange));
+  }
+  const chunks = await prefetchFirst(requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal));
+  return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks };
+}
+
+async function startRestore(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { swarm, clock } = ports;
+  const { signal, identity } = exchange;
+  const request = await readRequest(exchange, restoreRequestSchema);
+  const available = await visibleSnapshots(ports, exchange);
+  const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix));
+  const decide = (view: View, nodeReference: string | undefined) => {
+    for (const snapshot of snapshots) authorizeSnapshot(view, identity?.permissions, snapshot);
+    const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
+    return authorizeRestore(view, identity?.permissions, planRestore(view, { snapshots, node, name: request.Name }));
+  };
+
+  const { spec, services, restarted, moved, warnings } = decide(await consistentView(swarm, signal), request.Node);
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${spec.Hostname}`, signal };
+  const existing = await withTimeout(clock, deadline, (inner) =>
+    requireVolumes(ports).listVolumes(spec.NodeID, false, inner),
+  );
+  const Volumes = spec.Volumes.map(({ Volume: { Name }, Snapshot }) => ({
+    Name,
+    Snapshot: Snapshot.ID,
+    Exists: existing.some((volume) => volume.Name === Name),
+  }));
+  const plan: RestorePlanInfo = {
+    NodeID: spec.NodeID,
+    Hostname: spec.Hostname,
+    Volumes,
+    Services: services.map((service) => nameOf('service', service)),
+    Restarted: [...restarted],
+    Moved: [...moved],
+    Warnings: [...warnings],
+    NeedsConfirmation: services.length > 0 || Volumes.some(({ Exists }) => Exists),
+  };
+  const ID = newId(ports.random);
+  const name = `${Volumes.map(({ Name }) => Name)} on ${spec.Hostname}`;
+  exchange.subject = { id: request.DryRun ? undefined : ID, name };
+  if (request.DryRun) return json(plan);
+  await commit(swarm, signal, 'the restore', (view, now) => {
+    const latest = decide(view, spec.NodeID);
+    if (!request.Confirmed && (plan.NeedsConfirmation || latest.services.length > 0))
+      throw invalid('the restore replaces data or stops tasks, so it must be confirmed');
+    return restoreCreation(view, ID, latest.spec, now);
+  });
+  return json({ ID, ...plan });
+}
+
+/** Only the operators of its stack see a restore. */
+function findRestore(view: View, exchange: Exchange): VolumeRestore {
+  const id = exchange.param('id');
+  const restore = view.get('volumeRestore', id);
+  const permissions: Permissions | undefined = exchange.identity?.permissions;
+  if (restore === undefined || permissions?.operates(restore.Spec.Stack) === false)
+    throw controlError('object-not-found', { object: 'restore', id });
+  return restore;
+}
+
+function describeRestore({ ID, Spec, Status }: VolumeRestore): RestoreInfo {
+  const TotalBytes = 2 * Spec.Volumes.reduce((sum, { Snapshot }) => sum + Snapshot.SizeBytes, 0);
+  const isStaged = Status.Phase !== 'staging' && Status.Phase !== 'failed';
+  return {
+    ID,
+    Hostname: Spec.Hostname,
+    Volumes: Spec.Volumes.map(({ Volume }) => Volume.Name),
+    Phase: Status.Phase,
+    ...(Status.Error !== undefined && { Error: Status.Error }),
+    ProgressBytes: isStaged ? TotalBytes : (Status.ProgressBytes ?? 0),
+    TotalBytes,
+    KeptVolumes: [...(Status.KeptVolumes ?? [])],
+  };
+}

@@ -1,0 +1,197 @@
+import type { RequestOptions } from 'node:https';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { VOLUME_TRANSFER_PATH } from '../../../contract/index.ts';
+import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
+import type { VolumesPort } from '../../volumes-port.ts';
+import { backupWarnings } from './status.ts';
+
+const REPOSITORY = '/ruche/v1/backup-repository';
+
+let api: AccessApi;
+let operator: RequestOptions;
+let viewer: RequestOptions;
+let snapshots: BackupSnapshot[] = [];
+
+const volumes: VolumesPort = {
+  serveTransfer: () => expect.unreachable(),
+  listVolumes: async () => [
+    { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
+    { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
+    { Name: 'loose', Driver: 'local' },
+  ],
+  openRepository: async () => true,
+  listSnapshots: async () => snapshots,
+  async *readSnapshot(_access, { ID }) {
+    yield Buffer.from(`content of ${ID}`);
+  },
+};
+
+const mount = (Source: string) => ({
+  Type: 'volume',
+  Source,
+  Target: '/data',
+  VolumeOptions: { Labels: inStack('shop') },
+});
+const view = () => api.swarm.manager()?.view() ?? expect.unreachable();
+const restore = (body: object) => api.send(operator, 'POST', '/ruche/v1/restores', { Snapshots: ['own'], ...body });
+const exportStatus = async (id: string) =>
+  (await api.send(operator, 'POST', `/ruche/v1/snapshots/${id}/export`)).status;
+
+async function addWorker(Hostname: string, Availability: 'active' | 'pause' | 'drain' = 'active'): Promise<void> {
+  const [node = expect.unreachable()] = view().list('node');
+  const { ManagerStatus: _status, ...worker } = node;
+  const Spec = { ...node.Spec, Availability };
+  const object = { ...worker, ID: Hostname as NodeId, Spec, Description: { ...node.Description, Hostname } };
+  const creation = { preconditions: [], changes: [{ kind: 'put', table: 'node', object } as const] };
+  await api.swarm.manager()?.update(() => creation, new AbortController().signal);
+}
+
+beforeAll(async () => {
+  api = await startAccessApi(undefined, { volumes });
+  operator = await api.user('ada', { Role: 'operator', Stack: 'shop' });
+  viewer = await api.user('bob', { Role: 'viewer', Stack: 'shop' });
+  await api.deploy(stackService('shop_db', { Mounts: [mount('shop_data')] }));
+  await api.deploy(stackService('shop_root', { Mounts: [mount('shop_keys')], CapabilityAdd: ['SYS_ADMIN'] }));
+  await api.deploy(stackService('blog_reader', { Mounts: [mount('shop_shared')] }));
+  const S3 = { AccessKeyID: 'id', SecretAccessKey: 'confidential-key' };
+  await api.root('POST', REPOSITORY, { Location: 's3:example.com/bucket', Password: 'confidential-password', S3 });
+  const [node] = view().list('node');
+  const own = {
+    ...({ ID: 'own', Time: '', Kind: 'files', Path: '/shop_data.tar', SizeBytes: 1 } as const),
+    ...{ ClusterID: view().cluster()?.ID ?? '', NodeID: node?.ID ?? '', Hostname: 'vm' },
+    ...{ Stack: 'shop', Service: 'shop_db', Slot: 1, Volume: 'shop_data' },
+  };
+  snapshots = [
+    own,
+    { ...own, ID: 'blog', Stack: 'blog' },
+    { ...own, ID: 'other-cluster', ClusterID: 'other' },
+    { ...own, ID: 'cluster-state', Kind: 'cluster' },
+    { ...own, ID: 'privileged', Service: 'shop_root' },
+    { ...own, ID: 'foreign-volume', Service: 'shop_removed', Volume: 'loose' },
+  ];
+}, 60_000);
+afterAll(() => api.stop());
+
+test('never returns or records the credentials, and keeps them when only the retention changes', async () => {
+  const changed = await api.root('POST', REPOSITORY, { Location: 's3:example.com/bucket', Retention: { Daily: 1 } });
+  expect(changed.Retention).toMatchObject({ Daily: 1, Weekly: 4 });
+  const audit = await api.root('GET', '/ruche/v1/audit');
+  expect(JSON.stringify(audit)).toContain('backupRepository.update');
+  expect(JSON.stringify([changed, audit, await api.root('GET', REPOSITORY)])).not.toContain('confidential');
+  expect(view().get('backupRepository', 'backup-repository')?.Internal.Credentials.Password).toBe(
+    'confidential-password',
+  );
+  await expect(api.root('POST', REPOSITORY, { Location: 's3:attacker.example/bucket' })).rejects.toThrow();
+  expect((await api.send(operator, 'GET', REPOSITORY)).status).toBe(403);
+});
+
+test("shows operators only their stacks' snapshots of this cluster, and viewers none", async () => {
+  const { body } = await api.send(operator, 'GET', '/ruche/v1/snapshots');
+  expect(body.map(({ ID }: BackupSnapshot) => ID)).toEqual(['own', 'privileged', 'foreign-volume']);
+  expect((await api.send(viewer, 'GET', '/ruche/v1/snapshots')).status).toBe(403);
+});
+
+test('exports a snapshot only to a user who could read the data from its task', async () => {
+  const statuses = [];
+  for (const { ID } of snapshots) statuses.push(await exportStatus(ID));
+  expect(statuses).toEqual([200, 404, 404, 404, 403, 403]);
+});
+
+test("lists only the volumes of a user's stacks, whichever node the request names", async () => {
+  const { body } = await api.send(viewer, 'GET', '/ruche/v1/volumes?node=vm');
+  expect(body.Volumes).toMatchObject([{ Name: 'shop_data', Services: ['shop_db'] }]);
+});
+
+test.each([
+  ['a volume of another stack', { Name: 'blog_data' }],
+  ['the volume of a service with more privileges', { Name: 'shop_keys' }],
+  ['a volume that another stack uses', { Name: 'shop_shared' }],
+  ['the snapshot of a service with more privileges', { Snapshots: ['privileged'], Name: 'shop_copy' }],
+])('denies an operator a restore that involves %s', async (_what, body) => {
+  const { status, raw } = await restore({ ...body, Confirmed: true });
+  expect([status, raw.includes('blog_reader')]).toEqual([403, false]);
+});
+
+test('starts a restore that replaces data only with a confirmation, and makes the node check the claim', async () => {
+  expect((await restore({ DryRun: true })).body).toMatchObject({ NeedsConfirmation: true, Restarted: ['shop_db.1'] });
+  expect((await restore({})).status).toBe(400);
+  expect(view().count('volumeRestore')).toBe(0);
+  const { ID } = (await restore({ Confirmed: true })).body;
+  expect(view().get('volumeRestore', ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+  const stranger = await api.user('eve', { Role: 'operator', Stack: 'blog' });
+  expect((await api.send(stranger, 'POST', `/ruche/v1/restores/${ID}/cancel`)).status).toBe(404);
+  expect((await api.send(operator, 'POST', `/ruche/v1/restores/${ID}/cancel`)).body.Phase).toBe('failed');
+});
+
+test.each([
+  'drain',
+  'pause',
+] as const)('lets only an administrator restore to a node with the availability %s', async (state) => {
+  await addWorker(state, state);
+  const body = { Snapshots: ['own'], Name: 'shop_copy', Node: state, DryRun: true };
+  const { status, raw } = await restore(body);
+  expect([status, raw]).toEqual([403, expect.stringContaining(`its availability is ${state}`)]);
+  expect(await api.root('POST', '/ruche/v1/restores', body)).toMatchObject({ Hostname: state });
+});
+
+test('lets an operator back up only the services that they could enter', async () => {
+  const backUp = async (name: string) =>
+    (await api.send(operator, 'POST', `/ruche/v1/services/${name}/backup`, {})).status;
+  expect([await backUp('shop_db'), await backUp('shop_root'), await backUp('blog_reader')]).toEqual([200, 403, 404]);
+});
+
+test('reports an overdue backup in the status of its stack only', async () => {
+  const spec = stackService('blog_db');
+  const Labels = { ...spec.Labels, 'ruche.backup.schedule': '* * * * *' };
+  await expect(api.root('POST', '/services/create', { ...spec, Labels })).rejects.toThrow();
+  await api.root('POST', '/services/create', { ...spec, Labels: { ...Labels, 'ruche.backup.command': 'dump' } });
+  const later = (api.swarm.manager()?.storeNow() ?? 0) + 3_600_000;
+  expect(backupWarnings(view(), later, undefined).problems).toMatchObject([
+    { Stack: 'blog', Message: expect.stringContaining('the backup of blog_db is overdue') },
+  ]);
+  expect(backupWarnings(view(), later, new Permissions([{ Role: 'viewer', Stack: 'shop' }])).problems).toEqual([]);
+});
+
+test('serves the transfer route to no user, not even an administrator', async () => {
+  const admin = await api.user('root', { Role: 'admin' });
+  const client = { headers: { ...admin.headers, connection: 'Upgrade', upgrade: 'tcp' } };
+  expect((await api.send(client, 'POST', VOLUME_TRANSFER_PATH)).status).toBe(404);
+});
+
+describe('a move', () => {
+  const move = (Service: string, body: object = {}, client = operator) =>
+    api.send(client, 'POST', '/ruche/v1/moves', { Service, Node: 'other', ...body });
+
+  beforeAll(async () => {
+    await api.deploy(stackService('shop_writer', { Mounts: [mount('shop_shared')] }));
+    await addWorker('other');
+  });
+
+  test.each([
+    ['a service of another stack', 'blog_reader', 404],
+    ['a service with more privileges', 'shop_root', 403],
+    ['a volume that another stack uses', 'shop_writer', 403],
+  ])('is denied to an operator for %s', async (_what, service, expected) => {
+    const { status, raw } = await move(service, { Confirmed: true });
+    expect([status, service === 'shop_writer' && raw.includes('blog_reader')]).toEqual([expected, false]);
+  });
+
+  test('needs a confirmation to replace a volume, and only the operators of its stack can cancel it', async () => {
+    expect((await move('shop_db', { DryRun: true }, viewer)).status).toBe(403);
+    expect((await move('shop_db', { DryRun: true })).body).toMatchObject({ NeedsConfirmation: true });
+    expect([(await move('shop_db')).status, view().count('volumeMove')]).toEqual([400, 0]);
+    const { ID } = (await move('shop_db', { Confirmed: true })).body;
+    expect(view().get('volumeMove', ID)?.Spec.Volumes[0]?.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+    expect(backupWarnings(view(), 0, undefined).notes).toEqual([
+      { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is copying` },
+    ]);
+    const stranger = await api.user('mallory', { Role: 'operator', Stack: 'blog' });
+    expect((await api.send(stranger, 'GET', '/ruche/v1/moves')).body).toEqual([]);
+    expect((await api.send(stranger, 'GET', '/ruche/v1/nodes/vm/data-replicas')).raw).not.toContain('shop_db');
+    const cancel = (client: RequestOptions) => api.send(client, 'POST', `/ruche/v1/moves/${ID}/cancel`);
+    expect([(await cancel(stranger)).status, (await cancel(viewer)).status]).toEqual([404, 403]);
+    expect((await cancel(operator)).body.Phase).toBe('failed');
+    expect(JSON.stringify(await api.root('GET', '/ruche/v1/audit'))).toContain('shop_db.1 to other');
+  });
+});

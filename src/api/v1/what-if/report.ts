@@ -1,0 +1,117 @@
+import { formatList } from '../../../base/index.ts';
+import type { Risk, ServiceForecast, WhatIf } from '../../../contract/index.ts';
+import type { Prediction, ReplicaOutcome, Scenario, ServiceOutcome } from '../../../control/index.ts';
+import { describeVolumes, isJob, type NodeId, nameOf, restartPolicy } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+
+/** Returns the response for one scenario. `view` provides the names of the nodes. */
+export function describePrediction(
+  view: View,
+  { lose = [], drain = [] }: Scenario,
+  prediction: Prediction,
+): Omit<WhatIf, 'Unconverged'> {
+  const nodeName = (id: NodeId) => {
+    const node = view.get('node', id);
+    return node === undefined ? id : nameOf('node', node);
+  };
+  const { managers, remaining, holds } = prediction.quorum;
+  const Risks = findRisks(prediction);
+  return {
+    Survives: !Risks.some(({ Critical }) => Critical),
+    Lost: lose.map(nodeName).sort(),
+    Drained: drain.map(nodeName).sort(),
+    Quorum: { Managers: managers, Remaining: remaining, Holds: holds },
+    Services: prediction.services.toSorted(byName).map((outcome) => describeService(outcome, nodeName)),
+    Risks,
+  };
+}
+
+function describeService(outcome: ServiceOutcome, nodeName: (id: NodeId) => string): ServiceForecast {
+  const { service, before, after, replicas } = outcome;
+  const count = (kind: ReplicaOutcome['kind']) => replicas.filter((replica) => replica.kind === kind).length;
+  const arrivals = Map.groupBy(
+    replicas.flatMap(({ to }) => to ?? []),
+    (id) => id,
+  );
+  const departures = replicas.filter(({ from }) => from !== undefined).length;
+  return {
+    ID: service.ID,
+    Name: nameOf('service', service),
+    Before: before,
+    After: after,
+    Moved: count('moves'),
+    Started: count('starts'),
+    Stopped: count('stops'),
+    Unplaced: count('pending'),
+    Interrupted: before > 0 && departures === before && after > 0,
+    Destinations: Array.from(arrivals, ([ID, { length }]) => ({ ID, Name: nodeName(ID), Tasks: length })),
+  };
+}
+
+/** Lists what a scenario breaks, with the critical risks first. */
+export function findRisks({ quorum, services }: Prediction): Risk[] {
+  const risks = services.toSorted(byName).flatMap((outcome) => serviceRisks(outcome, quorum.holds));
+  return [
+    ...quorumRisks(quorum),
+    ...risks.filter(({ Critical }) => Critical),
+    ...risks.filter(({ Critical }) => !Critical),
+  ];
+}
+
+function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk[] {
+  if (holds) return [];
+  const Fix =
+    managers < 3
+      ? 'Run three managers. To add one, run "docker node promote NODE".'
+      : 'Repair any unreachable manager, and place the managers so that a majority survives this failure.';
+  const Message = `the managers lose their quorum (${remaining} of ${managers} remain), so no task is replaced`;
+  return [{ Kind: 'quorum', Critical: true, Message, Fix }];
+}
+
+function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean): Risk[] {
+  const { service, before, after, replicas } = outcome;
+  const name = nameOf('service', service);
+  const risk = (Kind: Risk['Kind'], Message: string, Fix: string): Risk[] => [
+    { Kind, Critical: Kind !== 'unplaced', ServiceID: service.ID, Message, Fix },
+  ];
+  const pending = replicas.filter(({ kind }) => kind === 'pending');
+  const withData = replicas.filter(({ lostData }) => lostData !== undefined);
+  const isScaledToZero = Number(service.Spec.Mode?.Replicated?.Replicas) === 0;
+  const isDown = before > 0 && after === 0 && !isScaledToZero && !isJob(service.Spec);
+  // A task that waits for its data needs no further explanation.
+  const otherCause = replicas.find(({ reason, lostData }) => reason !== undefined && lostData === undefined);
+  const withoutNode = pending.filter(({ lostData }) => lostData === undefined);
+  const risks: Risk[] = [];
+  if (withData.length > 0) risks.push(...risk('data', describeLostData(name, withData, isDown), DATA_FIX));
+  if (isDown && otherCause !== undefined)
+    risks.push(...risk('down', `${name} goes down: ${otherCause.reason}`, outageFix(outcome, hasQuorum)));
+  else if (withoutNode.length > 0) {
+    const tasks = withoutNode.length === 1 ? '1 task' : `${withoutNode.length} tasks`;
+    risks.push(...risk('unplaced', `${tasks} of ${name} cannot be placed: ${withoutNode[0]?.reason}`, CAPACITY_FIX));
+  }
+  return risks;
+}
+
+const DATA_FIX =
+  'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
+const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';
+
+function describeLostData(name: string, replicas: readonly ReplicaOutcome[], isDown: boolean): string {
+  const sites = replicas.flatMap(({ lostData }) => lostData ?? []);
+  const volumes = describeVolumes([...new Set(sites.flatMap(({ Volumes }) => Volumes))]);
+  const data = `the data in ${volumes} on ${formatList([...new Set(sites.map(({ Hostname }) => Hostname))])}`;
+  if (replicas.some(({ kind }) => kind === 'moves')) return `${name} starts elsewhere without ${data}`;
+  return isDown ? `${name} goes down, because it needs ${data}` : `a task of ${name} stops, because it needs ${data}`;
+}
+
+function outageFix({ service, replicas }: ServiceOutcome, hasQuorum: boolean): string {
+  if (!hasQuorum) return 'Keep the quorum, or run replicas on several nodes.';
+  if (replicas.some(({ kind }) => kind === 'pending')) return CAPACITY_FIX;
+  if (service.Spec.Mode?.Global !== undefined) return "Add a node that satisfies the service's constraints.";
+  const { condition } = restartPolicy(service.Spec.TaskTemplate ?? {});
+  return condition === 'none' ? 'Set another --restart-condition.' : 'Run replicas on several nodes.';
+}
+
+function byName(a: ServiceOutcome, b: ServiceOutcome): number {
+  return nameOf('service', a.service).localeCompare(nameOf('service', b.service), 'en');
+}

@@ -1,0 +1,222 @@
+import { Semaphore } from '../../../base/index.ts';
+import {
+  type DrainEffect,
+  drainPreviewSchema,
+  type Resilience,
+  resilienceSchema,
+  type WhatIf,
+  whatIfSchema,
+} from '../../../contract/index.ts';
+import {
+  Forecast,
+  type Prediction,
+  type ReplicaOutcome,
+  type Scenario,
+  stackOf,
+  updateSpec,
+} from '../../../control/index.ts';
+import {
+  autoscalePolicy,
+  isJob,
+  type NodeId,
+  nameOf,
+  type Permissions,
+  type Service,
+  timestamp,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { visibleView } from '../../access/visibility.ts';
+import { findObject } from '../../docker/swarm/lookup.ts';
+import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { serviceStatus } from '../../docker/swarm/services/status.ts';
+import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import type { Operation } from '../openapi.ts';
+import { runInSlices } from '../slices.ts';
+import { describePrediction, findRisks } from './report.ts';
+
+/** Each analysis holds a copy of the state's indexes, so further requests wait. */
+const MAX_CONCURRENT_SCENARIOS = 2;
+
+/** Trying each node of a large cluster takes minutes. It has its own limit, so that no single scenario waits for it. */
+const MAX_CONCURRENT_SURVEYS = 1;
+
+/** The number of replicas that a scenario may add. Each one is a task in the manager's memory during the analysis. */
+const MAX_ADDED_REPLICAS = 10_000;
+
+type Analysis<Result> = (forecast: Forecast) => Generator<undefined, Result>;
+
+export function whatIfOperations(ports: ApiPorts): readonly Operation[] {
+  const scenarios = new Semaphore(MAX_CONCURRENT_SCENARIOS);
+  const surveys = new Semaphore(MAX_CONCURRENT_SURVEYS);
+
+  /** `prepare` validates the request against the current state, before the state is copied. */
+  const analyze = <Result>(limit: Semaphore, { signal }: Exchange, prepare: (view: View) => Analysis<Result>) =>
+    limit.run(async () => {
+      const view = await consistentView(ports.swarm, signal);
+      const analysis = prepare(view);
+      const forecast = await runInSlices(
+        Forecast.of(view, requireManager(ports.swarm).storeNow(), ports.random),
+        signal,
+      );
+      return json(await runInSlices(analysis(forecast), signal));
+    }, signal);
+
+  return [
+    {
+      id: 'whatIf',
+      summary: 'Predict the effect of failures, drains and scaling',
+      query: {
+        lose: 'A node that fails. All parameters can be repeated.',
+        'lose-label': 'A node label as KEY=VALUE. All nodes with it fail.',
+        drain: 'A node that is drained.',
+        scale: 'A new replica count, as SERVICE=COUNT.',
+      },
+      response: whatIfSchema,
+      route: unboundedRoute('GET /ruche/v1/what-if', 'cluster', 'read', (exchange) =>
+        analyze(scenarios, exchange, (view) => {
+          const permissions = exchange.identity?.permissions;
+          const scenario = parseScenario(visibleView(view, permissions), exchange.query);
+          const Unconverged = unconvergedNames(view, permissions);
+          return function* (forecast) {
+            const prediction = onlyVisible(yield* forecast.predict(scenario), permissions);
+            return { ...describePrediction(forecast.view, scenario, prediction), Unconverged } satisfies WhatIf;
+          };
+        }),
+      ),
+    },
+    {
+      id: 'getResilience',
+      summary: 'Try the loss of each node, and list what does not survive it',
+      response: resilienceSchema,
+      route: unboundedRoute('GET /ruche/v1/resilience', 'cluster', 'read', (exchange) =>
+        analyze(surveys, exchange, (view) => {
+          const permissions = exchange.identity?.permissions;
+          const Unconverged = unconvergedNames(view, permissions);
+          return function* (forecast) {
+            return { ...(yield* tryEachNode(forecast, permissions)), Unconverged } satisfies Resilience;
+          };
+        }),
+      ),
+    },
+    {
+      id: 'previewDrain',
+      summary: 'Predict what draining a node would do to its tasks',
+      response: drainPreviewSchema,
+      route: unboundedRoute('GET /ruche/v1/nodes/{id}/drain-preview', 'node', 'read', (exchange) =>
+        analyze(scenarios, exchange, (view) => {
+          const { ID } = findObject(view, 'node', exchange.param('id'));
+          return function* (forecast) {
+            return drainEffects(onlyVisible(yield* forecast.predict({ drain: [ID] }), exchange.identity?.permissions));
+          };
+        }),
+      ),
+    },
+  ];
+}
+
+/** All services compete for the nodes, but a user learns only what happens to their own. */
+function onlyVisible(prediction: Prediction, permissions: Permissions | undefined): Prediction {
+  if (permissions === undefined) return prediction;
+  return { ...prediction, services: prediction.services.filter(({ service }) => permissions.views(stackOf(service))) };
+}
+
+/** Names the services for which a prediction starts from a better state than the real one. */
+function unconvergedNames(view: View, permissions: Permissions | undefined): string[] {
+  const isShort = (service: Service) => {
+    const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
+    return !isJob(service.Spec) && RunningTasks < DesiredTasks;
+  };
+  const services = [...visibleView(view, permissions).list('service')];
+  return services
+    .filter(isShort)
+    .map((service) => nameOf('service', service))
+    .sort();
+}
+
+function* tryEachNode(
+  forecast: Forecast,
+  permissions: Permissions | undefined,
+): Generator<undefined, Omit<Resilience, 'Unconverged'>> {
+  const nodes = [...forecast.view.list('node')].filter(({ Status }) => Status.State !== 'down');
+  const weak: Resilience['Nodes'] = [];
+  for (const node of nodes) {
+    const Risks = findRisks(onlyVisible(yield* forecast.predict({ lose: [node.ID] }), permissions));
+    if (Risks.length > 0) weak.push({ ID: node.ID, Name: nameOf('node', node), Risks });
+  }
+  return {
+    Survives: !weak.some(({ Risks }) => Risks.some(({ Critical }) => Critical)),
+    NodesTried: nodes.length,
+    Nodes: weak.sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true })),
+  };
+}
+
+function drainEffects({ services }: Prediction): readonly DrainEffect[] {
+  const outcomeOf = ({ kind, lostData }: ReplicaOutcome): DrainEffect['Outcome'] => {
+    if (kind === 'stops' || kind === 'pending') return kind;
+    return lostData === undefined ? 'moves' : 'moves-without-data';
+  };
+  return services.flatMap(({ service, replicas }) => {
+    const running = replicas.filter(({ from }) => from !== undefined);
+    return Array.from(Map.groupBy(running, outcomeOf), ([Outcome, group]) => ({
+      ServiceID: service.ID,
+      Tasks: group.length,
+      Outcome,
+      Reason: group[0]?.reason ?? (Outcome === 'moves' ? 'another node can take it' : 'the volumes stay on this node'),
+    }));
+  });
+}
+
+function parseScenario(view: View, query: URLSearchParams): Scenario {
+  const nodesNamed = (parameter: string) =>
+    query.getAll(parameter).map((reference) => findObject(view, 'node', reference).ID);
+  const labeled = [...new Set(query.getAll('lose-label'))].flatMap((label) => nodesWithLabel(view, label));
+  const lose = [...new Set([...nodesNamed('lose'), ...labeled])];
+  const drain = [...new Set(nodesNamed('drain'))];
+  const scalings = query.getAll('scale').map((text) => parseScaling(view, text));
+  for (const [service, { length }] of Map.groupBy(scalings, ({ service }) => service))
+    if (length > 1) throw apiError('what-if-scaled-twice', { service: nameOf('service', service) });
+  if (lose.length + drain.length + scalings.length === 0) throw apiError('what-if-empty');
+  const added = scalings.map(
+    ({ service, replicas }) => replicas - Number(service.Spec.Mode?.Replicated?.Replicas ?? 0),
+  );
+  if (added.reduce((sum, count) => sum + Math.max(0, count), 0) > MAX_ADDED_REPLICAS)
+    throw apiError('what-if-too-large', { limit: MAX_ADDED_REPLICAS });
+  return { lose, drain, writes: scalings.map(({ service, replicas }) => scale(service, replicas)) };
+}
+
+function nodesWithLabel(view: View, label: string): readonly NodeId[] {
+  const [, key, value] = /^([^=]+)=(.*)$/s.exec(label) ?? [];
+  if (key === undefined) throw apiError('what-if-invalid', { text: label, expected: 'a node label such as zone=a' });
+  const nodes = [...view.list('node')].filter(({ Spec }) => Spec.Labels?.[key] === value);
+  if (nodes.length === 0) throw apiError('what-if-label-unused', { label });
+  return nodes.map(({ ID }) => ID);
+}
+
+function parseScaling(view: View, text: string): { readonly service: Service; readonly replicas: number } {
+  const [, name, count] = /^([^=]+)=(\d{1,9})$/.exec(text) ?? [];
+  if (name === undefined) throw apiError('what-if-invalid', { text, expected: 'a replica count such as web=50' });
+  const service = findObject(view, 'service', name);
+  if (service.Spec.Mode?.Replicated === undefined)
+    throw apiError('what-if-invalid', { text, expected: 'the replica count of a replicated service' });
+  const replicas = Number(count);
+  const policy = autoscalePolicy(service.Spec);
+  if (policy !== undefined && (replicas < policy.min || replicas > policy.max))
+    throw apiError('what-if-invalid', {
+      text,
+      expected: `within the service's autoscaling bounds of ${policy.min} to ${policy.max} replicas`,
+    });
+  return { service, replicas };
+}
+
+function scale(requested: Service, Replicas: number): NonNullable<Scenario['writes']>[number] {
+  return (view, { now }) => {
+    const service = view.get('service', requested.ID) ?? requested;
+    const spec = { ...service.Spec, Mode: { Replicated: { Replicas } } };
+    const update = { spec, credentials: service.Internal.Credentials, replicas: Replicas };
+    return { preconditions: [], changes: [updateSpec(view, service, update, timestamp(now))] };
+  };
+}

@@ -1,0 +1,152 @@
+/** The requests and responses for users, logins and the HTTPS endpoint. A browser application can import the types. */
+import * as Type from 'typebox';
+import { grantSchema, tokenScopeSchema } from '../model/index.ts';
+
+const optional = Type.Optional;
+const text = (maxLength = 1_024) =>
+  Type.String({ minLength: 1, maxLength, description: `1 to ${maxLength} characters` });
+const time = Type.String({ format: 'date-time' });
+const flag = Type.Boolean();
+const list = <T extends Type.TSchema>(items: T) => Type.Array(items, { maxItems: 200 });
+const removable = <T extends Type.TSchema>(schema: T, what: string) =>
+  optional(Type.Union([schema, Type.Null()], { description: `${what}, or null to remove it` }));
+const response = <T extends Type.TProperties>(title: string, fields: T) => Type.Object(fields, { title });
+const request = <T extends Type.TProperties>(title: string, fields: T) =>
+  Type.Object(fields, {
+    title,
+    additionalProperties: false,
+    description: `an object with only ${Object.keys(fields).join(', ')}`,
+  });
+
+export const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,127}$/;
+const userName = Type.String({
+  pattern: USER_NAME.source,
+  description: 'up to 128 letters, digits and characters of _.@+-',
+});
+const password = Type.String({ minLength: 12, maxLength: 1_024, description: '12 to 1024 characters long' });
+const version = optional(Type.Integer({ description: 'the version that the change is based on' }));
+const grants = list(grantSchema);
+
+export const emptySchema = Type.Object({});
+
+export const userSchema = response('User', {
+  ID: text(),
+  Version: Type.Integer(),
+  Name: userName,
+  Grants: Type.Array(grantSchema),
+  Disabled: flag,
+  Login: Type.Unsafe<'password' | 'sso' | 'token'>({ type: 'string', enum: ['password', 'sso', 'token'] }),
+  CreatedAt: time,
+});
+export type UserInfo = Type.Static<typeof userSchema>;
+export const usersSchema = Type.Array(userSchema);
+export const userCreateSchema = request('UserCreate', { Name: userName, Grants: grants, Password: optional(password) });
+export const userUpdateSchema = request('UserUpdate', {
+  Version: version,
+  Grants: optional(grants),
+  Disabled: optional(flag),
+  Password: optional(password),
+});
+export const passwordChangeSchema = request('PasswordChange', { CurrentPassword: text(), Password: password });
+
+export const credentialSchema = response('Credential', {
+  ID: text(),
+  User: userName,
+  Type: Type.Unsafe<'token' | 'session' | 'certificate'>({ type: 'string', enum: ['token', 'session', 'certificate'] }),
+  Name: text(),
+  CreatedAt: time,
+  ExpiresAt: time,
+  Scope: optional(tokenScopeSchema),
+  Token: optional(Type.String({ description: 'Present only in the response that creates a token.' })),
+});
+export type CredentialInfo = Type.Static<typeof credentialSchema>;
+export const credentialsSchema = Type.Array(credentialSchema);
+export const tokenCreateSchema = request('TokenCreate', {
+  Name: text(128),
+  User: optional(userName),
+  TTLSeconds: Type.Integer({ minimum: 1, maximum: 366 * 86_400, description: 'between one second and 366 days' }),
+  Scope: optional(tokenScopeSchema),
+});
+
+export const loginOptionsSchema = response('LoginOptions', {
+  Sso: flag,
+  CACertificate: optional(Type.String({ description: "Present if the cluster issues the server's certificate." })),
+});
+export type LoginOptions = Type.Static<typeof loginOptionsSchema>;
+export const ssoStartSchema = response('SsoStart', { URL: Type.String() });
+
+export const loginSchema = request('Login', {
+  Username: optional(userName),
+  Password: optional(text()),
+  Token: optional(text()),
+  Sso: optional(request('SsoResult', { CallbackURL: text(8_192), State: text(), CodeVerifier: text() })),
+  /** A PKCS #10 request for a P-256 key. With it, the login returns a client certificate instead of a cookie. */
+  SigningRequest: optional(text(4_096)),
+});
+export type LoginRequest = Type.Static<typeof loginSchema>;
+
+export const sessionSchema = response('Session', {
+  User: userSchema,
+  Credential: credentialSchema,
+  URLs: optional(Type.Array(text(), { description: 'The names of the endpoint, and the addresses of all managers.' })),
+  HasLeader: optional(Type.Boolean({ description: 'Whether the responding manager has a leader.' })),
+  Certificate: optional(Type.String()),
+  SessionKey: optional(
+    Type.String({ description: 'Present only in the response that sets the cookie, which is not valid without it.' }),
+  ),
+});
+export type SessionInfo = Type.Static<typeof sessionSchema>;
+
+const ssoFields = {
+  Issuer: text(),
+  ClientID: text(),
+  Scopes: list(text()),
+  UsernameClaim: text(),
+  GroupsClaim: text(),
+};
+const groupGrants = list(request('GroupGrants', { Group: text(), Grants: grants }));
+
+export const endpointSchema = response('Endpoint', {
+  Version: Type.Integer(),
+  Enabled: flag,
+  Port: Type.Integer(),
+  Names: list(text()),
+  URLs: Type.Array(text()),
+  CACertificate: loginOptionsSchema.properties.CACertificate,
+  Rotation: optional(
+    response('EndpointRotation', {
+      At: time,
+      GraceUntil: optional(
+        Type.String({
+          format: 'date-time',
+          description: 'Present while clients that trust the previous CA can connect.',
+        }),
+      ),
+    }),
+  ),
+  Sso: optional(response('SsoProvider', ssoFields)),
+  GroupGrants: groupGrants,
+  Error: optional(Type.String({ description: 'The reason why the responding manager cannot serve the endpoint.' })),
+});
+export type EndpointInfo = Type.Static<typeof endpointSchema>;
+
+export const endpointUpdateSchema = request('EndpointUpdate', {
+  Version: version,
+  Enabled: optional(flag),
+  Port: optional(Type.Integer({ minimum: 1, maximum: 65_535, description: 'a port from 1 to 65535' })),
+  Names: optional(list(text(253))),
+  Tls: removable(
+    request('ServerCertificate', { Certificate: text(32_768), Key: text(16_384) }),
+    'a Certificate and its Key',
+  ),
+  Sso: removable(
+    request('SsoSettings', { ...ssoFields, ClientSecret: optional(text()) }),
+    `an object with ${Object.keys(ssoFields).join(', ')}`,
+  ),
+  GroupGrants: optional(groupGrants),
+});
+export type EndpointUpdate = Type.Static<typeof endpointUpdateSchema>;
+
+export const caRotationSchema = request('CARotation', {
+  GraceSeconds: Type.Integer({ minimum: 0, maximum: 366 * 86_400, description: 'between zero and 366 days' }),
+});

@@ -1,0 +1,476 @@
+/**
+ * The responses of `/ruche/v1`. The TypeScript types and the OpenAPI description are both derived from these schemas.
+ * This file depends only on TypeBox and the model, so a browser application can import its types.
+ */
+import * as Type from 'typebox';
+import {
+  conditionTypes,
+  MAX_MOVES,
+  rebalanceStates,
+  runStates,
+  type TaskState,
+  taskStateOrder,
+  type UpdateState,
+} from '../model/index.ts';
+
+const described = (description?: string) => (description === undefined ? {} : { description });
+export const text = (description?: string) => Type.String(described(description));
+export const integer = (description?: string) => Type.Integer(described(description));
+export const flag = (description?: string) => Type.Boolean(described(description));
+export const time = (description?: string) => Type.String({ format: 'date-time', ...described(description) });
+export const list = <T extends Type.TSchema>(items: T, description?: string) =>
+  Type.Array(items, described(description));
+export const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>({ type: 'string', enum: values });
+const optional = Type.Optional;
+/** The title becomes the name of the schema in the OpenAPI description. */
+export const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
+  Type.Object(properties, { title, ...described(description) });
+
+const labels = Type.Unsafe<Readonly<Record<string, string>>>({ type: 'object', additionalProperties: text() });
+const taskState = oneOf(...(Object.keys(taskStateOrder) as TaskState[]));
+const stack = optional(text('The stack that the object belongs to.'));
+const version = integer('Changes with the spec. It is `Version.Index` in the Docker API.');
+const resources = named('Resources', { NanoCPUs: integer(), MemoryBytes: integer() });
+
+export const errorSchema = named('Error', { message: text() });
+
+const nodeCondition = named('NodeCondition', {
+  Type: oneOf(...conditionTypes),
+  Label: text('A short name for people.'),
+  Message: text('The cause.'),
+  Fix: text('What to do.'),
+});
+
+const nodeSummary = named('NodeSummary', {
+  Kind: oneOf('node'),
+  ID: text(),
+  Name: text('The hostname.'),
+  Version: version,
+  Role: oneOf('manager', 'worker'),
+  Availability: oneOf('active', 'pause', 'drain'),
+  State: oneOf('unknown', 'down', 'ready', 'disconnected'),
+  Message: text(),
+  Addr: text(),
+  Labels: labels,
+  Resources: resources,
+  DiskPressure: flag(),
+  Conditions: list(nodeCondition, 'What the node cannot do although it is ready.'),
+  Reachability: optional(oneOf('unknown', 'unreachable', 'reachable')),
+});
+export type NodeSummary = Type.Static<typeof nodeSummary>;
+
+const rollout = named('Rollout', {
+  State: oneOf<UpdateState>(
+    'updating',
+    'paused',
+    'completed',
+    'rollback_started',
+    'rollback_paused',
+    'rollback_completed',
+  ),
+  Message: text(),
+  StartedAt: time(),
+  CompletedAt: optional(time()),
+  Canary: optional(oneOf('starting', 'waiting')),
+  UpdatedTasks: optional(integer('The number of running tasks with the current spec. Absent after completion.')),
+});
+
+export const rebalanceStatusSchema = named('RebalanceStatus', {
+  ServiceID: text(),
+  ServiceName: text(),
+  State: oneOf(...rebalanceStates),
+  Planned: integer('The number of moves.'),
+  Moved: integer('The number of moves that have finished.'),
+  ChangedAt: time(),
+  Reason: optional(text('Why the rebalancing ended before all moves had finished.')),
+});
+export type RebalanceStatus = Type.Static<typeof rebalanceStatusSchema>;
+export const rebalanceListSchema = list(rebalanceStatusSchema);
+
+const serviceSummary = named('ServiceSummary', {
+  Kind: oneOf('service'),
+  ID: text(),
+  Name: text(),
+  Stack: stack,
+  Version: version,
+  Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
+  Image: text(),
+  RunningTasks: integer(),
+  UnreadyTasks: optional(integer('The number of running tasks that fail their readiness probe, if any do.')),
+  DesiredTasks: integer(),
+  CompletedTasks: integer(),
+  Ports: list(
+    named('Port', {
+      Protocol: text(),
+      TargetPort: integer(),
+      PublishedPort: integer(),
+      PublishMode: text(),
+      Addresses: optional(list(text())),
+    }),
+  ),
+  Rollout: optional(rollout),
+  Rebalance: optional(rebalanceStatusSchema),
+  // Only a scheduled job has this field. It is `running` if any run is active, and otherwise the result of the last one.
+  Run: optional(oneOf('none', ...runStates)),
+  // A rollback of the stack restored the spec of this job without running it.
+  Skipped: optional(flag()),
+  Autoscaled: optional(flag()),
+});
+export type ServiceSummary = Type.Static<typeof serviceSummary>;
+
+const taskSummary = named('TaskSummary', {
+  Kind: oneOf('task'),
+  ID: text(),
+  ServiceID: text(),
+  Stack: stack,
+  Slot: integer('0 for a global service.'),
+  NodeID: optional(text()),
+  SpecVersion: integer('Tasks of a service that have the same value have the same spec.'),
+  State: taskState,
+  DesiredState: taskState,
+  Message: text(),
+  Error: optional(text()),
+  ExitCode: optional(integer()),
+  Probes: optional(list(text(), 'The last reported result of each probe.')),
+  Unready: optional(flag('Set if the task is running, but fails its readiness probe.')),
+  CreatedAt: time(),
+  Since: time('When the task entered its state.'),
+  Reserved: optional(resources),
+});
+export type TaskSummary = Type.Static<typeof taskSummary>;
+
+const namedSummary = named('NamedSummary', {
+  Kind: oneOf('network', 'secret', 'config'),
+  ID: text(),
+  Name: text(),
+  Stack: stack,
+  Version: version,
+});
+export type NamedSummary = Type.Static<typeof namedSummary>;
+
+export const feedKinds = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;
+export type FeedKind = (typeof feedKinds)[number];
+
+const feedObject = Type.Union([nodeSummary, serviceSummary, taskSummary, namedSummary], { title: 'FeedObject' });
+export type FeedObject = Type.Static<typeof feedObject>;
+
+export const feedMessageSchema = Type.Union(
+  [
+    named('FeedReset', { Type: oneOf('reset') }, 'Discard all objects and the cursor. A snapshot follows.'),
+    named('FeedChanges', {
+      Type: oneOf('changes'),
+      Put: list(feedObject, 'Objects to add or replace.'),
+      Remove: list(Type.Object({ Kind: oneOf(...feedKinds), ID: text() }), 'The client may not have all of them.'),
+    }),
+    named(
+      'FeedSync',
+      {
+        Type: oneOf('sync'),
+        Cursor: text(),
+        Leader: optional(text('The node ID of the leader. Without a leader, the objects may be out of date.')),
+      },
+      'The client has every change up to the cursor. An idle feed repeats this message every 5 seconds.',
+    ),
+  ],
+  { title: 'FeedMessage' },
+);
+export type FeedMessage = Type.Static<typeof feedMessageSchema>;
+
+const problem = named(
+  'Problem',
+  {
+    Reason: oneOf(
+      'placement',
+      'network',
+      'image',
+      'crash',
+      'health',
+      'probe',
+      'start',
+      'node',
+      'exited',
+      'stopped',
+      'waiting',
+    ),
+    Message: text(),
+    Hint: optional(text('What happens next, or what to do.')),
+    Current: flag('False if the tasks failed recently, but are no longer missing.'),
+    Count: integer('The number of replicas that have this problem.'),
+    Task: optional(Type.Object({ ID: text(), Name: text(), Node: optional(text()), Since: time() })),
+    Logs: optional(list(text(), 'The last lines that the task wrote.')),
+    LogsError: optional(text('Why the log could not be read.')),
+  },
+  'A reason why tasks do not run. `Task` is the most recent of them.',
+);
+export type Problem = Type.Static<typeof problem>;
+
+export const explanationSchema = named('Explanation', {
+  Service: optional(serviceSummary),
+  Task: optional(taskSummary),
+  Image: optional(text("The service's image, and what its tag is pinned to.")),
+  Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
+  Problems: list(problem),
+  OmittedProblems: integer('The number of problems beyond the limit of the list.'),
+});
+export type Explanation = Type.Static<typeof explanationSchema>;
+
+const nodePlacement = named('NodePlacement', {
+  ID: text(),
+  Hostname: text(),
+  Fits: flag('Whether the node could run one more task.'),
+  Reasons: list(Type.Object({ Filter: text(), Text: text() })),
+  Tasks: integer(),
+  TasksOfService: integer(),
+  Failures: integer('The number of tasks with this spec that failed on the node in the last 5 minutes.'),
+  Avoided: flag('Whether the scheduler prefers other nodes because of those failures.'),
+  Volumes: optional(list(Type.Object({ Slot: integer(), Text: text() }))),
+});
+export type NodePlacement = Type.Static<typeof nodePlacement>;
+export const placementSchema = list(nodePlacement);
+
+const drainEffect = named('DrainEffect', {
+  ServiceID: text(),
+  Tasks: integer("The number of the service's tasks with this outcome."),
+  Outcome: oneOf('moves', 'moves-without-data', 'stops', 'pending'),
+  Reason: text(),
+});
+export type DrainEffect = Type.Static<typeof drainEffect>;
+export const drainPreviewSchema = list(drainEffect);
+
+const risk = named('Risk', {
+  Kind: oneOf('quorum', 'data', 'down', 'unplaced'),
+  Critical: flag('False if the service keeps running with fewer replicas than it should have.'),
+  ServiceID: optional(text()),
+  Message: text(),
+  Fix: text(),
+});
+export type Risk = Type.Static<typeof risk>;
+
+const serviceForecast = named('ServiceForecast', {
+  ID: text(),
+  Name: text(),
+  Before: integer('The number of replicas that run before the scenario.'),
+  After: integer(),
+  Moved: integer(),
+  Started: integer(),
+  Stopped: integer(),
+  Unplaced: integer(),
+  Interrupted: flag('Whether all running tasks are replaced.'),
+  Destinations: list(Type.Object({ ID: text(), Name: text(), Tasks: integer() }), 'The nodes that get new tasks.'),
+});
+export type ServiceForecast = Type.Static<typeof serviceForecast>;
+
+const unconverged = list(
+  text(),
+  'The services that are missing tasks now. The prediction starts those that get a node.',
+);
+
+export const whatIfSchema = named('WhatIf', {
+  Survives: flag('False if any risk is critical.'),
+  Unconverged: unconverged,
+  Lost: list(text(), 'The names of the nodes that fail.'),
+  Drained: list(text()),
+  Quorum: Type.Object({ Managers: integer(), Remaining: integer(), Holds: flag() }),
+  Services: list(serviceForecast, 'The affected services that the caller may see.'),
+  Risks: list(risk),
+});
+export type WhatIf = Type.Static<typeof whatIfSchema>;
+
+export const resilienceSchema = named('Resilience', {
+  Survives: flag('False if any node is a single point of failure.'),
+  Unconverged: unconverged,
+  NodesTried: integer(),
+  Nodes: list(Type.Object({ ID: text(), Name: text(), Risks: list(risk) }), 'The nodes whose loss has a risk.'),
+});
+export type Resilience = Type.Static<typeof resilienceSchema>;
+
+const versionStatus = named('VersionStatus', {
+  Image: text(),
+  Tasks: integer('The number of tasks that are meant to run.'),
+  Ready: integer('The number of tasks that receive traffic.'),
+  Failures: integer('The number of tasks in the history that have ended on their own since the update started.'),
+  RunningTaskIDs: list(text()),
+});
+
+export const rolloutStatusSchema = named('RolloutStatus', {
+  ServiceID: text(),
+  ServiceName: text(),
+  Version: version,
+  Rollout: optional(rollout),
+  DesiredTasks: integer('The number of tasks that the service should have, with any version.'),
+  PromotesAt: optional(time('When the canary is promoted if its tasks keep running.')),
+  Current: versionStatus,
+  Previous: optional(versionStatus),
+});
+export type RolloutStatus = Type.Static<typeof rolloutStatusSchema>;
+
+const taskMove = { Task: text('The ID of the running task.'), To: text('The ID of the node that it moves to.') };
+
+export const rebalancePlanSchema = named('RebalancePlan', {
+  Services: list(
+    Type.Object({
+      ID: text(),
+      Name: text(),
+      Moves: list(Type.Object({ ...taskMove, Slot: integer(), FromName: text(), ToName: text() })),
+      IsPartial: flag('Whether the service has reached the limit of moves for one plan.'),
+    }),
+    'The services with tasks to move.',
+  ),
+  Skipped: list(
+    Type.Object({ ID: text(), Name: text(), Reason: text(), IsTemporary: flag() }),
+    'The services whose tasks cannot move.',
+  ),
+});
+export type RebalancePlan = Type.Static<typeof rebalancePlanSchema>;
+
+export const rebalanceRequestSchema = Type.Object(
+  { Moves: Type.Array(Type.Object(taskMove, { additionalProperties: false }), { minItems: 1, maxItems: MAX_MOVES }) },
+  { title: 'RebalanceRequest', additionalProperties: false },
+);
+
+export const certificateStatusSchema = named('IngressCertificate', {
+  Source: text('acme, internal or secret:NAME.'),
+  State: oneOf('valid', 'issuing', 'expiring', 'failing'),
+  ExpiresAt: optional(time()),
+  RetryAt: optional(time()),
+  Problem: optional(text('What needs attention. A renewal in progress is not a problem.')),
+});
+export type CertificateStatus = Type.Static<typeof certificateStatusSchema>;
+
+export const ingressStatusSchema = named('IngressStatus', {
+  Enabled: flag(),
+  HTTPPort: integer(),
+  HTTPSPort: integer(),
+  NodeLabel: optional(text('The label of the ingress nodes, as KEY=VALUE. If it is absent, all nodes run the proxy.')),
+  TrustedProxies: list(text()),
+  ProxyProtocol: flag(),
+  DefaultTLS: oneOf('acme', 'internal'),
+  ACMEDirectory: text(),
+  AccessLog: optional(text('Where the proxies log requests.')),
+  Problem: optional(text('Why no node serves the routes.')),
+  Network: optional(
+    Type.Object({
+      ID: text(),
+      Addresses: integer('The number of tasks and nodes that the ingress network can hold.'),
+      Replaceable: flag('Whether the network has default settings and no service uses it.'),
+    }),
+  ),
+  CACertificate: optional(text('The internal CA in PEM format. It is created when the ingress is first enabled.')),
+  Nodes: list(
+    named('IngressNode', {
+      ID: text(),
+      Name: text(),
+      Addr: text(),
+      State: oneOf('running', 'starting', 'failing', 'down'),
+      Problem: optional(text('Why the proxy does not run, or runs with an outdated configuration.')),
+    }),
+  ),
+  Routes: list(
+    named('IngressRoute', {
+      Host: text(),
+      Path: text(),
+      ServiceID: text(),
+      Service: text(),
+      Stack: stack,
+      Port: integer('The port of the tasks.'),
+      Tasks: integer('The number of tasks that receive requests.'),
+      Certificate: optional(certificateStatusSchema),
+    }),
+    'One entry for each host name and path in the stacks that the user may see.',
+  ),
+});
+export type IngressStatus = Type.Static<typeof ingressStatusSchema>;
+
+export const statusSchema = named('ClusterStatus', {
+  ClusterID: text(),
+  Health: oneOf('healthy', 'degraded', 'unavailable'),
+  FeatureLevel: optional(integer("The cluster's feature level. Ruche 0.2, whose level is 1, does not report it.")),
+  Quorum: Type.Object({
+    Available: flag("If false, the rest of the response is this manager's last known state."),
+    Problem: optional(text('Why this manager has no leader, and what to do.')),
+    Required: integer('The number of managers that form a majority.'),
+    FailuresTolerated: integer('The number of further managers that can fail.'),
+    Managers: list(
+      named('ManagerStatus', {
+        ID: text(),
+        Name: text(),
+        Addr: text(),
+        Leader: flag(),
+        Reachable: flag(),
+        Lag: optional(integer('The number of log entries that a follower is missing. Only the leader reports it.')),
+      }),
+    ),
+  }),
+  Nodes: Type.Object({
+    Total: integer(),
+    Ready: integer(),
+    Attention: list(nodeSummary, 'The nodes that are not ready, are not active or have a condition.'),
+  }),
+  Services: Type.Object({
+    Total: integer(),
+    RunningTasks: integer(),
+    Unconverged: list(Type.Object({ Service: serviceSummary, Problem: optional(problem) })),
+  }),
+  Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
+  Warnings: list(
+    named('Warning', {
+      Message: text(),
+      Stack: stack,
+      Key: optional(
+        text('Present if the warning makes the cluster degraded. It stays the same while the cause lasts.'),
+      ),
+    }),
+  ),
+});
+export type ClusterStatus = Type.Static<typeof statusSchema>;
+
+const usedCpu = integer('The mean CPU usage since the previous sample. One busy core is 1,000,000,000.');
+const taskSample = named('TaskSample', {
+  Time: time(),
+  NanoCPUs: usedCpu,
+  MemoryBytes: integer('The working set, which excludes inactive file caches.'),
+  NetworkReceiveRate: integer('In bytes per second, like the other rates.'),
+  NetworkTransmitRate: integer(),
+  DiskReadRate: integer(),
+  DiskWriteRate: integer(),
+});
+export type TaskSample = Type.Static<typeof taskSample>;
+
+const nodeSample = named('NodeSample', {
+  Time: time(),
+  NanoCPUs: usedCpu,
+  TotalNanoCPUs: integer(),
+  MemoryBytes: integer('The memory that is not available to new processes.'),
+  TotalMemoryBytes: integer(),
+  DiskBytes: integer('The used space of the fullest file system that has state, images or volumes.'),
+  TotalDiskBytes: integer(),
+});
+export type NodeSample = Type.Static<typeof nodeSample>;
+
+const latestSamples = list(named('LatestSample', { ID: text(), Sample: taskSample }));
+const missingNodes = list(named('MissingNode', { ID: text(), Error: text() }), 'The nodes that did not report.');
+
+export const clusterUsageSchema = named('ClusterUsage', {
+  Nodes: list(Type.Object({ ID: text(), Sample: nodeSample })),
+  Services: latestSamples,
+  Missing: missingNodes,
+});
+export type ClusterUsage = Type.Static<typeof clusterUsageSchema>;
+
+const step = integer('The time between samples. Above 10, a sample is the mean of the period that starts at its time.');
+
+export const nodeUsageSchema = named('NodeUsage', {
+  StepSeconds: step,
+  Samples: list(nodeSample, 'Oldest first.'),
+  Tasks: latestSamples,
+  Missing: missingNodes,
+});
+export type NodeUsage = Type.Static<typeof nodeUsageSchema>;
+
+export const workloadUsageSchema = named('WorkloadUsage', {
+  StepSeconds: step,
+  Samples: list(taskSample, 'The sum over all tasks, oldest first.'),
+  Tasks: latestSamples,
+  Missing: missingNodes,
+});
+export type WorkloadUsage = Type.Static<typeof workloadUsageSchema>;

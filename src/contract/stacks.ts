@@ -1,0 +1,180 @@
+/** The requests and responses under `/ruche/v1/stacks`. A browser application can import their types. */
+import * as Type from 'typebox';
+import {
+  dependencyConditions,
+  deploymentStates,
+  progressStates,
+  revisionOrigins,
+  serviceActions,
+} from '../model/index.ts';
+import { flag, integer, list, named, oneOf, text, time } from './cluster.ts';
+
+const optional = Type.Optional;
+
+const revisionInfo = named('RevisionInfo', {
+  Number: integer(),
+  Origin: oneOf(...revisionOrigins),
+  User: optional(text('Absent if the request came through a socket.')),
+  CreatedAt: time(),
+  EndedAt: optional(time()),
+  State: oneOf(...deploymentStates),
+  CopyOf: optional(integer('The revision that a manual rollback copied.')),
+  RollbackTo: optional(integer('The revision that the stack returns to if this one fails.')),
+  Failure: optional(
+    named('DeploymentFailure', { Service: optional(text()), Message: text(), TaskID: optional(text()) }),
+  ),
+  Notes: list(text()),
+});
+export type RevisionInfo = Type.Static<typeof revisionInfo>;
+
+const summaryFields = {
+  Name: text(),
+  Services: integer('The number of services that exist now.'),
+  Current: optional(integer('The last revision that ran completely.')),
+  Latest: optional(revisionInfo),
+};
+
+export const stackSummarySchema = named(
+  'StackSummary',
+  summaryFields,
+  'A stack that only `docker stack deploy` has deployed has no revisions.',
+);
+export type StackSummary = Type.Static<typeof stackSummarySchema>;
+
+export const stackInfoSchema = named('StackInfo', {
+  ...summaryFields,
+  Modified: flag('Whether the services differ from the current revision.'),
+  History: list(revisionInfo, 'Oldest first.'),
+  Volumes: list(
+    named('StackVolume', { Name: text(), Service: text(), Slot: integer(), NodeID: text(), Hostname: text() }),
+    'Where the local volumes were last used.',
+  ),
+});
+export type StackInfo = Type.Static<typeof stackInfoSchema>;
+
+export const revisionSchema = named('Revision', {
+  Revision: revisionInfo,
+  Services: list(
+    named('RevisionService', {
+      Spec: Type.Unsafe<object>({ type: 'object', description: 'A service spec of the Docker API.' }),
+      ImageDigest: optional(text('The digest or ID that the tag stood for.')),
+      DependsOn: list(
+        named('ServiceDependency', {
+          Service: text(),
+          Condition: oneOf(...dependencyConditions),
+          Optional: optional(flag()),
+          Restart: optional(flag()),
+        }),
+      ),
+    }),
+  ),
+});
+export type Revision = Type.Static<typeof revisionSchema>;
+
+const serviceProgress = named('ServiceProgress', {
+  Name: text(),
+  Action: oneOf(...serviceActions),
+  Job: flag(),
+  State: oneOf(...progressStates),
+  WaitsFor: list(text(), 'The services whose conditions are not met yet.'),
+  Message: optional(text('What the service waits for, or why it failed.')),
+  TaskID: optional(text('The task that the message is about.')),
+  Routine: optional(flag('The message is about a task that is starting without an error.')),
+  AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
+  Ready: integer('The number of tasks that have run or completed so far.'),
+  Desired: integer(),
+});
+
+export const deploymentStatusSchema = named('DeploymentStatus', {
+  Index: integer('Changes with every step. Pass it as `after` to wait for the next one.'),
+  Revision: revisionInfo,
+  Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
+  Rollback: list(serviceProgress, 'The services that the automatic rollback restores or removes.'),
+  Suspended: flag('Whether the deadline is suspended.'),
+  FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
+  FailureLogError: optional(text('Why those lines could not be read.')),
+  URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
+});
+export type DeploymentStatus = Type.Static<typeof deploymentStatusSchema>;
+
+export const rollbackRequestSchema = Type.Object(
+  {
+    Revision: optional(Type.Integer({ minimum: 1, description: 'a revision number' })),
+    TimeoutSeconds: optional(Type.Integer({ minimum: 1, maximum: 2 ** 32, description: 'a number of seconds' })),
+  },
+  { title: 'RollbackRequest', additionalProperties: false },
+);
+
+const fieldChange = named('FieldChange', {
+  Field: text('A name that resembles the key of a Compose file, such as `environment.PORT`.'),
+  Action: oneOf('add', 'change', 'remove'),
+  Before: optional(text()),
+  After: optional(text()),
+  Redacted: optional(flag('The values are left out, because they may contain a password. See `show-values`.')),
+  OverwritesManual: optional(flag('Another command has changed this field since the last revision.')),
+});
+export type FieldChange = Type.Static<typeof fieldChange>;
+
+export const revisionChangesSchema = named('RevisionChanges', {
+  From: optional(integer('The revision that this one is compared with. Absent if no earlier one is kept.')),
+  Services: list(
+    named('RevisionChange', { Name: text(), Action: oneOf('create', 'update', 'remove'), Fields: list(fieldChange) }),
+    'Only the services that differ.',
+  ),
+});
+export type RevisionChanges = Type.Static<typeof revisionChangesSchema>;
+
+const serviceChange = named('ServiceChange', {
+  Name: text(),
+  Action: oneOf(...serviceActions),
+  Mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
+  StartsTasks: flag('Whether all tasks of the service are new afterward.'),
+  Reason: optional(text('Why the service is written although it matches the revision.')),
+  WaitsFor: list(text(), 'The services that it depends on.'),
+  Tasks: named('TaskEffects', { Started: integer(), Replaced: integer(), Stopped: integer() }),
+  Rollout: optional(
+    named('PlannedRollout', {
+      Order: oneOf('start-first', 'stop-first'),
+      Canary: optional(integer('The number of tasks after which the update waits for its promotion.')),
+      Parallelism: integer('0 means all at once.'),
+    }),
+  ),
+  Fields: list(fieldChange, 'The differences from the live service, or from the defaults for a new one.'),
+});
+
+export const planSchema = named('Plan', {
+  Stack: text(),
+  Revision: integer('The new revision, or the current one if the stack is unchanged.'),
+  Current: optional(integer('The last revision that ran completely.')),
+  CopyOf: optional(integer('The revision that a rollback copies.')),
+  Adopts: optional(integer('The revision that first records the live services, because they match no other.')),
+  Unchanged: flag('If true, the stack already runs what was requested, and there is no deployment.'),
+  Fingerprint: text('Repeat the request with this value as `plan` to apply exactly this plan.'),
+  Changes: list(serviceChange, 'All services, in the order of their dependencies.'),
+  Objects: list(
+    named('ObjectChange', {
+      Kind: oneOf('network', 'secret', 'config'),
+      Name: text(),
+      Action: oneOf('create', 'update', 'relabel', 'remove'),
+      Version: optional(text('The name of the version that has the new content.')),
+    }),
+  ),
+  ManualChanges: list(
+    named('ManualChange', { Name: text(), Action: oneOf('create', 'update', 'remove'), Fields: list(fieldChange) }),
+    'What other commands have done to the services since the last revision.',
+  ),
+  Fit: optional(
+    named(
+      'Fit',
+      {
+        State: oneOf('fits', 'does-not-fit', 'unknown'),
+        Reason: optional(text('Why the state is unknown.')),
+        Unplaced: list(named('UnplacedService', { Service: text(), Reason: text() })),
+      },
+      'Whether the tasks find nodes. Only a dry run that has changes predicts it.',
+    ),
+  ),
+  DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
+  Warnings: list(text()),
+});
+export type Plan = Type.Static<typeof planSchema>;

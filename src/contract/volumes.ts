@@ -1,0 +1,280 @@
+/** The requests and responses for volumes, their backups, restores and moves. */
+import * as Type from 'typebox';
+import { MOVE_PHASES } from '../model/index.ts';
+
+const MAX_SECRET_CHARACTERS = 16_384;
+const MAX_FILE_CHARACTERS = 50_000;
+const MAX_KEPT_SNAPSHOTS = 10_000;
+const MAX_RESTORED_VOLUMES = 32;
+
+const text = (description: string) => Type.String({ description });
+const time = (description: string) => Type.String({ format: 'date-time', description });
+const choice = <const T extends string>(values: readonly T[], description: string) =>
+  Type.Unsafe<T>({ type: 'string', enum: [...values], description });
+const strict = (title: string, fields: string) => ({
+  title,
+  additionalProperties: false,
+  description: `an object with only ${fields}`,
+});
+/** These values become environment variables of restic. */
+const secret = Type.String({
+  pattern: '^[^\\u0000]+$',
+  maxLength: MAX_SECRET_CHARACTERS,
+  description: 'a text that is not empty',
+});
+const file = Type.String({ minLength: 1, maxLength: MAX_FILE_CHARACTERS, description: 'the text of a small file' });
+const count = (minimum: number) =>
+  Type.Integer({
+    minimum,
+    maximum: MAX_KEPT_SNAPSHOTS,
+    description: `a number from ${minimum} to ${MAX_KEPT_SNAPSHOTS}`,
+  });
+const retention = {
+  Last: count(1),
+  Hourly: count(0),
+  Daily: count(0),
+  Weekly: count(0),
+  Monthly: count(0),
+  Yearly: count(0),
+};
+const snapshotKind = choice(
+  ['files', 'dump', 'cluster'],
+  "A volume's archive, a command's output, or the cluster state.",
+);
+
+export const repositoryRequestSchema = Type.Object(
+  {
+    Location: Type.String({ maxLength: 1_024, description: 'the location of a restic repository' }),
+    Password: Type.Optional(secret),
+    S3: Type.Optional(
+      Type.Object(
+        { AccessKeyID: secret, SecretAccessKey: secret, Region: Type.Optional(secret), CACert: Type.Optional(file) },
+        strict('S3Credentials', 'AccessKeyID, SecretAccessKey, Region and CACert'),
+      ),
+    ),
+    Sftp: Type.Optional(
+      Type.Object({ PrivateKey: file, KnownHosts: file }, strict('SftpCredentials', 'PrivateKey and KnownHosts')),
+    ),
+    Retention: Type.Optional(
+      Type.Partial(
+        Type.Object(retention),
+        strict('RetentionUpdate', 'Last, Hourly, Daily, Weekly, Monthly and Yearly'),
+      ),
+    ),
+    ClusterSchedule: Type.Optional(text('a cron expression, or an empty text for none')),
+  },
+  strict('BackupRepositoryRequest', 'Location, Password, S3, Sftp, Retention and ClusterSchedule'),
+);
+export type RepositoryRequest = Type.Static<typeof repositoryRequestSchema>;
+
+export const repositorySchema = Type.Object(
+  {
+    Location: Type.String(),
+    Retention: Type.Object(retention, { description: 'How many snapshots of each volume and node are kept.' }),
+    ClusterSchedule: Type.Optional(Type.String()),
+    MaintainedAt: Type.Optional(time('When the leader last tried to expire snapshots and to check the repository.')),
+    MaintenanceError: Type.Optional(Type.String()),
+    IsNew: Type.Optional(Type.Boolean({ description: 'Whether this request has created the repository.' })),
+  },
+  { title: 'BackupRepository' },
+);
+export type RepositoryInfo = Type.Static<typeof repositorySchema>;
+
+export const backupRequestSchema = Type.Object(
+  { CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })) },
+  strict('VolumeBackupRequest', 'CopiesFiles'),
+);
+
+export const backupStatusSchema = Type.Object(
+  {
+    ServiceID: Type.Optional(text('It is absent for the backups of the cluster state.')),
+    Name: Type.String(),
+    Stack: Type.Optional(Type.String()),
+    Schedule: Type.Optional(Type.String()),
+    State: choice(
+      ['none', 'complete', 'failed', 'overdue', 'no-repository'],
+      'The result of the last attempt, or why the next one is missing.',
+    ),
+    Problem: Type.Optional(Type.String()),
+    SucceededAt: Type.Optional(time('When the last complete backup started.')),
+    NextAt: Type.Optional(time('When the next scheduled attempt or retry starts.')),
+    PendingRequest: Type.Optional(text('The ID of a requested backup that has not ended.')),
+    ServedRequest: Type.Optional(text('The ID of the last requested backup that has ended.')),
+    ProgressBytes: Type.Optional(Type.Integer()),
+    Snapshots: Type.Array(
+      Type.Object({
+        ID: Type.String(),
+        Kind: snapshotKind,
+        NodeID: Type.String(),
+        Hostname: Type.String(),
+        Volumes: Type.Array(Type.String()),
+        SizeBytes: Type.Integer(),
+        Time: time('When its backup started.'),
+      }),
+      { description: 'The newest snapshot of each replica or volume.' },
+    ),
+  },
+  { title: 'BackupStatus' },
+);
+export type BackupStatus = Type.Static<typeof backupStatusSchema>;
+export const backupStatusesSchema = Type.Array(backupStatusSchema);
+
+export const snapshotsSchema = Type.Array(
+  Type.Object(
+    {
+      ID: Type.String(),
+      Time: time('When its backup started. The snapshots of one backup have the same time.'),
+      Kind: snapshotKind,
+      ClusterID: Type.String(),
+      NodeID: Type.String(),
+      Hostname: Type.String(),
+      Stack: Type.Optional(Type.String()),
+      Service: Type.Optional(Type.String()),
+      ServiceID: Type.Optional(Type.String()),
+      Slot: Type.Optional(Type.Integer()),
+      Volume: Type.Optional(Type.String()),
+      Path: text("The snapshot's only file."),
+      SizeBytes: Type.Integer(),
+    },
+    { title: 'BackupSnapshot' },
+  ),
+);
+
+export const restoreRequestSchema = Type.Object(
+  {
+    Snapshots: Type.Array(Type.String({ maxLength: 64, description: 'the ID of a snapshot, or a prefix of it' }), {
+      minItems: 1,
+      maxItems: MAX_RESTORED_VOLUMES,
+      description: `1 to ${MAX_RESTORED_VOLUMES} snapshots of one replica`,
+    }),
+    Node: Type.Optional(Type.String({ maxLength: 255, description: 'the name or ID of a node' })),
+    Name: Type.Optional(Type.String({ maxLength: 255, description: 'another name for the volume' })),
+    Confirmed: Type.Optional(Type.Boolean({ description: 'true to allow replacing data and stopping tasks' })),
+    DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
+  },
+  strict('RestoreRequest', 'Snapshots, Node, Name, Confirmed and DryRun'),
+);
+export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
+
+export const restorePlanSchema = Type.Object(
+  {
+    ID: Type.Optional(text('The ID of the restore. It is absent in a dry run.')),
+    NodeID: Type.String(),
+    Hostname: Type.String(),
+    Volumes: Type.Array(Type.Object({ Name: Type.String(), Snapshot: Type.String(), Exists: Type.Boolean() })),
+    Services: Type.Array(Type.String(), { description: 'The services that use the volumes, now or afterward.' }),
+    Restarted: Type.Array(Type.String(), { description: 'The replicas that restart on the node.' }),
+    Moved: Type.Array(Type.String(), { description: 'The replicas that come from another node.' }),
+    Warnings: Type.Array(Type.String()),
+    NeedsConfirmation: Type.Boolean(),
+  },
+  { title: 'RestorePlan' },
+);
+export type RestorePlanInfo = Type.Static<typeof restorePlanSchema>;
+
+export const restoreSchema = Type.Object(
+  {
+    ID: Type.String(),
+    Hostname: Type.String(),
+    Volumes: Type.Array(Type.String()),
+    Phase: choice(['staging', 'stopping', 'swapping', 'complete', 'failed'], 'Data changes only while swapping.'),
+    Error: Type.Optional(text('Why the restore has failed, or why its phase is being repeated.')),
+    ProgressBytes: Type.Integer({
+      description: 'The node receives each snapshot twice: to unpack it, and to verify it.',
+    }),
+    TotalBytes: Type.Integer(),
+    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes that have the replaced data.' }),
+  },
+  { title: 'Restore' },
+);
+export type RestoreInfo = Type.Static<typeof restoreSchema>;
+
+export const clusterVolumesSchema = Type.Object(
+  {
+    Volumes: Type.Array(
+      Type.Object({
+        Name: Type.String(),
+        Driver: Type.String(),
+        NodeID: Type.String(),
+        Hostname: Type.String(),
+        Stack: Type.Optional(Type.String()),
+        SizeBytes: Type.Optional(Type.Integer()),
+        Services: Type.Array(Type.String()),
+        LastBackup: Type.Optional(Type.Object({ Time: time('When it started.'), Kind: snapshotKind })),
+      }),
+    ),
+    Missing: Type.Array(Type.Object({ Hostname: Type.String(), Reason: Type.String() }), {
+      description: 'The nodes whose volumes could not be listed.',
+    }),
+  },
+  { title: 'ClusterVolumes' },
+);
+export type ClusterVolumes = Type.Static<typeof clusterVolumesSchema>;
+
+export const dataReplicasSchema = Type.Array(
+  Type.Object(
+    {
+      Name: text('The name of the replica, such as db.1.'),
+      ServiceID: Type.String(),
+      Slot: Type.Integer(),
+      Volumes: Type.Array(Type.String()),
+    },
+    { title: 'DataReplica' },
+  ),
+);
+export type DataReplica = Type.Static<typeof dataReplicasSchema>[number];
+
+export const moveRequestSchema = Type.Object(
+  {
+    Service: Type.String({ maxLength: 255, description: 'the name or ID of a service' }),
+    Slot: Type.Optional(Type.Integer({ minimum: 0, description: 'the number of a replica' })),
+    Node: Type.String({ maxLength: 255, description: 'the name or ID of the target node' }),
+    Confirmed: Type.Optional(Type.Boolean({ description: 'true to accept a plan that needs confirmation' })),
+    DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
+  },
+  strict('MoveRequest', 'Service, Slot, Node, Confirmed and DryRun'),
+);
+export type MoveRequest = Type.Static<typeof moveRequestSchema>;
+
+export const movePlanSchema = Type.Object(
+  {
+    ID: Type.Optional(text('The ID of the move. It is absent in a dry run.')),
+    Source: text('The hostname of the node that has the data.'),
+    Target: Type.String(),
+    Volumes: Type.Array(
+      Type.Object({ Name: Type.String(), Exists: Type.Boolean({ description: 'Whether the target has that name.' }) }),
+    ),
+    Replicas: Type.Array(Type.String(), { description: 'The replicas that move.' }),
+    Services: Type.Array(Type.String()),
+    Warnings: Type.Array(Type.String()),
+    NeedsConfirmation: Type.Boolean(),
+  },
+  { title: 'MovePlan' },
+);
+export type MovePlanInfo = Type.Static<typeof movePlanSchema>;
+
+export const moveSchema = Type.Object(
+  {
+    ID: Type.String(),
+    CreatedAt: time('When the move started.'),
+    Replica: text('The replica that the request named.'),
+    Stack: Type.Optional(Type.String()),
+    Source: Type.String(),
+    Target: Type.String(),
+    Volumes: Type.Array(Type.String()),
+    Phase: choice(MOVE_PHASES, 'The tasks run during copying. The data belongs to the target from starting on.'),
+    Error: Type.Optional(text('Why the move has failed, or why its phase is being repeated.')),
+    SentBytes: Type.Integer({ description: 'It can exceed TotalBytes, because changes and holes are sent too.' }),
+    TotalBytes: Type.Integer({ description: 'The disk usage of the volumes, or 0 until it is known.' }),
+    KeptVolumes: Type.Array(Type.String(), { description: 'The volumes with the data that the target had before.' }),
+    StoppedMs: Type.Optional(
+      Type.Integer({ description: 'The time from the request to stop the tasks until all of them ran again.' }),
+    ),
+  },
+  { title: 'Move' },
+);
+export type MoveInfo = Type.Static<typeof moveSchema>;
+export const movesSchema = Type.Array(moveSchema);
+
+/** Managers upgrade a tunnel with this request in order to run an operation on a node's volumes. */
+export const VOLUME_TRANSFER_PATH = '/ruche/volume-transfer';

@@ -1,0 +1,33 @@
+import { templatesOfMove } from '../control/index.ts';
+import type { Manager } from '../manager/index.ts';
+import type { NodeId, TaskTemplate } from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): View };
+
+/**
+ * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need. They include
+ * the tasks that are about to move there with their volumes.
+ *
+ * It checks again after a read barrier, because a manager that is ahead of this one may have assigned the task.
+ */
+export async function hasTaskWith(
+  manager: TaskSource,
+  nodeId: NodeId | undefined,
+  matches: (template: TaskTemplate) => boolean,
+): Promise<boolean> {
+  if (nodeId === undefined) return false;
+  const check = (): boolean => {
+    const view = manager.view();
+    for (const { ServiceID, Internal } of view.tasksOfNode(nodeId)) {
+      const template = view.template(ServiceID, Internal.SpecVersion);
+      if (template !== undefined && matches(template)) return true;
+    }
+    return [...view.list('volumeMove')]
+      .filter(({ Spec, Status }) => Spec.Target.NodeID === nodeId && Status.Phase === 'copying')
+      .some((move) => templatesOfMove(view, move).some(matches));
+  };
+  if (check()) return true;
+  await manager.readBarrier();
+  return check();
+}

@@ -1,0 +1,11 @@
+/**
+ * What the nodes remember outside Raft: the cluster's failures, deployments and node changes, and past usage (`usage/`).
+ */
+
+export { MAX_AGE_MS } from './archive.ts';
+export { History, type HistoryHealth } from './history.ts';
+export { fetchExcerpt, type IndexRange, RECORDS_PATH } from './peers.ts';
+export { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';
+export { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
+export { NODE_SERIES, UsageArchive } from './usage/archive.ts';
+export { type TaskIdentity, UsageHistory } from './usage/history.ts';

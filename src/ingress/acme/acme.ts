@@ -1,0 +1,142 @@
+// Orders certificates by ACME (RFC 8555) with the library acme-client. The proxies respond to HTTP-01 challenges without
+// knowing about an order, because the response consists of the token and the account's thumbprint.
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createPublicKey, hash } from 'node:crypto';
+import { Agent } from 'node:https';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Authorization, Client } from 'acme-client';
+import { messageOf, RucheError } from '../../base/index.ts';
+import { newSigningRequest } from '../../ca/index.ts';
+import type { AcmeOrder } from '../../control/index.ts';
+import { ingressError } from '../errors.ts';
+
+const POLL_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 30_000;
+const MAX_RESPONSE_BYTES = 1024 * 1024;
+
+/** The state of one order that its HTTP requests need. */
+interface Connection {
+  readonly signal: AbortSignal;
+  readonly agent: Agent;
+  /** The pause that the CA has requested in an error response, in milliseconds. */
+  retryAfterMs?: number;
+}
+
+/** The library has one HTTP client for the whole process and no options for a request, so its hooks look here. */
+const connections = new AsyncLocalStorage<Connection>();
+
+let library: ReturnType<typeof loadLibrary> | undefined;
+
+async function loadLibrary() {
+  // The library loads @peculiar/x509, which needs this polyfill.
+  await import('reflect-metadata');
+  const { default: acme } = await import('acme-client');
+  // The library's hooks retry requests. Their pauses cannot be canceled and can last for days, and they replace the message
+  // of a network error with a TypeError. The leader job retries instead.
+  acme.axios.interceptors.request.clear();
+  acme.axios.interceptors.response.clear();
+  acme.axios.interceptors.request.use((request) => {
+    const { signal, agent: httpsAgent } = connections.getStore() ?? {};
+    return Object.assign(request, {
+      signal,
+      httpsAgent,
+      timeout: REQUEST_TIMEOUT_MS,
+      maxContentLength: MAX_RESPONSE_BYTES,
+    });
+  });
+  acme.axios.interceptors.response.use((response) => {
+    const connection = connections.getStore();
+    const header = response.headers['retry-after'];
+    if (connection !== undefined && response.status >= 400 && typeof header === 'string')
+      connection.retryAfterMs = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - Date.now();
+    return response;
+  });
+  return acme;
+}
+
+/** Creates the key of an ACME account, and returns it in PEM format with its thumbprint (RFC 7638). */
+export async function createAccountKey(): Promise<{ readonly privateKey: string; readonly thumbprint: string }> {
+  const { privateKey } = await newSigningRequest();
+  const { crv, kty, x, y } = createPublicKey(privateKey).export({ format: 'jwk' });
+  return { privateKey, thumbprint: hash('sha256', JSON.stringify({ crv, kty, x, y }), 'base64url') };
+}
+
+/**
+ * Registers the account if necessary, which accepts the CA's terms, and orders a certificate for a new key. It waits for
+ * the CA until `signal` aborts.
+ *
+ * @returns The chain and the private key in PEM format, not yet checked.
+ * @throws {RucheError} `acme-validation-failed`, or `acme-failed` with the property `retryAfterMs` if the CA requests a pause.
+ */
+export async function orderCertificate(order: AcmeOrder, signal: AbortSignal): Promise<string> {
+  const { directoryUrl, accountKey, trustedRoots } = order;
+  library ??= loadLibrary();
+  const client = new (await library).Client({ directoryUrl, accountKey });
+  const agent = new Agent({ keepAlive: true, ...(trustedRoots !== undefined && { ca: trustedRoots }) });
+  const connection: Connection = { signal, agent };
+  try {
+    return await connections.run(connection, () => runOrder(client, order, signal));
+  } catch (error) {
+    if (error instanceof RucheError) throw error;
+    const failure = ingressError('acme-failed', { server: directoryUrl, reason: messageOf(error) });
+    throw Object.assign(failure, { retryAfterMs: connection.retryAfterMs });
+  } finally {
+    agent.destroy();
+  }
+}
+
+async function runOrder(client: Client, { host, email }: AcmeOrder, signal: AbortSignal): Promise<string> {
+  await client.createAccount({
+    termsOfServiceAgreed: true,
+    ...(email !== undefined && { contact: [`mailto:${email}`] }),
+  });
+  const created = await client.createOrder({ identifiers: [{ type: 'dns', value: host }] });
+  const waitWhile = async (status: 'pending' | 'processing') => {
+    for (;;) {
+      const order = await client.getOrder(created);
+      if (order.status !== status) return order;
+      await delay(POLL_MS, undefined, { signal });
+    }
+  };
+  // The CA may reuse an authorization that is valid, or one that the previous leader has started.
+  for (const { status, challenges } of await client.getAuthorizations(created)) {
+    if (status !== 'pending') continue;
+    const challenge = challenges.find(({ type }) => type === 'http-01');
+    if (challenge === undefined) throw new Error('the CA offers no HTTP-01 challenge');
+    if (challenge.status === 'pending') await client.completeChallenge(challenge);
+  }
+  const validated = await waitWhile('pending');
+  if (validated.status === 'invalid') throw validationError(host, await client.getAuthorizations(validated));
+  const { request, privateKey } = await newSigningRequest(host);
+  await client.finalizeOrder(validated, request);
+  const issued = await waitWhile('processing');
+  if (issued.status !== 'valid') throw new Error(problemOf(issued).detail ?? `its status is ${issued.status}`);
+  return `${await client.getCertificate(issued)}\n${privateKey}`;
+}
+
+/** Returns the problem document of an order or a challenge (RFC 8555, section 6.7). The library does not declare its type. */
+function problemOf(object: object): { readonly type?: string; readonly detail?: string } {
+  return 'error' in object && typeof object.error === 'object' ? (object.error ?? {}) : {};
+}
+
+function validationError(host: string, authorizations: readonly Authorization[]): RucheError {
+  const problems = authorizations.flatMap(({ challenges }) => challenges.map(problemOf));
+  const { type = '', detail = 'no reason' } = problems.find((problem) => problem.type !== undefined) ?? {};
+  return ingressError('acme-validation-failed', { advice: adviceFor(host, type.split(':').at(-1)), detail });
+}
+
+function adviceFor(host: string, problemType: string | undefined): string {
+  switch (problemType) {
+    case 'dns':
+      return `the CA cannot resolve ${host}: add a DNS record that points to the ingress nodes`;
+    case 'connection':
+      return `the CA cannot connect to ${host}: point its A and AAAA records to the ingress nodes, and open port 80`;
+    case 'unauthorized':
+    case 'incorrectResponse':
+      return `${host} does not point to this cluster: change its A and AAAA records to the ingress nodes`;
+    case 'caa':
+      return `a CAA record of ${host} forbids this CA: change the record, or choose another CA`;
+    default:
+      return `the CA could not validate ${host}`;
+  }
+}

@@ -1,0 +1,93 @@
+import { join } from 'node:path';
+import { apiError, type VolumesPort } from '../api/index.ts';
+import { Semaphore } from '../base/index.ts';
+import { backupJob, type LeaderJob, maintenanceJob, moveJob, restoreJob } from '../control/index.ts';
+import {
+  BackupRunner,
+  moveRunner,
+  prepareTask,
+  Restic,
+  type RunOperation,
+  restoreRunner,
+  serveOperation,
+  VolumeHost,
+  VolumeTransport,
+} from '../volumes/index.ts';
+import { backupPort } from './backup/backup.ts';
+import type { EngineContext, NodeEnvironment } from './context.ts';
+import type { SwarmNode } from './lifecycle/swarm-node.ts';
+import { ownerName } from './runtime/embedded/embedded.ts';
+import type { HostEngine } from './runtime/node-engine.ts';
+
+/** Operators can start restic by listing snapshots, so these processes have a limit. */
+const MAX_CONCURRENT_LISTINGS = 2;
+
+/** A daemon's part in the operations on volume data: as the node that has volumes, as a manager and as the leader. */
+export interface NodeVolumes {
+  readonly port: VolumesPort;
+  readonly jobs: readonly LeaderJob[];
+  /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
+  attach(swarm: SwarmNode): void;
+  close(): Promise<void>;
+}
+
+export async function openNodeVolumes(
+  context: EngineContext & NodeEnvironment,
+  node: HostEngine,
+): Promise<NodeVolumes> {
+  const { clock, wall, random, log } = context;
+  const { stateDirectory, runDirectory } = context.configuration;
+  const host = await VolumeHost.open(node, stateDirectory, { clock, thresholds: context.configuration }, log);
+  const attached = Promise.withResolvers<void>();
+  let swarm: SwarmNode | undefined;
+  const requireSwarm = () => {
+    if (swarm === undefined) throw apiError('manager-not-ready');
+    return swarm;
+  };
+  const manager = () => {
+    const found = swarm?.manager();
+    if (found === undefined) throw apiError('manager-not-ready');
+    return found;
+  };
+  const runLocally: RunOperation = async function* (request, input, signal) {
+    if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
+    return await prepareTask(request.task, (image) => requireSwarm().pullAhead(image, signal));
+  };
+  const selfId = () => swarm?.report()?.nodeId;
+  const findNode = (id: string) => swarm?.manager()?.view().get('node', id);
+
+  const openTunnel: SwarmNode['openTunnel'] = (target, signal) => requireSwarm().openTunnel(target, signal);
+  const transport = new VolumeTransport({ clock, selfId, runLocally, findNode, openTunnel });
+  const restic = new Restic({
+    cacheDirectory: join(stateDirectory, 'restic'),
+    runDirectory: join(runDirectory, `${ownerName(stateDirectory)}-restic`),
+    clock,
+    nodeName: () => findNode(selfId() ?? '')?.Description?.Hostname ?? 'this manager',
+  });
+  await restic.cleanUp();
+  const options = { clock, manager, transport, restic, exportCluster: backupPort({ manager }, wall, random) };
+  const [backups, restores] = [new BackupRunner(options), restoreRunner(options)];
+  const onceAttached = (job: LeaderJob): LeaderJob => ({
+    ...job,
+    perform: (input, signal) => attached.promise.then(() => job.perform(input, signal)),
+  });
+
+  const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
+  return {
+    port: {
+      serveTransfer: (connection) => serveOperation(connection, runLocally),
+      listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
+      openRepository: (access, signal) => restic.openOrCreate(access, signal),
+      listSnapshots: (access, signal) => listings.run(() => restic.list(access, signal), signal),
+      readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
+    },
+    jobs: [backupJob(backups), maintenanceJob(backups), restoreJob(restores), moveJob(moveRunner(options))].map(
+      onceAttached,
+    ),
+    attach(opened) {
+      swarm = opened;
+      attached.resolve();
+    },
+    close: () => host.close(),
+  };
+}

@@ -1,0 +1,41 @@
+import { statfs } from 'node:fs/promises';
+/** The capacity of a file system, as statfs(2) reports it to an unprivileged process. */
+export interface DiskUsage {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  /** 0 on a file system without a fixed number of inodes, such as Btrfs. */
+  readonly totalInodes: number;
+  readonly freeInodes: number;
+}
+
+export interface DiskThresholds {
+  readonly diskPressurePercent: number;
+  readonly diskPressureBytes: number;
+}
+
+/** A file system with this many free inodes is never short of them. A large image has about 50,000 files. */
+const ENOUGH_INODES = 50_000;
+
+/** Pressure ends only at this multiple of the threshold, so that a node near the threshold does not flap. */
+const RECOVERY_FACTOR = 1.5;
+
+/**
+ * Returns what a file system is short of, if anything. The free amount must be below both the percentage and the
+ * absolute limit, so that neither a large disk with many free gigabytes nor a small, mostly empty disk qualifies.
+ */
+export function findShortage(
+  usage: DiskUsage,
+  { diskPressurePercent, diskPressureBytes }: DiskThresholds,
+  isUnderPressure: boolean,
+): 'space' | 'inodes' | undefined {
+  if (diskPressureBytes === 0) return undefined;
+  const isLow = (free: number, total: number, limit: number) =>
+    free < Math.min((total * diskPressurePercent) / 100, limit) * (isUnderPressure ? RECOVERY_FACTOR : 1);
+  if (isLow(usage.freeBytes, usage.totalBytes, diskPressureBytes)) return 'space';
+  return isLow(usage.freeInodes, usage.totalInodes, ENOUGH_INODES) ? 'inodes' : undefined;
+}
+
+export async function measureDisk(path: string): Promise<DiskUsage> {
+  const { bsize, blocks, bavail, files, ffree } = await statfs(path);
+  return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
+}

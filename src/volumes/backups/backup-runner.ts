@@ -1,0 +1,212 @@
+import { type Clock, messageOf, Semaphore, sleep } from '../../base/index.ts';
+import {
+  type BackupIo,
+  type BackupResult,
+  type BackupTarget,
+  backupProgress,
+  planBackup,
+  type RepositoryAccess,
+  repositoryAccess,
+  requireRepository,
+} from '../../control/index.ts';
+import {
+  CLUSTER_BACKUP,
+  clockOffsetMs,
+  type NodeId,
+  nameOf,
+  type SavedSnapshot,
+  type Service,
+  STACK_LABEL,
+  timestamp,
+} from '../../model/index.ts';
+import { failed } from '../errors.ts';
+import type { ManagerPort } from '../manager-port.ts';
+import { counted, withStallTimeout } from '../streams.ts';
+import type { VolumeTransport } from '../transport/transport.ts';
+import { withProgress } from './progress.ts';
+import type { Restic } from './restic.ts';
+import type { SnapshotOrigin } from './snapshot-tags.ts';
+
+/** Each restic process needs one or two hundred megabytes. */
+const MAX_CONCURRENT_BACKUPS = 3;
+/** While a task is paused, a repository or a node that hangs must not keep it so for long. */
+const PAUSED_STALL_MS = 2 * 60_000;
+/** A dump can wait for a lock or sort a table before it writes anything. */
+const STALL_MS = 30 * 60_000;
+const IDLE_POLL_MS = 1_000;
+
+export interface RunnerOptions {
+  readonly clock: Clock;
+  readonly manager: () => ManagerPort;
+  readonly transport: VolumeTransport;
+  readonly restic: Restic;
+  readonly exportCluster: (passphrase: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
+}
+
+/** One backup in progress. */
+interface Run {
+  readonly access: RepositoryAccess;
+  readonly origin: Pick<SnapshotOrigin, 'ClusterID' | 'Time' | 'Stack' | 'Service' | 'ServiceID'>;
+  readonly startedAt: number;
+  readonly snapshots: SavedSnapshot[];
+  readonly onBytes: (bytes: number) => void;
+  readonly signal: AbortSignal;
+}
+
+/** Opens the content of a snapshot. */
+type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
+
+/** Does the I/O of backups on the leader. */
+export class BackupRunner implements BackupIo {
+  readonly #options: RunnerOptions;
+  readonly #permits = new Semaphore(MAX_CONCURRENT_BACKUPS);
+  /** A stack runs one backup at a time, so that its operators cannot take all permits. */
+  readonly #stacks = new Map<string, Semaphore>();
+  #running = 0;
+  /** Maintenance needs restic's exclusive lock. This promise never rejects. */
+  #maintenance: Promise<unknown> | undefined;
+
+  constructor(options: RunnerOptions) {
+    this.#options = options;
+  }
+
+  async backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
+    const work = async () => {
+      while (this.#maintenance !== undefined) await this.#maintenance;
+      this.#running++;
+      try {
+        return await this.#backUp(subject, copiesFiles, signal);
+      } finally {
+        this.#running--;
+      }
+    };
+    const stack = this.#options.manager().view().get('service', subject)?.Spec.Labels?.[STACK_LABEL];
+    if (stack === undefined) return await this.#permits.run(work, signal);
+    const turn = this.#stacks.get(stack) ?? new Semaphore(1);
+    this.#stacks.set(stack, turn);
+    return await turn.run(() => this.#permits.run(work, signal), signal);
+  }
+
+  /** Waits until nothing uses the repository. It does not delay new backups meanwhile, because a long one would then block all others. */
+  async maintain(signal: AbortSignal): Promise<void> {
+    const { clock, manager, restic } = this.#options;
+    const isBusy = () =>
+      this.#running > 0 ||
+      this.#maintenance !== undefined ||
+      [...manager().view().list('volumeRestore')].some(({ Status }) => Status.Phase === 'staging');
+    while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
+    signal.throwIfAborted();
+    const view = manager().view();
+    const { Retention } = requireRepository(view).Spec;
+    const work = restic.maintain(repositoryAccess(view), view.cluster()?.ID ?? '', Retention, signal);
+    this.#maintenance = Promise.allSettled([work]).then(() => {
+      this.#maintenance = undefined;
+    });
+    await work;
+  }
+
+  async #backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
+    const { clock, restic } = this.#options;
+    const manager = this.#options.manager();
+    const startedAt = manager.storeNow();
+    const access = repositoryAccess(manager.view());
+    // No task is paused for a repository that is unavailable.
+    await restic.unlock(access, signal);
+    const view = manager.view();
+    const origin = { ClusterID: view.cluster()?.ID ?? '', Time: timestamp(manager.storeNow() + clockOffsetMs(view)) };
+    const snapshots: SavedSnapshot[] = [];
+    const progress = (bytes: number) => backupProgress(manager.view(), subject, bytes, manager.storeNow());
+    const errors = await withProgress(clock, manager, progress, async (onBytes) => {
+      const run = { access, origin, startedAt, snapshots, onBytes, signal };
+      if (subject === CLUSTER_BACKUP) return await this.#backUpCluster(run);
+      const service = view.get('service', subject);
+      if (service === undefined) throw failed('the service was removed');
+      return await this.#backUpService(service, copiesFiles, run);
+    });
+    return { startedAt, snapshots, errors };
+  }
+
+  /** The backup is encrypted with the repository's password, so that one secret is enough to restore everything. */
+  async #backUpCluster(run: Run): Promise<string[]> {
+    const { exportCluster } = this.#options;
+    async function* source(signal: AbortSignal) {
+      yield* await exportCluster(run.access.Credentials.Password, signal);
+    }
+    // The snapshots of all leaders form one series.
+    await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '' }, [], source);
+    return [];
+  }
+
+  /** Returns the errors. A replica that fails does not keep the others from being saved. */
+  async #backUpService(service: Service, copiesFiles: boolean, run: Run): Promise<string[]> {
+    const plan = planBackup(this.#options.manager().view(), service, copiesFiles);
+    const Stack = service.Spec.Labels?.[STACK_LABEL];
+    const origin = {
+      ...run.origin,
+      Service: nameOf('service', service),
+      ServiceID: service.ID,
+      ...(Stack !== undefined && { Stack }),
+    };
+    const errors = [...plan.errors];
+    for (const target of plan.targets) {
+      try {
+        await this.#backUpReplica(target, { ...run, origin });
+      } catch (error) {
+        run.signal.throwIfAborted();
+        errors.push(messageOf(error));
+      }
+    }
+    return errors;
+  }
+
+  async #backUpReplica({ node, slot, volumes, dump }: BackupTarget, run: Run): Promise<void> {
+    const { clock, transport } = this.#options;
+    const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
+    const names = volumes.map(({ Name }) => Name);
+    if (dump !== undefined)
+      return await this.#save(run, { ...replica, Kind: 'dump' }, names, (signal) =>
+        transport.dump(node.ID, dump, signal),
+      );
+
+    // One pause covers all volumes, so that their snapshots are consistent with each other. Leaving this call ends it in any case.
+    const deadline = { timeoutMs: PAUSED_STALL_MS, signal: run.signal };
+    await withStallTimeout(clock, deadline, async (signal, onProgress, stopWatching) => {
+      const resume = await transport.pause(node.ID, volumes, signal);
+      const onBytes = (bytes: number) => {
+        onProgress();
+        run.onBytes(bytes);
+      };
+      for (const volume of volumes) {
+        async function* source(inner: AbortSignal) {
+          yield* transport.read(node.ID, volume, inner);
+          // The task need not wait while restic uploads the rest.
+          if (volume !== volumes.at(-1)) return;
+          await resume();
+          stopWatching();
+        }
+        const origin = { ...replica, Kind: 'files', Volume: volume.Name } as const;
+        await this.#save({ ...run, onBytes, signal }, origin, [volume.Name], source);
+      }
+    });
+  }
+
+  async #save(
+    run: Run,
+    origin: Omit<SnapshotOrigin, keyof Run['origin']>,
+    Volumes: readonly string[],
+    source: Source,
+  ): Promise<void> {
+    const { clock, restic } = this.#options;
+    let SizeBytes = 0;
+    const ID = await withStallTimeout(clock, { timeoutMs: STALL_MS, signal: run.signal }, (signal, onProgress) => {
+      const content = counted(source(signal), (bytes) => {
+        SizeBytes += bytes;
+        onProgress();
+        run.onBytes(bytes);
+      });
+      return restic.store(run.access, { ...run.origin, ...origin }, content, signal);
+    });
+    const NodeID = origin.NodeID as NodeId; // It is the cluster's ID for the cluster state, which has no volumes.
+    run.snapshots.push({ ID, Kind: origin.Kind, NodeID, Volumes, SizeBytes, At: run.startedAt });
+  }
+}

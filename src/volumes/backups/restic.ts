@@ -1,0 +1,339 @@
+/** Runs restic on a manager. It works with version 0.14 and later. See docs/decisions/66-volume-backups.md. */
+import { once } from 'node:events';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { assert, type Clock, RucheError, withTimeoutSignal } from '../../base/index.ts';
+import type { RepositoryAccess } from '../../control/index.ts';
+import { type BackupSnapshot, parseBackupLocation, type Retention } from '../../model/index.ts';
+import { describeExit, spawn, TOOL_ENVIRONMENT, waitForExit, withoutOomProtection } from '../../os/index.ts';
+import { volumeDataError } from '../errors.ts';
+import { streamProgram } from '../streams.ts';
+import {
+  backupOptions,
+  parseSnapshot,
+  type ResticSnapshot,
+  RUCHE_TAG,
+  type SnapshotOrigin,
+  tagOf,
+} from './snapshot-tags.ts';
+
+/** restic retries a server that is down for many minutes. */
+const OPEN_TIMEOUT_MS = 60_000;
+const LIST_TIMEOUT_MS = 5 * 60_000;
+/** After SIGINT, restic gets this long to remove its lock. */
+const INTERRUPT_GRACE_MS = 5_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+const MAX_REASON_CHARACTERS = 500;
+const COMMAND_NOT_FOUND = 127;
+const PROXY_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY', 'https_proxy', 'http_proxy', 'no_proxy'];
+
+export interface ResticOptions {
+  /** Holds restic's cache and temporary files, which are encrypted. */
+  readonly cacheDirectory: string;
+  /** Holds the keys of the running commands. It should be in memory. */
+  readonly runDirectory: string;
+  readonly clock: Clock;
+  /** The name of this manager, for errors. */
+  readonly nodeName: () => string;
+}
+
+/** One prepared run of restic. Disposing of it deletes its keys. */
+interface Invocation extends AsyncDisposable {
+  readonly command: [file: string, args: string[]];
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** All methods throw `restic-missing`, `restic-wrong-password` or `restic-failed`. */
+export class Restic {
+  readonly #options: ResticOptions;
+
+  constructor(options: ResticOptions) {
+    this.#options = options;
+  }
+
+  /** Deletes what a killed daemon has left. Call it before any other method. */
+  async cleanUp(): Promise<void> {
+    const { runDirectory, cacheDirectory } = this.#options;
+    for (const path of [runDirectory, join(cacheDirectory, 'tmp')]) await rm(path, { recursive: true, force: true });
+  }
+
+  /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
+  async openOrCreate(access: RepositoryAccess, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#run(access, ['cat', 'config', '--no-lock'], signal, OPEN_TIMEOUT_MS);
+      return false;
+    } catch (error) {
+      // restic reports some other errors in the same way. `init` then fails too, and it never overwrites a repository.
+      const mayBeMissing = error instanceof RucheError && /Is there a repository|does not exist/.test(error.message);
+      if (!mayBeMissing) throw error;
+    }
+    await this.#run(access, ['init'], signal, OPEN_TIMEOUT_MS);
+    return true;
+  }
+
+  /** Removes the locks of processes that have died. It also proves that the repository can be opened. */
+  async unlock(access: RepositoryAccess, signal: AbortSignal): Promise<void> {
+    await this.#run(access, ['unlock'], signal, OPEN_TIMEOUT_MS);
+  }
+
+  /** Returns Ruche's snapshots of all clusters, oldest first. */
+  async list(access: RepositoryAccess, signal: AbortSignal): Promise<BackupSnapshot[]> {
+    const query = async <T>(...args: string[]) => {
+      const output = await this.#run(
+        access,
+        [...args, '--json', '--no-lock', `--tag=${RUCHE_TAG}`],
+        signal,
+        LIST_TIMEOUT_MS,
+      );
+      return (JSON.parse(output.trim() || '[]') ?? []) as T[]; // restic documents these formats.
+    };
+    // Only `find` reports the sizes in all versions. A snapshot that only one of the commands sees is being added or removed.
+    const [snapshots, found] = await Promise.all([
+      query<ResticSnapshot>('snapshots'),
+      query<{ readonly snapshot: string; readonly matches: ReadonlyArray<{ readonly size?: number }> }>('find', '*'),
+    ]);
+    const sizes = new Map(found.map(({ snapshot, matches }) => [snapshot, matches[0]?.size]));
+    return snapshots
+      .flatMap((snapshot) => {
+        const size = sizes.get(snapshot.id);
+        return (size !== undefined && parseSnapshot(snapshot, size)) || [];
+      })
+      .sort((a, b) => a.Time.localeCompare(b.Time));
+  }
+
+  /** Stores a stream as a snapshot, and returns its ID. If the stream throws, there is no snapshot, and the error is rethrown. */
+  async store(
+    access: RepositoryAccess,
+    origin: SnapshotOrigin,
+    content: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const output = await this.#run(
+      access,
+      ['backup', '--stdin', '--json', '--quiet', ...backupOptions(origin)],
+      signal,
+      0,
+      content,
+    );
+    const [, id] = /"snapshot_id":"([0-9a-f]{8,64})"/.exec(output) ?? [];
+    if (id === undefined) throw this.#error('backup', 'it has reported no snapshot');
+    return id;
+  }
+
+  /** Streams the content of a snapshot. restic verifies the hash of each piece. */
+  async *read(
+    access: RepositoryAccess,
+    { ID, Path, SizeBytes }: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer> {
+    // Without a lock, a restore also works from read-only storage, and it cannot leave a stale lock.
+    await using invocation = await this.#prepare(access, ['dump', '--no-lock', '--quiet', '--', ID, Path]);
+    const { command, cwd, env } = invocation;
+    const chunks = streamProgram(command, { cwd, env, signal });
+    let bytes = 0;
+    try {
+      for (let next = await chunks.next(); ; next = await chunks.next()) {
+        if (next.done) {
+          this.#checkExit('dump', next.value);
+          break;
+        }
+        bytes += next.value.length;
+        yield next.value;
+      }
+    } finally {
+      await chunks.return({ code: 0, stderr: '' });
+    }
+    if (bytes !== SizeBytes) throw this.#error('dump', `it has returned ${bytes} of ${SizeBytes} bytes`);
+  }
+
+  /** Expires the snapshots of one cluster, deletes unused data, and checks the repository's structure. No backup may be running. */
+  async maintain(
+    access: RepositoryAccess,
+    clusterId: string,
+    retention: Retention,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const policy = Object.entries(retention).map(([period, count]) => `--keep-${period.toLowerCase()}=${count}`);
+    const selection = [`--tag=${RUCHE_TAG},${tagOf('cluster', clusterId)}`, '--group-by=host,paths,tags'];
+    await this.unlock(access, signal);
+    await this.#run(access, ['forget', '--quiet', '--prune', ...selection, ...policy], signal, 0);
+    await this.#run(access, ['check', '--quiet'], signal, 0);
+  }
+
+  /** @param timeoutMs 0 leaves the deadline to the caller. */
+  #run(
+    access: RepositoryAccess,
+    args: readonly string[],
+    signal: AbortSignal,
+    timeoutMs: number,
+    content?: AsyncIterable<Uint8Array>,
+  ): Promise<string> {
+    if (timeoutMs === 0) return this.#runUntilAborted(access, args, signal, content);
+    const what = () => this.#error(args[0] ?? '', `${access.Location} has not responded in time`);
+    return withTimeoutSignal(this.#options.clock, { timeoutMs, what, signal }, (inner) =>
+      this.#runUntilAborted(access, args, inner, content),
+    );
+  }
+
+  async #runUntilAborted(
+    access: RepositoryAccess,
+    args: readonly string[],
+    signal: AbortSignal,
+    content: AsyncIterable<Uint8Array> | undefined,
+  ): Promise<string> {
+    const { clock } = this.#options;
+    await using invocation = await this.#prepare(access, args);
+    const { command, cwd, env } = invocation;
+    signal.throwIfAborted();
+    const channel = content && (await connectedSockets(join(cwd, 'input')));
+    // restic stores a snapshot when its input ends. It inherits the writing end too, so the input ends only when `end` shuts the
+    // socket down, and not when this process closes it or dies.
+    const stdio = channel
+      ? ([channel.reader, 'pipe', 'pipe', channel.writer] as const)
+      : (['ignore', 'pipe', 'pipe'] as const);
+    const child = spawn(...command, { cwd, env, stdio: [...stdio] });
+    channel?.reader.destroy();
+    const output: Buffer[] = [];
+    let outputBytes = 0;
+    child.stdout?.on('data', (chunk: Buffer) => {
+      outputBytes += chunk.length;
+      if (outputBytes <= MAX_OUTPUT_BYTES) output.push(chunk);
+    });
+
+    const contentFailed = new AbortController();
+    const ended = AbortSignal.any([signal, contentFailed.signal]);
+    const abandoned = Promise.withResolvers<undefined>();
+    let cancelKill: () => void = () => undefined;
+    const interrupt = () => {
+      channel?.writer.destroy();
+      child.kill('SIGINT');
+      cancelKill = clock.after(INTERRUPT_GRACE_MS, () => {
+        child.kill('SIGKILL');
+        abandoned.resolve(undefined);
+      });
+    };
+    if (ended.aborted) interrupt();
+    else ended.addEventListener('abort', interrupt, { once: true });
+    async function* guardedContent() {
+      try {
+        yield* content ?? [];
+      } catch (error) {
+        contentFailed.abort(error);
+        throw error;
+      }
+    }
+    // A failure to write means that restic has exited, and its status says why.
+    if (channel) void Promise.allSettled([pipeline(guardedContent(), channel.writer)]);
+    try {
+      const status = await Promise.race([waitForExit(child), abandoned.promise]);
+      ended.throwIfAborted();
+      assert(status !== undefined, 'restic is abandoned only after an abort');
+      this.#checkExit(args[0] ?? '', status);
+      if (outputBytes > MAX_OUTPUT_BYTES) throw this.#error(args[0] ?? '', 'its output is too large');
+      return Buffer.concat(output).toString();
+    } finally {
+      ended.removeEventListener('abort', interrupt);
+      cancelKill();
+      channel?.writer.destroy();
+    }
+  }
+
+  /** Secrets go into the environment and into files, because every user of the host can read the arguments of a process. */
+  async #prepare({ Location, Credentials }: RepositoryAccess, args: readonly string[]): Promise<Invocation> {
+    const { cacheDirectory, runDirectory } = this.#options;
+    const location = parseBackupLocation(Location);
+    assert(location !== undefined, 'the location of a repository was validated');
+    const { Password, S3, Sftp } = Credentials;
+    const temporary = join(cacheDirectory, 'tmp');
+    for (const path of [runDirectory, temporary]) await mkdir(path, { recursive: true, mode: 0o700 });
+    const cwd = await mkdtemp(`${runDirectory}/`);
+    const dispose = () => rm(cwd, { recursive: true, force: true });
+    const options = [`--repo=${location.text}`, `--cache-dir=${cacheDirectory}`];
+    const files: Record<string, string> = {};
+    if (S3?.CACert !== undefined) {
+      files['ca.pem'] = S3.CACert;
+      options.push('--cacert=ca.pem');
+    }
+    if (location.kind === 'sftp' && Sftp !== undefined) {
+      files.key = `${Sftp.PrivateKey.trim()}\n`;
+      files.known_hosts = Sftp.KnownHosts;
+      options.push(`--option=sftp.command=${sshCommand(location)}`);
+    }
+    try {
+      for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), text, { mode: 0o600 });
+    } catch (error) {
+      await dispose();
+      throw error;
+    }
+    const env = {
+      ...Object.fromEntries(PROXY_VARIABLES.map((name) => [name, process.env[name]])),
+      ...TOOL_ENVIRONMENT,
+      TMPDIR: temporary,
+      RESTIC_PASSWORD: Password,
+      RESTIC_PROGRESS_FPS: '0.01',
+      AWS_ACCESS_KEY_ID: S3?.AccessKeyID,
+      AWS_SECRET_ACCESS_KEY: S3?.SecretAccessKey,
+      AWS_DEFAULT_REGION: S3?.Region,
+    };
+    const command = withoutOomProtection('setpriv', ['--pdeathsig=KILL', 'restic', ...options, ...args]);
+    return { command, cwd, env, [Symbol.asyncDispose]: dispose };
+  }
+
+  #checkExit(command: string, status: { readonly code: number; readonly stderr: string }): void {
+    if (status.code === COMMAND_NOT_FOUND) throw volumeDataError('restic-missing', { node: this.#options.nodeName() });
+    if (status.code === 0) return;
+    // The last lines have the cause, and the earlier ones report retries.
+    const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
+    if (reason.includes('wrong password')) throw volumeDataError('restic-wrong-password');
+    throw this.#error(command, reason + hintFor(reason));
+  }
+
+  #error(command: string, reason: string): RucheError {
+    return volumeDataError('restic-failed', { command, node: this.#options.nodeName(), reason });
+  }
+}
+
+function hintFor(reason: string): string {
+  // restic often exits before it has passed on the message of ssh.
+  if (reason.includes('sftp session')) return "; check the address, the SSH key and the server's host key";
+  if (reason.includes('is already locked')) return '; Ruche removes the lock of a dead process after 30 minutes';
+  return '';
+}
+
+/** restic splits this text at spaces, without a shell. The parts of the location contain none. */
+function sshCommand({
+  user,
+  host,
+  port,
+}: {
+  readonly user: string;
+  readonly host: string;
+  readonly port: number;
+}): string {
+  const settings = [
+    'BatchMode=yes',
+    'IdentitiesOnly=yes',
+    'StrictHostKeyChecking=yes',
+    'UserKnownHostsFile=known_hosts',
+    'GlobalKnownHostsFile=none',
+    'ConnectTimeout=20',
+    'ServerAliveInterval=30',
+  ];
+  return `ssh -F none -i key ${settings.map((setting) => `-o ${setting}`).join(' ')} -p ${port} -l ${user} ${host} -s sftp`;
+}
+
+/** Returns the two ends of a Unix socket. Node.js has no `socketpair`. */
+async function connectedSockets(path: string): Promise<{ readonly reader: Socket; readonly writer: Socket }> {
+  const server = createServer({ pauseOnConnect: true }).listen(path);
+  try {
+    await once(server, 'listening');
+    const writer = connect(path);
+    const [[reader]] = await Promise.all([once(server, 'connection'), once(writer, 'connect')]);
+    return { reader, writer };
+  } finally {
+    server.close();
+  }
+}

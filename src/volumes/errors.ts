@@ -1,0 +1,40 @@
+import { type CodeOf, defineErrors } from '../base/index.ts';
+
+export const volumeDataError = defineErrors({
+  /** The operation has changed nothing, and it would fail again. */
+  'volume-operation-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
+  'volume-operation-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'volume-node-failed': {
+    kind: 'internal',
+    message: ({ node, reason }: { node: string; reason: string }) => `on ${node}, ${reason}`,
+  },
+  'volume-node-unreachable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ node, reason }: { node: string; reason: string }) => `the connection to ${node} failed: ${reason}`,
+  },
+  'restic-missing': {
+    kind: 'unavailable',
+    message: ({ node }: { node: string }) => `restic is not installed on ${node}; install it on every manager`,
+  },
+  'restic-wrong-password': {
+    kind: 'conflict',
+    message: () =>
+      'wrong password for the existing backup repository: use the password that it was created with, or choose an empty location for a new repository',
+  },
+  'restic-failed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ command, node, reason }: { command: string; node: string; reason: string }) =>
+      `restic ${command} failed on ${node}: ${reason}`,
+  },
+});
+
+export const refused = (reason: string) => volumeDataError('volume-operation-refused', { reason });
+export const failed = (reason: string) => volumeDataError('volume-operation-failed', { reason });
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    volumeData: CodeOf<typeof volumeDataError>;
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Packs and unpacks volumes with GNU tar, in a jail that has only the volume. Neither the files nor the archives are trusted.
+ *
+ * An archive keeps numeric owners, modes, times, symbolic and hard links, devices, holes and extended attributes, which include ACLs
+ * and file capabilities. It omits sockets, SELinux labels and the `trusted` attributes, which the jail cannot read. The other
+ * `security` attributes, such as those of IMA, are saved but not unpacked, because the jail cannot set them.
+ */
+import { describeExit, exec, type Jail, jailCommand, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { failed } from '../errors.ts';
+import { resultOf, streamProgram } from '../streams.ts';
+
+const COMMON = ['--file=-', '--directory=/volume', '--numeric-owner', '--blocking-factor=128'];
+const ATTRIBUTES = ['--xattrs', '--xattrs-include=*', '--xattrs-exclude=security.selinux'];
+const SETTABLE_ATTRIBUTES = [
+  '--xattrs',
+  ...['user.*', 'system.*', 'btrfs.*', 'security.capability'].map((names) => `--xattrs-include=${names}`),
+];
+/** tar can pack a longer path, but it cannot unpack one. This is `PATH_MAX` without the final zero. */
+const MAX_PATH_BYTES = 4_095;
+const QUOTED_PATH_CHARACTERS = 100;
+/** The same files must result in the same bytes, so that restic stores them once. */
+const REPRODUCIBLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime'];
+/** Without `--ignore-zeros`, a zeroed header would silently end the archive. */
+const READ_ALL = ['--ignore-zeros', '--read-full-records'];
+
+/** Yields an archive of a directory. It throws if a file could not be read, changed in the meantime, or could not be unpacked. */
+export async function* pack(directory: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+  await rejectLongPaths(directory, signal);
+  const format = ['--format=posix', '--sparse', '--warning=no-file-ignored'];
+  const args = ['--create', ...format, ...ATTRIBUTES, ...REPRODUCIBLE, '.'];
+  yield* tar('reading the volume', { directory, readOnly: true, args, signal });
+}
+
+/** One such path would make the whole snapshot fail to restore, which nobody would notice until it is needed. */
+async function rejectLongPaths(directory: string, signal: AbortSignal): Promise<void> {
+  // In the C locale, each `?` matches one byte. The paths start with `./`, as they do in the archive.
+  const find = ['env', '--chdir=/volume', 'LC_ALL=C', 'find', '.', '-path', `${'?'.repeat(MAX_PATH_BYTES + 1)}*`];
+  const command = jailCommand(jailOf(directory, true), [...find, '-print', '-quit']);
+  const { code, stdout, stderr } = await exec(...command, { env: TOOL_ENVIRONMENT, signal });
+  if (stdout !== '')
+    throw failed(
+      `a path that starts with ${stdout.slice(0, QUOTED_PATH_CHARACTERS)} is too long to be restored (over ${MAX_PATH_BYTES} bytes); rename or remove it`,
+    );
+  if (code !== 0) throw failed(`reading the volume failed: ${describeExit({ code, stderr })}`);
+}
+
+/** Unpacks an archive into an empty directory, which gets the owner and the mode of the archived one. */
+export async function unpack(directory: string, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+  const exact = ['--same-owner', '--same-permissions', '--warning=no-timestamp'];
+  const args = ['--extract', ...exact, ...SETTABLE_ATTRIBUTES, ...READ_ALL];
+  await resultOf(tar('unpacking the archive', { directory, readOnly: false, args, input, signal }));
+}
+
+/** Throws unless each entry of an archive is in the directory, with the same type, content, owner and mode. */
+export async function compare(directory: string, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+  const args = ['--compare', ...READ_ALL];
+  for await (const difference of tar('verifying the files', { directory, readOnly: true, args, input, signal }))
+    throw failed(`the files differ from the archive: ${difference.toString().split('\n')[0]}`);
+}
+
+function jailOf(directory: string, readOnly: boolean): Jail {
+  return { mounts: [{ kind: 'bind', source: directory, target: '/volume', readOnly }] };
+}
+
+interface TarRun {
+  readonly directory: string;
+  readonly readOnly: boolean;
+  readonly args: readonly string[];
+  readonly input?: AsyncIterable<Uint8Array>;
+  readonly signal: AbortSignal;
+}
+
+async function* tar(what: string, { directory, readOnly, args, input, signal }: TarRun): AsyncGenerator<Buffer> {
+  const command = jailCommand(jailOf(directory, readOnly), ['tar', ...COMMON, ...args]);
+  const status = yield* streamProgram(command, { env: TOOL_ENVIRONMENT, input, signal });
+  // An attribute that tar cannot set is only a warning.
+  if (status.code !== 0 || status.stderr !== '') throw failed(`${what} failed: ${describeExit(status)}`);
+}

@@ -1,0 +1,63 @@
+import { checkStackVolume } from '../../agent/index.ts';
+import { messageOf } from '../../base/index.ts';
+import type { ContainerInspect, Engine } from '../../engine/index.ts';
+import { STACK_LABEL, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+import { refused } from '../errors.ts';
+import type { VolumeEngine } from './volume-engine.ts';
+
+export interface HostEngines {
+  readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer'>;
+  readonly volumes: VolumeEngine;
+}
+
+/**
+ * Returns the directory of a volume, or `undefined` if there is no such volume. The engine chooses the path, and no container can
+ * replace that directory.
+ *
+ * @throws {RucheError} `volume-operation-refused` if the volume is not a plain directory, or if the reference has no right to it.
+ */
+export async function findDirectory(
+  { engine, volumes }: HostEngines,
+  { Name, Labels }: VolumeReference,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if (process.getuid?.() !== 0)
+    throw refused('the daemon does not run as root, so it cannot access the files of volumes');
+  if (!VOLUME_NAME.test(Name)) throw refused(`${JSON.stringify(Name)} is not the name of a volume`);
+  const found = await engine.findVolume(Name, signal);
+  if (found === undefined) return undefined;
+  try {
+    if (Labels[STACK_LABEL] !== undefined) checkStackVolume({ Source: Name, VolumeOptions: { Labels } }, found);
+  } catch (error) {
+    throw refused(messageOf(error));
+  }
+  // The directory of such a volume is empty whenever no container uses it.
+  if (found.driver !== 'local' || Object.keys(found.options).length > 0)
+    throw refused(`volume ${Name} has a driver or driver options, and only plain local volumes can be copied`);
+  return await volumes.mountPoint(Name, signal);
+}
+
+/** Like `findDirectory`, but it refuses a volume that does not exist. */
+export async function requireDirectory(
+  engines: HostEngines,
+  volume: VolumeReference,
+  signal: AbortSignal,
+): Promise<string> {
+  const directory = await findDirectory(engines, volume, signal);
+  if (directory === undefined) throw refused(`volume ${volume.Name} does not exist`);
+  return directory;
+}
+
+/** Returns the containers that mount a volume, whether or not they run. */
+export async function inspectUsers(
+  { engine, volumes }: HostEngines,
+  name: string,
+  which: 'all' | 'writers',
+  signal: AbortSignal,
+): Promise<ContainerInspect[]> {
+  const listed = (await volumes.containersOf(name)).filter(({ Mounts }) =>
+    Mounts.some(({ Name, RW }) => Name === name && (which === 'all' || RW !== false)),
+  );
+  const inspected = await Promise.all(listed.map(({ Id }) => engine.inspectContainer(Id, signal)));
+  return inspected.filter((container) => container !== undefined);
+}

@@ -1,0 +1,46 @@
+/**
+ * Keeps a copy from putting its node under disk pressure. The file system may also hold the node's state, and a full one stops
+ * its tasks and its manager. The announced size is not enough for that, because it comes from another node or from an archive.
+ */
+import { type Clock, formatBytes, sleep } from '../../base/index.ts';
+import { type DiskThresholds, findShortage, measureDisk } from '../../os/index.ts';
+import { refused } from '../errors.ts';
+
+/** A fast disk takes about 100 MB in this time, which is a small part of the default threshold. */
+export const SPACE_CHECK_MS = 100;
+
+export interface SpaceLimits {
+  readonly clock: Clock;
+  readonly thresholds: DiskThresholds;
+}
+
+/** @throws {RucheError} `volume-operation-refused` if the file system of a directory cannot spare `sizeBytes` more. */
+export async function requireSpace({ thresholds }: SpaceLimits, directory: string, sizeBytes = 0): Promise<void> {
+  const usage = await measureDisk(directory);
+  const freeBytes = usage.freeBytes - Math.max(0, sizeBytes);
+  const shortage = freeBytes < 0 ? 'space' : findShortage({ ...usage, freeBytes }, thresholds, false);
+  if (shortage === undefined) return;
+  if (shortage === 'space' && sizeBytes > 0)
+    throw refused(
+      `the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(usage.freeBytes)} are free, and the node must stay out of disk pressure`,
+    );
+  throw refused(`the disk is almost out of ${shortage}, so the copy was stopped`);
+}
+
+/** Returns a signal that also aborts once `requireSpace` fails. The checks end with the signal, or when the result is disposed of. */
+export function watchSpace(
+  limits: SpaceLimits,
+  directory: string,
+  signal: AbortSignal,
+): Disposable & { readonly signal: AbortSignal } {
+  const ended = new AbortController();
+  const combined = AbortSignal.any([signal, ended.signal]);
+  const watch = async () => {
+    while (!combined.aborted) {
+      await requireSpace(limits, directory);
+      await sleep(limits.clock, SPACE_CHECK_MS, combined);
+    }
+  };
+  watch().catch((error: unknown) => ended.abort(error));
+  return { signal: combined, [Symbol.dispose]: () => ended.abort() };
+}

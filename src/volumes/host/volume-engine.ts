@@ -1,0 +1,119 @@
+import { FrameParser, frameStreams } from '../../base/index.ts';
+import { type EngineConnection, encodePathSegment } from '../../engine/docker/index.ts';
+import type { LocalEngine, LocalVolume, OutputFrame } from '../../engine/index.ts';
+import type { ContainerId } from '../../model/index.ts';
+import { failed } from '../errors.ts';
+
+/** An item of `GET /containers/json`. */
+export interface ListedContainer {
+  readonly Id: ContainerId;
+  readonly Mounts: ReadonlyArray<{ readonly Name?: string; readonly RW?: boolean }>;
+}
+
+/** What the operations on volumes need from an engine, in addition to `Engine`. */
+export interface VolumeEngine {
+  list(signal: AbortSignal): Promise<readonly LocalVolume[]>;
+  /** Lists the volumes with their `UsageData`. It may omit those that have no known size. */
+  usage(signal: AbortSignal): Promise<readonly LocalVolume[]>;
+  mountPoint(name: string, signal: AbortSignal): Promise<string>;
+  create(name: string, labels: Readonly<Record<string, string>>): Promise<void>;
+  /** Succeeds if the volume does not exist. */
+  remove(name: string): Promise<void>;
+  /** Lists the containers that mount a volume, whether or not they run. */
+  containersOf(volume: string): Promise<readonly ListedContainer[]>;
+  pause(id: ContainerId): Promise<void>;
+  unpause(id: ContainerId): Promise<void>;
+  /** Returns a command that does the same as `unpause` without this daemon, if there is one. */
+  resumeCommand(id: ContainerId): readonly string[] | undefined;
+  /** Runs a command in a container, yields its output with back pressure, and returns its exit code. */
+  exec(id: ContainerId, command: readonly string[], signal: AbortSignal): AsyncGenerator<OutputFrame, number>;
+}
+
+const attached = { AttachStdout: true, AttachStderr: true };
+
+export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
+  const { volumes } = engine;
+  return {
+    list: async () => volumes.list(new Map()),
+    usage: (signal) => volumes.usage(signal),
+    mountPoint: async (name) => volumes.inspect(name).Mountpoint,
+    create: async (name, labels) => void (await volumes.create({ name, driver: 'local', options: {}, labels })),
+    remove: (name) => volumes.remove(name, { force: true }),
+    // The Engine API defines this shape.
+    containersOf: async (volume) =>
+      engine.listContainerSummaries({ all: true, filters: { volume: [volume] } }) as unknown as ListedContainer[],
+    pause: (id) => engine.pauseContainer(id),
+    unpause: (id) => engine.unpauseContainer(id),
+    resumeCommand: (id) => engine.resumeCommand(id),
+    async *exec(id, Cmd, signal) {
+      const stream = await engine.startExec(await engine.createExec(id, { Cmd, ...attached }, signal), signal);
+      let hasExited = false;
+      // The process may be gone already, and the caller has a better error than that.
+      const kill = () => void Promise.allSettled([stream.kill()]);
+      signal.addEventListener('abort', kill);
+      try {
+        signal.throwIfAborted();
+        yield* stream.output;
+        const exitCode = await stream.exitCode;
+        hasExited = true;
+        return exitCode;
+      } finally {
+        signal.removeEventListener('abort', kill);
+        if (!hasExited) kill();
+        stream.close();
+      }
+    },
+  };
+}
+
+const DOCKER_TIMEOUT_MS = 60_000;
+/** Measuring and removing visit every file. */
+const DOCKER_TREE_TIMEOUT_MS = 30 * 60_000;
+
+/** A program for Node.js that sends the HTTP request in its argument. A host need not have the docker CLI or curl. */
+const SEND_REQUEST = 'http.request(JSON.parse(process.argv[1]), () => process.exit()).end()';
+
+/** The casts in this function follow the Engine API. */
+export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
+  const never = new AbortController().signal;
+  type Call = Parameters<EngineConnection['call']>[0];
+  const call = async <T>(method: Call['method'], path: string, options: Partial<Call> = {}) =>
+    (await connection.call({ method, path, timeoutMs: DOCKER_TIMEOUT_MS, signal: never, ...options })) as T;
+  const volumePath = (name: string) => `/volumes/${encodePathSegment(name)}`;
+  type Listing = { readonly Volumes: readonly LocalVolume[] | null };
+  return {
+    list: async (signal) => (await call<Listing>('GET', '/volumes', { signal })).Volumes ?? [],
+    async usage(signal) {
+      const options = { query: { type: 'volume' }, timeoutMs: DOCKER_TREE_TIMEOUT_MS, signal };
+      return (await call<Listing>('GET', '/system/df', options)).Volumes ?? [];
+    },
+    mountPoint: async (name, signal) => (await call<LocalVolume>('GET', volumePath(name), { signal })).Mountpoint,
+    create: (Name, Labels) => call('POST', '/volumes/create', { body: { Name, Driver: 'local', Labels } }),
+    remove: (name) => call('DELETE', volumePath(name), { query: { force: 'true' }, timeoutMs: DOCKER_TREE_TIMEOUT_MS }),
+    containersOf: (volume) =>
+      call('GET', '/containers/json', { query: { all: 'true', filters: JSON.stringify({ volume: [volume] }) } }),
+    pause: (id) => call('POST', `/containers/${id}/pause`),
+    unpause: (id) => call('POST', `/containers/${id}/unpause`),
+    resumeCommand(id) {
+      const [, socketPath] = /^unix:\/\/(.+)$/.exec(connection.address) ?? [];
+      if (socketPath === undefined) return undefined;
+      const request = { socketPath, method: 'POST', path: `/containers/${id}/unpause` };
+      return [process.execPath, '--eval', SEND_REQUEST, JSON.stringify(request)];
+    },
+    async *exec(id, Cmd, signal) {
+      const { Id } = await call<{ Id: string }>('POST', `/containers/${id}/exec`, {
+        body: { Cmd, ...attached },
+        signal,
+      });
+      const start = { method: 'POST', path: `/exec/${Id}/start`, body: { Detach: false, Tty: false } } as const;
+      const { body } = await connection.open({ ...start, timeoutMs: DOCKER_TIMEOUT_MS, signal });
+      const parser = new FrameParser();
+      for await (const chunk of body)
+        for (const { stream, payload } of parser.push(chunk))
+          yield { stream: stream === frameStreams.stdout ? 'stdout' : 'stderr', bytes: payload };
+      const { ExitCode } = await call<{ ExitCode: number | null }>('GET', `/exec/${Id}/json`, { signal });
+      if (ExitCode === null || !parser.isAtBoundary) throw failed("the engine has cut off the command's output");
+      return ExitCode;
+    },
+  };
+}

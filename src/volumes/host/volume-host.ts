@@ -1,0 +1,210 @@
+import { join } from 'node:path';
+import { type Clock, type Log, unreachable } from '../../base/index.ts';
+import type { ContainerInspect } from '../../engine/index.ts';
+import { type ContainerId, STACK_LABEL, type VolumeReference } from '../../model/index.ts';
+import { failed, refused } from '../errors.ts';
+import { withStallTimeout } from '../streams.ts';
+import {
+  type NodeVolume,
+  type OperationStream,
+  PAUSE_LEASE_MS,
+  type SyncPass,
+  type VolumeRequest,
+} from '../transport/operations.ts';
+import { pack } from './archive.ts';
+import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { dump } from './dump.ts';
+import { Pauses } from './pauses.ts';
+import { digest, measure, send } from './rsync.ts';
+import type { SpaceLimits } from './space.ts';
+import { digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
+
+/** Any viewer can ask for sizes, and measuring them visits every file. */
+const SIZE_CACHE_MS = 10_000;
+const SIZE_TIMEOUT_MS = 10 * 60_000;
+
+type Input = AsyncIterable<Uint8Array>;
+type Reader<T> = (directory: string) => AsyncGenerator<Uint8Array, T> | Promise<T>;
+
+/** Runs the operations that managers request on this node's volumes. They are documented in `transport/transport.ts`. */
+export class VolumeHost {
+  readonly #engines: HostEngines;
+  readonly #clock: Clock;
+  readonly #limits: SpaceLimits;
+  readonly #pauses: Pauses;
+  readonly #log: Log;
+  /** The running step of each staging operation. */
+  readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
+  #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
+
+  private constructor(engines: HostEngines, limits: SpaceLimits, pauses: Pauses, log: Log) {
+    this.#engines = engines;
+    this.#clock = limits.clock;
+    this.#limits = limits;
+    this.#pauses = pauses;
+    this.#log = log;
+  }
+
+  static async open(engines: HostEngines, stateDirectory: string, limits: SpaceLimits, log: Log): Promise<VolumeHost> {
+    const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
+    await pauses.recover();
+    return new VolumeHost(engines, limits, pauses, log);
+  }
+
+  close(): Promise<void> {
+    return this.#pauses.close();
+  }
+
+  async *run(request: VolumeRequest, input: Input, signal: AbortSignal): OperationStream {
+    const engines = this.#engines;
+    switch (request.operation) {
+      case 'list':
+        return await this.#list(request.withSizes, signal);
+      case 'pause':
+        return yield* this.#pause(request.volumes, input, signal);
+      case 'read':
+        return yield* this.#readUnused(request.volume, signal, (directory) => pack(directory, signal));
+      case 'measure':
+        return await measure(await requireDirectory(engines, request.volume, signal), signal);
+      case 'digest':
+        return yield* this.#readStopped(request.volume, signal, (directory) => digest(directory, signal));
+      case 'digest-staged':
+        // It is not a step, because it only reads, and it runs beside the pass `compare`.
+        return await digestStaged(engines, request, signal);
+      case 'send':
+        return yield* this.#send(request.volume, request.pass, input, signal);
+      case 'receive':
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          receiveStaged(engines, this.#limits, request, input, inner),
+        );
+      case 'dump':
+        return yield* dump(engines, request, this.#log, signal);
+      case 'stage':
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          stage(engines, this.#limits, request, input, inner),
+        );
+      case 'verify':
+        return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
+      case 'swap':
+        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, request, inner));
+      case 'discard':
+        return yield* this.#step(request.operationId, signal, () => discard(engines, request));
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */
+  async *#step<T>(
+    operationId: string,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => AsyncGenerator<Uint8Array, T> | Promise<T>,
+  ): AsyncGenerator<Uint8Array, T> {
+    const previous = this.#steps.get(operationId);
+    previous?.superseded.abort(failed('a newer request has taken over'));
+    const ended = Promise.withResolvers<void>();
+    const step = { superseded: new AbortController(), ended: ended.promise };
+    this.#steps.set(operationId, step);
+    const combined = AbortSignal.any([signal, step.superseded.signal]);
+    try {
+      await previous?.ended;
+      combined.throwIfAborted();
+      const running = work(combined);
+      if (running instanceof Promise) return await running;
+      // A stream whose reader is gone never continues, and the abort has killed its program.
+      combined.addEventListener('abort', () => ended.resolve());
+      return yield* running;
+    } finally {
+      ended.resolve();
+      if (this.#steps.get(operationId) === step) this.#steps.delete(operationId);
+    }
+  }
+
+  async #list(withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
+    const volumes = await this.#engines.volumes.list(signal);
+    const sizes = withSizes && volumes.length > 0 ? await this.#measure() : undefined;
+    return volumes.map(({ Name, Driver, Labels }) => {
+      const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
+      return { Name, Driver, ...(Stack !== undefined && { Stack }), ...(SizeBytes >= 0 && { SizeBytes }) };
+    });
+  }
+
+  #measure(): Promise<ReadonlyMap<string, number>> {
+    if (this.#sizes !== undefined && this.#clock.now() < this.#sizes.expiresAt) return this.#sizes.result;
+    const result = this.#engines.volumes
+      .usage(AbortSignal.timeout(SIZE_TIMEOUT_MS))
+      .then((volumes) => new Map(volumes.map(({ Name, UsageData }) => [Name, Number(UsageData?.Size ?? -1)])))
+      .finally(() => {
+        sizes.expiresAt = this.#clock.now() + SIZE_CACHE_MS;
+      });
+    const sizes = { result, expiresAt: Number.POSITIVE_INFINITY };
+    this.#sizes = sizes;
+    return result;
+  }
+
+  /** Yields once when the writers are paused. They stay paused until the input ends, fails or is silent for too long. */
+  async *#pause(
+    volumes: readonly VolumeReference[],
+    heartbeats: Input,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, void> {
+    const writers: ContainerId[] = [];
+    for (const volume of volumes) {
+      await requireDirectory(this.#engines, volume, signal);
+      writers.push(...(await inspectUsers(this.#engines, volume.Name, 'writers', signal)).map(({ Id }) => Id));
+    }
+    const holder = {};
+    try {
+      await this.#pauses.pause(holder, writers);
+      yield new Uint8Array(1);
+      await withStallTimeout(this.#clock, { timeoutMs: PAUSE_LEASE_MS, signal }, async (_signal, onProgress) => {
+        for await (const _heartbeat of heartbeats) onProgress();
+      });
+    } finally {
+      await this.#pauses.release(holder);
+    }
+  }
+
+  /** Runs a reader of a volume's directory, and fails unless every container that can write to it is paused or stopped throughout. */
+  async *#readUnused<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
+    const directory = await requireDirectory(this.#engines, volume, signal);
+    const before = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
+    const running = before.find(({ State }) => State.Running && !State.Paused);
+    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} is writing to volume ${volume.Name}`);
+    const reading = read(directory);
+    const result = reading instanceof Promise ? await reading : yield* reading;
+    // A reader may notice a file that changes while it reads that file, but not one that changes before or afterward.
+    const writer = findWriter(before, await inspectUsers(this.#engines, volume.Name, 'writers', signal));
+    if (writer !== undefined)
+      throw failed(`container ${writer.Name.slice(1)} ran while volume ${volume.Name} was copied`);
+    return result;
+  }
+
+  async *#send(volume: VolumeReference, pass: SyncPass, input: Input, signal: AbortSignal): OperationStream {
+    if (pass === 'live') return yield* send(await requireDirectory(this.#engines, volume, signal), pass, input, signal);
+    return yield* this.#readStopped(volume, signal, (directory) => send(directory, pass, input, signal));
+  }
+
+  /** Like `#readUnused`, for a move. That cannot accept a paused writer, which would continue on the old copy. */
+  async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
+    const writers = await inspectUsers(this.#engines, volume.Name, 'writers', signal);
+    const running = writers.find(({ State }) => State.Running);
+    if (running !== undefined) throw refused(`container ${running.Name.slice(1)} still uses volume ${volume.Name}`);
+    return yield* this.#readUnused(volume, signal, read);
+  }
+}
+
+/** Returns a container that may have written between two inspections. At the first one, all were paused or stopped. */
+function findWriter(
+  before: readonly ContainerInspect[],
+  after: readonly ContainerInspect[],
+): ContainerInspect | undefined {
+  const resumed = before.find(
+    ({ Id, State }) => State.Paused && !after.some((now) => now.Id === Id && now.State.Paused),
+  );
+  const started = after.find(({ Id, State }) => {
+    const earlier = before.find((container) => container.Id === Id);
+    return State.Status !== 'created' && State.StartedAt !== earlier?.State.StartedAt;
+  });
+  return resumed ?? started;
+}

@@ -1,0 +1,16 @@
+/**
+ * Moves, backs up and restores the data of volumes.
+ * - `host/` works on the volumes of this node, and `transport/` reaches those of any node.
+ * - `move-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
+ */
+
+export { BackupRunner } from './backups/backup-runner.ts';
+export { Restic } from './backups/restic.ts';
+export { restoreRunner } from './backups/restore-runner.ts';
+export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
+export { VolumeHost } from './host/volume-host.ts';
+export { moveRunner } from './move-runner.ts';
+export { prepareTask } from './task-preview.ts';
+export type { RunOperation } from './transport/operations.ts';
+export { VolumeTransport } from './transport/transport.ts';
+export { serveOperation } from './transport/wire.ts';

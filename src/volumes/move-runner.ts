@@ -1,0 +1,135 @@
+import { type Clock, withTimeout } from '../base/index.ts';
+import { type MoveIo, moveProgress, templatesOfMove } from '../control/index.ts';
+import type { VolumeMove, VolumeReference } from '../model/index.ts';
+import { withProgress } from './backups/progress.ts';
+import { failed } from './errors.ts';
+import type { ManagerPort } from './manager-port.ts';
+import { withStallTimeout } from './streams.ts';
+import { previewOf } from './task-preview.ts';
+import type { SyncPass, SyncResponse } from './transport/operations.ts';
+import type { VolumeTransport } from './transport/transport.ts';
+
+/** Live passes are repeated while they get shorter, because the last one predicts how much remains for the stop. */
+const MAX_LIVE_PASSES = 5;
+const SHORT_PASS_MS = 1_000;
+const MIN_SHRINKAGE = 0.75;
+
+/** Nothing is sent while a node computes checksums or syncs, so a pass may be silent for as long as a slow disk needs for the data. */
+const MIN_STALL_MS = 2 * 60_000;
+const SLOW_DISK_BYTES_PER_MS = 20_000;
+/** This is longer than the node's own limit for a pull, which has the better error. */
+const PREPARE_TIMEOUT_MS = 70 * 60_000;
+const MEASURE_TIMEOUT_MS = 30 * 60_000;
+const DISCARD_TIMEOUT_MS = 30 * 60_000;
+/** A swap only renames directories. */
+const SWAP_TIMEOUT_MS = 60_000;
+
+type Move = Pick<VolumeMove, 'ID' | 'Spec'>;
+
+export interface MoveRunnerOptions {
+  readonly clock: Clock;
+  readonly manager: () => Pick<ManagerPort, 'view' | 'update'>;
+  readonly transport: VolumeTransport;
+}
+
+const silenceLimitMs = (totalBytes: number) => MIN_STALL_MS + Math.ceil(totalBytes / SLOW_DISK_BYTES_PER_MS);
+
+/** Returns the I/O of moves on the leader. */
+export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): MoveIo {
+  /** Returns a function that runs one pass over a volume of a move. */
+  function passesOf({ ID, Spec }: Move, totalBytes: number, signal: AbortSignal, onBytes?: (bytes: number) => void) {
+    const timeoutMs = silenceLimitMs(totalBytes);
+    const nodes = { from: Spec.Source.NodeID, to: Spec.Target.NodeID };
+    return (volume: VolumeReference, pass: SyncPass, sizeBytes?: number) =>
+      withStallTimeout(clock, { timeoutMs, signal }, (inner, onProgress) => {
+        const request = { operationId: ID, volume, pass, ...(sizeBytes !== undefined && { sizeBytes }) };
+        const count = (bytes: number) => {
+          onProgress();
+          onBytes?.(bytes);
+        };
+        return transport.sync(nodes, request, count, inner);
+      });
+  }
+
+  /** A task that cannot start is best noticed while it still runs on the source, and a pull must not lengthen the stop. */
+  async function prepareTarget(move: Move, signal: AbortSignal): Promise<void> {
+    const { NodeID, Hostname } = move.Spec.Target;
+    const view = manager().view();
+    const tasks = templatesOfMove(view, move).map((template) => previewOf(view, template));
+    const deadline = { timeoutMs: PREPARE_TIMEOUT_MS, what: `pulling the images on ${Hostname}`, signal };
+    for (const task of tasks) await withTimeout(clock, deadline, (inner) => transport.prepare(NodeID, task, inner));
+  }
+
+  /** Compares a volume with its copy. Both nodes read their files at the same time. */
+  function compare(
+    move: Move,
+    volume: VolumeReference,
+    totalBytes: number,
+    signal: AbortSignal,
+  ): Promise<SyncResponse> {
+    const { Source, Target } = move.Spec;
+    // If one part fails, this ends the others.
+    return withStallTimeout(clock, { timeoutMs: silenceLimitMs(totalBytes), signal }, async (inner, onProgress) => {
+      const [result, original, copy] = await Promise.all([
+        passesOf(move, totalBytes, inner, onProgress)(volume, 'compare'),
+        transport.digest(Source.NodeID, volume, inner),
+        transport.digestStaged(Target.NodeID, { operationId: move.ID, volume }, inner),
+      ]);
+      return original === copy ? result : { difference: 'the checksums of the files' };
+    });
+  }
+
+  return {
+    async copy(move, signal) {
+      await prepareTarget(move, signal);
+      const { Source, Volumes } = move.Spec;
+      const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${Source.Hostname}`, signal };
+      const sizes: number[] = [];
+      for (const volume of Volumes)
+        sizes.push(await withTimeout(clock, deadline, (inner) => transport.measure(Source.NodeID, volume, inner)));
+      const totalBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
+      const local = manager();
+      const progress = (sentBytes: number) => moveProgress(local.view(), move.ID, sentBytes, totalBytes);
+      await withProgress(clock, local, progress, async (onBytes) => {
+        const run = passesOf(move, totalBytes, signal, onBytes);
+        let previousMs = Number.POSITIVE_INFINITY;
+        for (let count = 0; count < MAX_LIVE_PASSES; count++) {
+          const startedAt = clock.now();
+          for (const [at, volume] of Volumes.entries()) await run(volume, 'live', count === 0 ? sizes[at] : undefined);
+          const durationMs = clock.now() - startedAt;
+          if (durationMs < SHORT_PASS_MS || durationMs > previousMs * MIN_SHRINKAGE) break;
+          previousMs = durationMs;
+        }
+      });
+      // A service may have been updated during the copy.
+      await prepareTarget(move, signal);
+      return totalBytes;
+    },
+    async finish(move, totalBytes, signal) {
+      const run = passesOf(move, totalBytes, signal);
+      const receipts: string[] = [];
+      for (const volume of move.Spec.Volumes) {
+        await run(volume, 'final');
+        let result = await compare(move, volume, totalBytes, signal);
+        // A file can change and keep its size and time, for example through a memory mapping.
+        if ('difference' in result) {
+          await run(volume, 'repair');
+          result = await run(volume, 'verify');
+        }
+        if ('difference' in result) throw failed(`the copy of volume ${volume.Name} differs: ${result.difference}`);
+        receipts.push(result.receipt);
+      }
+      return receipts;
+    },
+    swap({ ID: operationId, Spec: { Target, Volumes } }, receipts, signal) {
+      const volumes = Volumes.map((volume, at) => ({ volume, receipt: receipts[at] ?? '' }));
+      const deadline = { timeoutMs: SWAP_TIMEOUT_MS, what: `renaming the volumes on ${Target.Hostname}`, signal };
+      return withTimeout(clock, deadline, (inner) => transport.swap(Target.NodeID, { operationId, volumes }, inner));
+    },
+    async discard({ ID: operationId, Spec: { Target, Volumes } }, signal) {
+      const deadline = { timeoutMs: DISCARD_TIMEOUT_MS, what: `deleting the copy on ${Target.Hostname}`, signal };
+      for (const volume of Volumes)
+        await withTimeout(clock, deadline, (inner) => transport.discard(Target.NodeID, { operationId, volume }, inner));
+    },
+  };
+}

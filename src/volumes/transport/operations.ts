@@ -1,0 +1,103 @@
+/** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
+import * as Type from 'typebox';
+import type { TaskImage } from '../../agent/index.ts';
+import { VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+
+/** A node resumes paused containers if it receives no heartbeat for this long. */
+export const PAUSE_LEASE_MS = 30_000;
+
+/** Names the data that one operation, such as a restore, prepares for a volume. */
+export interface Staging {
+  /** An object ID. */
+  readonly operationId: string;
+  readonly volume: VolumeReference;
+}
+
+export interface SwapRequest {
+  readonly operationId: string;
+  readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
+}
+
+/**
+ * One run of rsync. `live` copies a volume that may be in use, and skips the files whose size and time are equal. The others require
+ * that no container writes to the source: `final` copies in the same way, and `repair` copies by checksum. `compare` checks
+ * everything but the contents of files, and `verify` checks those too.
+ */
+export type SyncPass = 'live' | 'final' | 'compare' | 'repair' | 'verify';
+
+export const isReadOnlyPass = (pass: SyncPass): boolean => pass === 'compare' || pass === 'verify';
+
+export interface SyncRequest extends Staging {
+  readonly pass: SyncPass;
+  /** If it is set, the target refuses unless it has space for a copy of this size. */
+  readonly sizeBytes?: number;
+}
+
+export type VolumeRequest =
+  | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }
+  | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
+  | ({ readonly operation: 'receive' } & SyncRequest)
+  | { readonly operation: 'list'; readonly withSizes: boolean }
+  | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
+  | { readonly operation: 'read'; readonly volume: VolumeReference }
+  | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
+  | ({ readonly operation: 'stage'; readonly sizeBytes: number } & Staging)
+  | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)
+  | ({ readonly operation: 'swap' } & SwapRequest);
+
+/** What a node checks before a task moves there. */
+export interface TaskPreview {
+  readonly serviceName: string;
+  readonly image: TaskImage;
+  /** The paths that must exist on the node. */
+  readonly bindSources: readonly string[];
+}
+
+/** `prepareTask` serves the last request, and the `VolumeHost` all others. */
+export type NodeRequest = VolumeRequest | { readonly operation: 'prepare'; readonly task: TaskPreview };
+
+/** An operation yields bytes, and then returns a JSON value. The bytes are complete only if it returns. */
+export type OperationStream = AsyncGenerator<Uint8Array, unknown>;
+
+export type RunOperation = (
+  request: NodeRequest,
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+) => OperationStream;
+
+const MAX_LISTED_VOLUMES = 20_000;
+const MAX_SWAPPED_VOLUMES = 32;
+
+/** Plugins have their own rules for names, so this is free text. */
+const text = Type.String({ maxLength: 1_024 });
+
+const nodeVolume = Type.Object({
+  Name: text,
+  Driver: text,
+  Stack: Type.Optional(text),
+  SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),
+});
+export type NodeVolume = Type.Static<typeof nodeVolume>;
+export const listResponseSchema = Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES });
+
+export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
+
+export const sizeSchema = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
+
+export const digestSchema = Type.String({ pattern: '^[0-9a-f]{64}$' });
+
+/** Only a read-only pass can have a difference, and only its receipt is meant for a swap. */
+export const syncResponseSchema = Type.Union([
+  Type.Object({ receipt: receiptSchema }, { additionalProperties: false }),
+  Type.Object({ difference: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
+]);
+export type SyncResponse = Type.Static<typeof syncResponseSchema>;
+
+export const swapResponseSchema = Type.Union([
+  Type.Object(
+    { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },
+    { additionalProperties: false },
+  ),
+  Type.Object({ refusal: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),
+]);
+export type SwapResponse = Type.Static<typeof swapResponseSchema>;

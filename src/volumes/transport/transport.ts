@@ -1,0 +1,286 @@
+/**
+ * Lets a manager stream the data of volumes from and to any node, on either engine. It knows nothing about backups.
+ *
+ * To replace a volume, fill a staged one with `stage` and `verify`, or from another node with `sync`, and then call `swap`.
+ * `src/control/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy preserves.
+ *
+ * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read.
+ * - Aborting the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`.
+ * - The result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume.
+ * - Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
+ *
+ * To add an operation, extend `VolumeRequest`, implement it in `VolumeHost`, and add a method here.
+ */
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
+import { type Duplex, PassThrough } from 'node:stream';
+import type { Static, TSchema } from 'typebox';
+import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
+import { VOLUME_TRANSFER_PATH } from '../../contract/index.ts';
+import { findViolation, type Node, type NodeId, nameOf, type VolumeReference } from '../../model/index.ts';
+import { failed, volumeDataError } from '../errors.ts';
+import { resultOf } from '../streams.ts';
+import {
+  digestSchema,
+  listResponseSchema,
+  type NodeRequest,
+  type NodeVolume,
+  type OperationStream,
+  PAUSE_LEASE_MS,
+  type RunOperation,
+  receiptSchema,
+  type Staging,
+  type SwapRequest,
+  type SwapResponse,
+  type SyncRequest,
+  type SyncResponse,
+  sizeSchema,
+  swapResponseSchema,
+  syncResponseSchema,
+  type TaskPreview,
+} from './operations.ts';
+import { callOperation } from './wire.ts';
+
+type Bytes = AsyncIterable<Uint8Array>;
+
+/** After an election, a node needs a few seconds to open a new session. */
+const CONNECT_ATTEMPTS = 10;
+const CONNECT_RETRY_MS = 1_000;
+const CONNECT_TIMEOUT_MS = 20_000;
+const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
+
+export interface TransportOptions {
+  readonly clock: Clock;
+  readonly selfId: () => NodeId | undefined;
+  readonly runLocally: RunOperation;
+  readonly findNode: (id: NodeId) => Node | undefined;
+  readonly openTunnel: (node: Node, signal: AbortSignal) => Promise<Duplex>;
+}
+
+export class VolumeTransport {
+  readonly #options: TransportOptions;
+
+  constructor(options: TransportOptions) {
+    this.#options = options;
+  }
+
+  /** Lists a node's volumes. Sizes can be a few seconds old, and only plain local volumes have one. */
+  async list(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
+    const volumes = await this.#result(listResponseSchema, nodeId, { operation: 'list', withSizes }, signal);
+    return volumes.map(({ Name, Driver, Stack, SizeBytes }) => ({
+      Name: sanitizeLine(Name),
+      Driver: sanitizeLine(Driver),
+      ...(Stack !== undefined && { Stack: sanitizeLine(Stack) }),
+      ...(SizeBytes !== undefined && { SizeBytes }),
+    }));
+  }
+
+  /**
+   * Pauses every container that can write to the volumes. Resolves with a function that resumes them, which may be called more than
+   * once. They also resume if the signal aborts, if the node loses this manager, and when the node's daemon restarts.
+   */
+  async pause(nodeId: NodeId, volumes: readonly VolumeReference[], signal: AbortSignal): Promise<() => Promise<void>> {
+    const { clock } = this.#options;
+    const released = new AbortController();
+    const ended = AbortSignal.any([signal, released.signal]);
+    async function* heartbeats() {
+      while (!ended.aborted) {
+        yield new Uint8Array(1);
+        await sleep(clock, HEARTBEAT_MS, ended);
+      }
+    }
+    const call = this.#call(nodeId, { operation: 'pause', volumes }, signal, heartbeats());
+    await call.next().catch((error: unknown) => {
+      released.abort();
+      throw error;
+    });
+    const outcome = Promise.allSettled([resultOf(call)]);
+    return async () => {
+      released.abort();
+      const [resumed] = await outcome;
+      if (resumed.status === 'rejected') throw resumed.reason;
+    };
+  }
+
+  /** Streams a tar archive of a volume. It throws unless every container that can write to it is paused or stopped throughout. */
+  read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Bytes {
+    return this.#call(nodeId, { operation: 'read', volume }, signal);
+  }
+
+  /** Streams the output of a shell command in a container. It throws at the end unless there was output and the exit code is 0. */
+  dump(nodeId: NodeId, dump: { readonly containerId: string; readonly command: string }, signal: AbortSignal): Bytes {
+    return this.#call(nodeId, { operation: 'dump', ...dump }, signal);
+  }
+
+  /** Unpacks an archive beside a volume, which need not exist and may be in use. The node refuses if it lacks `sizeBytes` of space. */
+  async stage(nodeId: NodeId, staging: Staging, sizeBytes: number, archive: Bytes, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'stage', sizeBytes, ...staging }, signal, archive));
+  }
+
+  /** Compares the staged files with an archive, and returns the receipt for `swap`. */
+  verify(nodeId: NodeId, staging: Staging, archive: Bytes, signal: AbortSignal): Promise<string> {
+    return this.#result(receiptSchema, nodeId, { operation: 'verify', ...staging }, signal, archive);
+  }
+
+  /** Returns the disk usage of a volume in bytes. */
+  measure(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<number> {
+    return this.#result(sizeSchema, nodeId, { operation: 'measure', volume }, signal);
+  }
+
+  /** Returns a digest of the contents of a volume's files. It throws unless every container that can write to it is stopped throughout. */
+  digest(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<string> {
+    return this.#result(digestSchema, nodeId, { operation: 'digest', volume }, signal);
+  }
+
+  /** Like `digest`, for a staged volume. */
+  digestStaged(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<string> {
+    return this.#result(digestSchema, nodeId, { operation: 'digest-staged', ...staging }, signal);
+  }
+
+  /** Has a node get the image of a future task. It throws if the node could not start that task. */
+  async prepare(nodeId: NodeId, task: TaskPreview, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'prepare', task }, signal));
+  }
+
+  /**
+   * Runs one pass of rsync from a volume on one node to its staged volume on another, and relays the bytes between them.
+   *
+   * @param onBytes Receives the size of each chunk, in either direction.
+   */
+  async sync(
+    { from, to }: { readonly from: NodeId; readonly to: NodeId },
+    request: SyncRequest,
+    onBytes: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<SyncResponse> {
+    const ended = new AbortController();
+    const inner = AbortSignal.any([signal, ended.signal]);
+    const [toSender, toReceiver] = [new PassThrough(), new PassThrough()];
+    // An end that fails leaves the other's input open, so that the first error is the cause and not its effect.
+    const relay = async (call: OperationStream, destination: PassThrough) => {
+      try {
+        for (let next = await call.next(); ; next = await call.next()) {
+          if (next.done) return next.value;
+          onBytes(next.value.length);
+          if (!destination.write(next.value)) await once(destination, 'drain', { signal: inner });
+        }
+      } finally {
+        await call.return(undefined);
+      }
+    };
+    const { volume, pass } = request;
+    const sending = relay(this.#call(from, { operation: 'send', volume, pass }, inner, toSender), toReceiver);
+    const receiving = relay(this.#call(to, { operation: 'receive', ...request }, inner, toReceiver), toSender);
+    try {
+      const [hasSent, result] = await Promise.all([
+        sending.then((value) => {
+          toReceiver.end();
+          return value;
+        }),
+        receiving,
+      ]);
+      if (hasSent !== true)
+        throw volumeDataError('volume-node-failed', { node: this.#nameOf(from), reason: 'rsync has failed' });
+      const response = this.#validate(syncResponseSchema, to, result);
+      return 'difference' in response ? { difference: sanitizeLine(response.difference) } : response;
+    } finally {
+      ended.abort(failed('the transfer has ended'));
+      for (const stream of [toSender, toReceiver]) stream.destroy();
+    }
+  }
+
+  /**
+   * Replaces the data of volumes with the staged data, and keeps the old data in new volumes. No container may be running with them.
+   * After a refusal, nothing has changed. After an error, repeat the call until it has a result.
+   */
+  swap(nodeId: NodeId, request: SwapRequest, signal: AbortSignal): Promise<SwapResponse> {
+    return this.#result(swapResponseSchema, nodeId, { operation: 'swap', ...request }, signal);
+  }
+
+  /** Deletes staged data, if there is any. */
+  async discard(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'discard', ...staging }, signal));
+  }
+
+  async #result<Schema extends TSchema>(
+    schema: Schema,
+    nodeId: NodeId,
+    request: NodeRequest,
+    signal: AbortSignal,
+    input?: Bytes,
+  ): Promise<Static<Schema>> {
+    return this.#validate(schema, nodeId, await resultOf(this.#call(nodeId, request, signal, input)));
+  }
+
+  #validate<Schema extends TSchema>(schema: Schema, nodeId: NodeId, result: unknown): Static<Schema> {
+    if (findViolation(schema, result) === undefined) return result as Static<Schema>;
+    throw volumeDataError('volume-node-failed', { node: this.#nameOf(nodeId), reason: 'the result is invalid' });
+  }
+
+  async *#call(nodeId: NodeId, request: NodeRequest, signal: AbortSignal, input: Bytes = noInput()): OperationStream {
+    const { selfId, runLocally } = this.#options;
+    const node = this.#nameOf(nodeId);
+    const lost = (cause: unknown) =>
+      volumeDataError('volume-node-unreachable', { node, reason: sanitizeLine(messageOf(cause)), cause });
+    try {
+      if (nodeId === selfId()) return yield* runLocally(request, input, signal);
+      const connection = await this.#connect(nodeId, signal).catch((cause: unknown) => Promise.reject(lost(cause)));
+      return yield* callOperation(connection, [request, input, signal], lost);
+    } catch (error) {
+      signal.throwIfAborted();
+      const isOfNode = error instanceof RucheError && error.code.startsWith('volume-operation-');
+      throw isOfNode ? volumeDataError('volume-node-failed', { node, reason: error.message }) : error;
+    }
+  }
+
+  async #connect(nodeId: NodeId, signal: AbortSignal): Promise<Duplex> {
+    const { clock, findNode, openTunnel } = this.#options;
+    for (let attempt = 1; ; attempt++) {
+      const node = findNode(nodeId);
+      if (node === undefined) throw new Error('it is not in the swarm');
+      if (node.Status.State === 'down') throw new Error('it is down');
+      try {
+        return await upgrade(await openTunnel(node, signal), clock, signal);
+      } catch (error) {
+        if (attempt === CONNECT_ATTEMPTS || signal.aborted) throw error;
+      }
+      await sleep(clock, CONNECT_RETRY_MS, signal);
+    }
+  }
+
+  #nameOf(nodeId: NodeId): string {
+    const node = this.#options.findNode(nodeId);
+    return (node && nameOf('node', node)) || nodeId;
+  }
+}
+
+async function* noInput(): AsyncGenerator<Uint8Array> {
+  yield* [];
+}
+
+/** Switches a tunnel to a node's API to the raw stream of its volume operations. The tunnel is closed if that fails. */
+async function upgrade(tunnel: Duplex, clock: Clock, signal: AbortSignal): Promise<Duplex> {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const onAbort = () => reject(signal.reason);
+  signal.addEventListener('abort', onAbort);
+  const cancel = clock.after(CONNECT_TIMEOUT_MS, () => reject(new Error('it does not respond')));
+  const headers = { connection: 'Upgrade', upgrade: 'tcp' };
+  httpRequest({ createConnection: () => tunnel, method: 'POST', path: VOLUME_TRANSFER_PATH, headers })
+    .on('error', reject)
+    .once('response', ({ statusCode }) => reject(new Error(`it has responded with status ${statusCode}`)))
+    // The node sends nothing before it has the request.
+    .once('upgrade', () => resolve())
+    .end();
+  try {
+    signal.throwIfAborted();
+    await promise;
+    return tunnel;
+  } catch (error) {
+    void Promise.allSettled([promise]);
+    tunnel.destroy();
+    throw error;
+  } finally {
+    cancel();
+    signal.removeEventListener('abort', onAbort);
+  }
+}
