@@ -187,12 +187,12 @@ test('a rolling upgrade keeps tasks and writes, and a downgrade is rejected once
   const raised = "the swarm's feature level was raised";
   await waitFor('the feature level is raised', async () => (await readFile(log, 'utf8')).includes(raised));
   const downgrade = await lab(['restart', '--lab', name, 'node2']);
-  expect(downgrade.stderr).toContain('this swarm uses feature level 3');
+  expect(downgrade.stderr).toContain('this swarm uses feature level 4');
   expect(downgrade.stderr).toContain(`install Ruche ${NEXT_VERSION} or later`);
   const { state } = hostPaths(runningLab, { name: 'node2' });
   const files = () => succeed('find', [state, '-xdev', '-type', 'f', '-printf', '%p %s %T@\\n']);
   const untouched = await files();
-  expect((await lab(['start', '--lab', name, 'node2'])).stderr).toContain('this swarm uses feature level 3');
+  expect((await lab(['start', '--lab', name, 'node2'])).stderr).toContain('this swarm uses feature level 4');
   expect(await files()).toBe(untouched);
   await nextVersionLab('start', 'node2');
   expect(await runningOn('node2')).toBe(before[1]);

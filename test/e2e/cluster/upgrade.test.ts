@@ -148,7 +148,7 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     for (const host of swarm.managers) await install(newRelease, host);
     await expectRefusal(`upgrade node4 (${oldRelease.version})`);
     await install(newRelease, 'node4');
-    await expect.poll(featureLevel).toBe(2);
+    await expect.poll(featureLevel).toBe(3);
     await dockerOk('node1', useContainerLabel);
     await waitForConvergence(swarm, 'new', 1);
     const { stderr: warnings } = await docker('node1', useServiceLabel);
@@ -192,7 +192,7 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     await install(newRelease, 'node1');
     expect(await readFile(swarm.logOf('node1'), 'utf8')).not.toContain('feature level was raised');
     await ruche('cluster', 'release');
-    await expect.poll(featureLevel).toBe(2);
+    await expect.poll(featureLevel).toBe(3);
   });
 
   test('starts a history, which is incomplete only for those who ask for an earlier time', {
@@ -234,7 +234,7 @@ describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHis
     await apiCallOk(socket, 'POST', '/services/create', { Name: 'planted', TaskTemplate: { ContainerSpec } });
     await waitForConvergence(swarm, 'planted', 1);
     await install(newRelease, 'node1');
-    await expect.poll(featureLevel).toBe(2);
+    await expect.poll(featureLevel).toBe(3);
 
     /** Runs a command that replaces the task, and returns whether the new container is privileged. */
     const isPrivilegedAfter = async (command: string) => {

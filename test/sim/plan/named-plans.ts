@@ -1,4 +1,4 @@
-import { LEVEL_0_3 } from '../../../src/model/index.ts';
+import { LEVEL_0_4 } from '../../../src/model/index.ts';
 import { clusterPlan } from './cluster-plan.ts';
 import { defaultPlan } from './default-plan.ts';
 import type { Fault } from './fault.ts';
@@ -73,7 +73,7 @@ export const lifecyclePlan: Plan = {
 export const stackPlan: Plan = {
   ...clusterPlan(3),
   name: 'stacks',
-  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_3 },
+  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
   faultPhaseMs: 180_000,
   workload: { everyMs: 20_000, services: [0, 2], membershipEveryMs: 60_000, stackEveryMs: 9_000 },
 };
@@ -82,7 +82,7 @@ export const stackPlan: Plan = {
 const automationPlan: Plan = {
   ...clusterPlan(3),
   name: 'automation',
-  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_3 },
+  cluster: { ...clusterPlan(3).cluster, featureLevel: LEVEL_0_4 },
   workload: { ...clusterPlan(3).workload, hasAutomation: true },
 };
 
@@ -93,7 +93,7 @@ const automationPlan: Plan = {
 export const singleWriterPlan: Plan = {
   ...basePlan,
   name: 'single-writer',
-  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_3 },
+  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_4 },
   faultPhaseMs: 300_000,
   workload: { everyMs: 10_000, services: 4, isExclusive: true },
   faults: [
@@ -114,7 +114,7 @@ export const singleWriterPlan: Plan = {
 const affinityPlan: Plan = {
   ...defaultPlan,
   name: 'affinity',
-  cluster: { ...defaultPlan.cluster, featureLevel: LEVEL_0_3 },
+  cluster: { ...defaultPlan.cluster, featureLevel: LEVEL_0_4 },
   workload: { ...defaultPlan.workload, hasAffinity: true },
 };
 

@@ -3,19 +3,21 @@ import type { View } from '../../../src/store/index.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 
-/** Returns the simulated release for a feature level. It supports that level and the previous one. */
+/** Returns the simulated release for a feature level. A future release supports only that level and the previous one. */
 export const versionForLevel = (level: number): RucheVersion => ({
   Version: `0.${level}.0`,
-  OldestLevel: Math.max(1, level - 1),
+  OldestLevel: level > featureLevels.NewestLevel ? level - 1 : featureLevels.OldestLevel,
   NewestLevel: level,
 });
 
 /**
  * Returns the version that all hosts of a run start with. Most runs have the current one, so that they can use all
- * features. Every fifth has the previous one, at which the control loops must not use anything newer.
+ * features. Every fifth has the oldest or the previous one, at which the control loops must not use anything newer.
  */
 export function initialVersion(seed: number): RucheVersion {
-  return versionForLevel(seed % 5 === 0 ? featureLevels.OldestLevel : featureLevels.NewestLevel);
+  const { OldestLevel, NewestLevel } = featureLevels;
+  if (seed % 5 !== 0) return versionForLevel(NewestLevel);
+  return versionForLevel(seed % 10 === 0 ? OldestLevel : NewestLevel - 1);
 }
 
 /**
