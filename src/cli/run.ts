@@ -12,7 +12,7 @@ import {
   singleManager,
   upgradeApi,
 } from '../client/index.ts';
-import { RUN_LEASE_MS } from '../model/index.ts';
+import { errorReasonOf, RUN_LEASE_MS } from '../model/index.ts';
 import { connectStandardStreams, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -160,8 +160,9 @@ class Run {
     });
     await Promise.all([delivery, this.#start(TaskID, hasTerminal ? path : undefined)]);
     // Only the task shows whether the command ended on its own. It may have exited with 0 after a stop signal.
-    const { ExitCode = NO_RESULT_STATUS, Message } = await this.#poll(({ State }) => State === 'exited');
-    if (Message?.endsWith('out of memory')) process.stderr.write('The command ran out of memory.\n');
+    const { ExitCode = NO_RESULT_STATUS, Message = '' } = await this.#poll(({ State }) => State === 'exited');
+    if (errorReasonOf({ Err: Message }) === 'exit-out-of-memory')
+      process.stderr.write('The command ran out of memory.\n');
     return ExitCode;
   }
 

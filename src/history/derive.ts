@@ -1,4 +1,5 @@
 /** Derives history records from commits. Every manager derives the same records, with the same IDs. */
+
 import { formatList, maskPasswords, sanitizeLine } from '../base/index.ts';
 import type { HistoryEntry, HistoryRecord } from '../contract/index.ts';
 import { stackOf, stackOfTask } from '../control/index.ts';
@@ -6,9 +7,10 @@ import {
   conditionsOf,
   conditionTraits,
   equalCanonical,
+  errorReasonOf,
   exitCodeOf,
   imageReferenceOf,
-  interruptionMessages,
+  isExitReason,
   isInProgress,
   isTerminal,
   type Node,
@@ -16,6 +18,7 @@ import {
   pinDigest,
   pinOf,
   type RevisionRecord,
+  reasonOf,
   restartPolicy,
   type Service,
   type ServiceImage,
@@ -121,23 +124,25 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
   if (template === undefined || template.RunOf !== undefined) return undefined;
   if (ending === 'exited' && restartPolicy(template.Spec).condition !== 'any') return undefined;
   const { Message: status, Err, ContainerStatus } = task.Status;
+  const reason = reasonOf(task.Status);
+  const errorReason = errorReasonOf(task.Status);
   const node = view.get('node', task.NodeID ?? '');
   const nodeName = (node && nameOf('node', node)) || task.NodeID;
   // A Docker Engine reports only an exit code for a container that a reboot has killed, as it does after a crash.
-  const isBareExit = /^task: non-zero exit \(\d+\)$/.test(Err ?? '');
-  const rebootNote = isBareExit && status === interruptionMessages.reboot ? `, because ${status}` : '';
+  const rebootNote = errorReason === 'exit' && reason === 'host-restarted' ? `, because ${status}` : '';
   const error = {
     failed: (Err || status) + rebootNote,
     rejected: Err || status,
     exited: 'the container exited with code 0',
     lost: node === undefined ? 'the node was removed' : 'the node went down',
   }[ending];
-  const healthReport = status.startsWith('the health check failed') && status !== error ? `; ${status}` : '';
+  const healthReport = reason === 'health-check-failed' && status !== error ? `; ${status}` : '';
   // The engine has no exit code or log of a container that was removed behind the agent's back.
-  const hasContainer = ending !== 'lost' && !error.startsWith('No such container');
+  const hasContainer = ending !== 'lost' && errorReason !== 'container-missing';
   const reportedCode = hasContainer ? exitCodeOf(task) : undefined;
   // A container that could not be started also reports the code 0.
-  const hasRun = reportedCode !== 0 || /^(task: non-zero exit|the container exited)/.test(error);
+  const hasRun =
+    reportedCode !== 0 || ending === 'exited' || isExitReason(errorReason) || errorReason === 'host-shutdown';
   const ExitCode = hasRun ? reportedCode : undefined;
   const Stack = stackOfTask(view, task, template);
   const details: Details = {

@@ -64,7 +64,6 @@ export {
   swarmUnlockRequestSchema,
   type VxlanIdCooldown,
 } from './cluster/cluster.ts';
-export type { RucheVersion } from './cluster/feature-level.ts';
 export {
   type Feature,
   type FeatureLevel,
@@ -75,6 +74,7 @@ export {
   LEVEL_0_2,
   LEVEL_0_3,
   LEVEL_0_4,
+  type RucheVersion,
   releaseOfLevel,
 } from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';
@@ -323,9 +323,11 @@ export {
   genericResourceEnv,
   parseGenericResources,
 } from './node/generic-resources.ts';
-export type { CdiAlias, DiskPressure, ManagerProbe, RecordingErrors, UnreachablePeers } from './node/node.ts';
 export {
+  type CdiAlias,
   type DataPath,
+  type DiskPressure,
+  type ManagerProbe,
   type Node,
   type NodeAttachment,
   type NodeCertificate,
@@ -336,6 +338,8 @@ export {
   type NodeState,
   nodeDescriptionSchema,
   nodeSpecSchema,
+  type RecordingErrors,
+  type UnreachablePeers,
 } from './node/node.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
 export { featureLevelError, rucheVersionOf } from './node/version.ts';
@@ -410,7 +414,6 @@ export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDiff
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export { isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
-export type { PullCredentials } from './service/image.ts';
 export {
   buildKey,
   type ImageOrigin,
@@ -423,6 +426,7 @@ export {
   isUploadPin,
   normalImageTag,
   originOf,
+  type PullCredentials,
   pinDigest,
   pinnedReference,
   pinOf,
@@ -487,8 +491,16 @@ export {
   secretReferences,
 } from './service/references.ts';
 export { RUN_LEASE_MS, type Run } from './service/run.ts';
-export type { AutoscaleState, Canary, Service, UpdateState, UpdateStatus } from './service/service.ts';
-export { currentPinOf, isJob, withNextJobIteration } from './service/service.ts';
+export {
+  type AutoscaleState,
+  type Canary,
+  currentPinOf,
+  isJob,
+  type Service,
+  type UpdateState,
+  type UpdateStatus,
+  withNextJobIteration,
+} from './service/service.ts';
 export {
   type EndpointSpec,
   type Placement,
@@ -502,6 +514,7 @@ export {
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
+export { type UpdateReason, updateReasonOf } from './service/update-reason.ts';
 export { acceptServiceSpec, isImageName } from './service/validate.ts';
 export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
@@ -544,8 +557,15 @@ export {
   readySince,
   reportedAt,
 } from './task/probes.ts';
+export {
+  errorReasonOf,
+  isExitReason,
+  isHealthReason,
+  reasonOf,
+  type TaskErrorReason,
+  type TaskReason,
+} from './task/reasons.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
-export type { ProbeKind, ProbeStatus, ProbeStatuses } from './task/task.ts';
 export {
   type ContainerStatus,
   creationTime,
@@ -558,6 +578,9 @@ export {
   NODE_ID_LABEL,
   newVolumeNotice,
   observedAt,
+  type ProbeKind,
+  type ProbeStatus,
+  type ProbeStatuses,
   runningSince,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,

@@ -76,20 +76,31 @@ export function compactTask(task: Task, before: Task | undefined, contents: Cont
   });
 }
 
+/**
+ * Returns a task as a manager of Ruche 0.3 would store it. Such a manager proposes the reports of newer agents unchanged,
+ * so the feature gate cannot keep their reasons out of the log.
+ */
+export function withoutReasons(task: Task): Task {
+  const { Reason: _reason, ErrReason: _errReason, ...Status } = task.Status;
+  return { ...task, Status };
+}
+
 function compactStatus(status: TaskStatus, before: TaskStatus | undefined, { strings }: Contents): TaskStatus {
-  const { Timestamp: at, Err, ContainerStatus: container, PortStatus, IsFailing, Probes } = status;
+  const { Timestamp: at, Reason, Err, ErrReason, ContainerStatus: container, PortStatus, IsFailing, Probes } = status;
   const Timestamp = at === before?.Timestamp ? before.Timestamp : flatString(at);
   const State = strings.intern(status.State);
   const Message = strings.intern(status.Message);
   const optional = {
     ...(Err === undefined ? {} : { Err: flatString(Err) }),
+    ...(Reason === undefined ? {} : { Reason: strings.intern(Reason) }),
+    ...(ErrReason === undefined ? {} : { ErrReason: strings.intern(ErrReason) }),
     ...(PortStatus === undefined ? {} : { PortStatus }),
     ...(IsFailing === undefined ? {} : { IsFailing }),
     ...(Probes === undefined ? {} : { Probes }),
   };
   if (container === undefined) return { Timestamp, State, Message, ...optional };
   const ContainerStatus = compactContainerStatus(container, before?.ContainerStatus);
-  if (Err === undefined && PortStatus === undefined && IsFailing === undefined && Probes === undefined)
+  if ((Reason ?? Err ?? ErrReason ?? PortStatus ?? IsFailing ?? Probes) === undefined)
     return { Timestamp, State, Message, ContainerStatus };
   return { Timestamp, State, Message, ContainerStatus, ...optional };
 }

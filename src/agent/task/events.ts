@@ -1,9 +1,15 @@
 import type { Instant } from '../../base/index.ts';
-import type { DesiredState, Probe, ProbeStatuses, TaskStatus } from '../../model/index.ts';
+import type { DesiredState, Probe, ProbeStatuses, TaskErrorReason, TaskStatus } from '../../model/index.ts';
 import type { ContainerInfo } from './container-info.ts';
 
 /** An engine operation. Only one runs per task at a time. `inspect` determines what a failed step left behind. */
 export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspect';
+
+/** An error for the task's status. */
+export interface TaskError {
+  readonly reason: TaskErrorReason;
+  readonly text: string;
+}
 
 /** An input to the task state machine. */
 export type TaskEvent =
@@ -16,8 +22,14 @@ export type TaskEvent =
   | { readonly kind: 'inspected'; readonly container: ContainerInfo | undefined }
   | { readonly kind: 'done'; readonly token: number; readonly container: ContainerInfo | undefined }
   /** A step failed. `temporary` means that a retry may succeed. */
-  | { readonly kind: 'failed'; readonly token: number; readonly text: string; readonly temporary: boolean }
-  /** A step is waiting for something that users should know about. Without `text`, that wait is over. */
+  | {
+      readonly kind: 'failed';
+      readonly token: number;
+      readonly text: string;
+      readonly reason?: TaskErrorReason;
+      readonly temporary: boolean;
+    }
+  /** A step is waiting for the task's image. Without `text`, that wait is over. */
   | { readonly kind: 'waiting'; readonly token: number; readonly text: string | undefined }
   /** The pull failed, and the task uses the node's copy of its tag. `text` is shown to users. */
   | { readonly kind: 'imageFallback'; readonly text: string }
@@ -81,11 +93,11 @@ export interface TaskMachine {
   readonly stopFailures: number;
   readonly retryAt: Instant | undefined;
   /** Why the task is blocked. It is reported as `Err` until the task makes progress. */
-  readonly blockedReason: string | undefined;
+  readonly blockedReason: TaskError | undefined;
   /** A permanent error that prevents the task from running. */
-  readonly fatalError: string | undefined;
+  readonly fatalError: TaskError | undefined;
   /** Why the container is being stopped even though the task should be running. */
-  readonly stopCause: string | undefined;
+  readonly stopCause: TaskError | undefined;
   /** The statuses of the probes for the current run of the container. Undefined if the task has no probes. */
   readonly probes: ProbeStatuses | undefined;
   readonly healthDeadline: Instant | undefined;

@@ -8,19 +8,22 @@ import {
   isTerminal,
   type ProbeStatuses,
   parseInstant,
+  reasonOf,
+  type TaskReason,
   type TaskState,
   type TaskStatus,
   type Timestamp,
   timestamp,
 } from '../../model/index.ts';
 import { type ContainerInfo, containerStatus } from './container-info.ts';
-import type { TaskMachine } from './events.ts';
+import type { TaskError, TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
-/** The status message after a reboot killed the container. A later agent process uses it to recognize the cause. */
-export const HOST_RESTARTED = interruptionMessages.reboot;
+const HOST_RESTARTED = interruptionMessages.reboot;
 const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
 const STARTED_AGAIN = 'started again after the host restarted';
+
+const unhealthy = (text = UNHEALTHY): TaskError => ({ reason: 'unhealthy', text });
 
 /** Returns whether the task is assigned and its desired state is not past `complete`. */
 export function shouldRun({ isRemoved, desired }: TaskMachine): boolean {
@@ -58,7 +61,8 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
   if (!machine.isListed) return syncBlockedReason(machine, now);
   if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
   if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
-  if (hasExpiredUnstarted(machine)) return observeFatal(machine, machine.stopCause ?? '', now);
+  if (machine.stopCause !== undefined && hasExpiredUnstarted(machine))
+    return observeFatal(machine, machine.stopCause, now);
   return observeActive(machine, now, monotonicNow) ?? syncProbes(machine) ?? syncBlockedReason(machine, now);
 }
 
@@ -83,9 +87,11 @@ function probesToReport({ probes, status, container }: TaskMachine, state: TaskS
 }
 
 /** Returns the error for a task that has failed its liveness probe. */
-function livenessError({ probes }: TaskMachine): string | undefined {
+function livenessError({ probes }: TaskMachine): TaskError | undefined {
   const liveness = probes?.Liveness;
-  return liveness?.State === 'failing' ? `${UNHEALTHY}: the liveness probe failed: ${liveness.Message}` : undefined;
+  return liveness?.State === 'failing'
+    ? unhealthy(`${UNHEALTHY}: the liveness probe failed: ${liveness.Message}`)
+    : undefined;
 }
 
 function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | undefined {
@@ -95,10 +101,10 @@ function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | unde
   return transition(machine, 'shutdown', { message: 'shutdown', at: now });
 }
 
-function observeFatal(machine: TaskMachine, fatal: string, now: Instant): TaskMachine {
-  const { State, Message } = machine.status;
+function observeFatal(machine: TaskMachine, fatal: TaskError, now: Instant): TaskMachine {
+  const { State, Message, Reason } = machine.status;
   const finalState = compareStates(State, 'starting') < 0 ? 'rejected' : 'failed';
-  return transition(machine, finalState, { message: Message, error: fatal, at: now });
+  return transition(machine, finalState, { message: Message, reason: Reason, error: fatal, at: now });
 }
 
 function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant): TaskMachine | undefined {
@@ -151,15 +157,16 @@ function observeHealth(
 ): TaskMachine | undefined {
   const { health, healthTimeoutMs } = container;
   if (machine.stopCause !== undefined) return undefined;
-  if (health === 'unhealthy') return { ...machine, stopCause: UNHEALTHY, healthDeadline: undefined };
+  if (health === 'unhealthy') return { ...machine, stopCause: unhealthy(), healthDeadline: undefined };
   const stopCause = livenessError(machine);
   if (stopCause !== undefined) return { ...machine, stopCause, healthDeadline: undefined };
   if (health !== 'starting' || healthTimeoutMs === undefined) return observeReadiness(machine, now);
   const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
-  if (machine.status.Message !== message) return transition(machine, 'starting', { message, at: now });
+  const reason = container.healthReport === undefined ? 'health-check-pending' : 'health-check-failed';
+  if (machine.status.Message !== message) return transition(machine, 'starting', { message, reason, at: now });
   if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: monotonicNow + healthTimeoutMs };
   if (monotonicNow < machine.healthDeadline) return undefined;
-  return { ...machine, stopCause: healthTimeoutError(healthTimeoutMs), healthDeadline: undefined };
+  return { ...machine, stopCause: unhealthy(healthTimeoutError(healthTimeoutMs)), healthDeadline: undefined };
 }
 
 /** The wait has no deadline, because a task that is not ready keeps running. An update has a deadline of its own. */
@@ -173,14 +180,14 @@ function observeReadiness(machine: TaskMachine, now: Instant): TaskMachine | und
 
 function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
   const { offlineRestart, status, stopCause } = machine;
-  if (offlineRestart?.phase === 'starting' || status.Message === HOST_RESTARTED) {
+  if (offlineRestart?.phase === 'starting' || reasonOf(status) === 'host-restarted') {
     const restarted = transition(machine, 'running', { message: STARTED_AGAIN, at: now });
     return { ...restarted, offlineRestart: undefined, killedByReboot: false };
   }
   // A previous agent process may have marked the task as failing, which removes it from load balancers, and crashed
   // before stopping it.
   const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
-  const cause = livenessError(machine) ?? (isFailing ? UNHEALTHY : undefined);
+  const cause = livenessError(machine) ?? (isFailing ? unhealthy() : undefined);
   if (cause === undefined || stopCause !== undefined) return reportMissingImage(machine, container);
   return { ...machine, stopCause: cause, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
 }
@@ -204,14 +211,14 @@ function statusOfContainer({ policy, imageWarning }: TaskMachine, container: Con
 
 function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { container, status } = machine;
-  if (machine.offlineRestart !== undefined && status.Message !== HOST_RESTARTED)
-    return { ...machine, status: { ...status, Message: HOST_RESTARTED } };
+  // A later agent process recognizes the cause of the exit by this reason.
+  if (machine.offlineRestart !== undefined && reasonOf(status) !== 'host-restarted')
+    return { ...machine, status: { ...status, Message: HOST_RESTARTED, Reason: 'host-restarted' } };
   if (machine.offlineRestart !== undefined || container?.phase === 'created') return undefined;
-  const last = status.Message === HOST_RESTARTED ? STARTED_AGAIN : status.Message;
-  const message = machine.killedByReboot ? HOST_RESTARTED : last;
   if (container === undefined) {
-    const error = machine.stopCause ?? `No such container: ${status.ContainerStatus?.ContainerID ?? 'of this task'}`;
-    return transition(machine, 'failed', { message, error, at: now });
+    const text = `No such container: ${status.ContainerStatus?.ContainerID ?? 'of this task'}`;
+    const error = machine.stopCause ?? { reason: 'container-missing', text };
+    return transition(machine, 'failed', { ...exitMessage(machine), error, at: now });
   }
   const at = exitTime(container, status, now);
   // A reboot can produce any exit code. Exit code 0 then means completion for a job, but never for a service.
@@ -219,26 +226,45 @@ function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefine
   const isStopped = stopCauseOf(machine, container) !== undefined;
   if (container.exitCode === 0 && !isStopped && !failedByReboot)
     return transition(machine, 'complete', { message: 'finished', at });
-  const statusMessage = isStopped ? (container.healthReport ?? message) : message;
-  return transition(machine, 'failed', { message: statusMessage, error: exitError(machine, container), at });
+  const healthReport = isStopped ? container.healthReport : undefined;
+  return transition(machine, 'failed', {
+    ...exitMessage(machine, healthReport),
+    error: exitError(machine, container),
+    at,
+  });
+}
+
+function exitMessage(
+  { status, killedByReboot }: TaskMachine,
+  healthReport?: string,
+): Pick<Transition, 'message' | 'reason'> {
+  if (healthReport !== undefined) return { message: healthReport, reason: 'health-check-failed' };
+  if (killedByReboot) return { message: HOST_RESTARTED, reason: 'host-restarted' };
+  const reason = reasonOf(status);
+  return reason === 'host-restarted' ? { message: STARTED_AGAIN } : { message: status.Message, reason };
 }
 
 /** Returns why the agent stopped the container. A previous agent process may have stopped an unhealthy one. */
-function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): string | undefined {
-  return stopCause ?? (health === 'unhealthy' ? UNHEALTHY : undefined);
+function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): TaskError | undefined {
+  return stopCause ?? (health === 'unhealthy' ? unhealthy() : undefined);
 }
 
 const SIGKILL_EXIT_CODE = 137;
 
 /** Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by any cause. */
-function exitError(machine: TaskMachine, container: ContainerInfo): string {
+function exitError(machine: TaskMachine, container: ContainerInfo): TaskError {
   const { exitCode, error, oomKilled } = container;
-  if (exitCode === 0 && machine.killedByReboot) return 'the container exited when the host shut down';
-  // Engines also set `oomKilled` if the kernel killed a child process, and the container kept running.
-  const outOfMemory = oomKilled && exitCode === SIGKILL_EXIT_CODE ? 'out of memory' : undefined;
-  const cause = stopCauseOf(machine, container) ?? (error !== '' ? error : outOfMemory);
+  if (exitCode === 0 && machine.killedByReboot)
+    return { reason: 'host-shutdown', text: 'the container exited when the host shut down' };
   const text = `task: non-zero exit (${exitCode})`;
-  return cause === undefined ? text : `${text}: ${cause}`;
+  const cause = stopCauseOf(machine, container);
+  if (cause !== undefined)
+    return { reason: cause.reason === 'unhealthy' ? 'exit-unhealthy' : 'exit-aborted', text: `${text}: ${cause.text}` };
+  if (error !== '') return { reason: 'exit-aborted', text: `${text}: ${error}` };
+  // Engines also set `oomKilled` if the kernel killed a child process, and the container kept running.
+  if (oomKilled && exitCode === SIGKILL_EXIT_CODE)
+    return { reason: 'exit-out-of-memory', text: `${text}: out of memory` };
+  return { reason: 'exit', text };
 }
 
 /** Returns the exit time reported by the engine, or `now` if that is missing or earlier than the previous status. */
@@ -249,19 +275,25 @@ function exitTime({ finishedAt }: ContainerInfo, status: TaskStatus, now: Instan
 
 /** Copies `blockedReason` to the status's `Err`, and clears it when the task is no longer blocked. */
 function syncBlockedReason(machine: TaskMachine, now: Instant): TaskMachine | undefined {
-  if (machine.status.Err === machine.blockedReason) return undefined;
-  const { State, Message, IsFailing } = machine.status;
-  const updated = transition(machine, State, { message: Message, error: machine.blockedReason, at: now });
+  if (machine.status.Err === machine.blockedReason?.text) return undefined;
+  const { State, Message, Reason, IsFailing } = machine.status;
+  const updated = transition(machine, State, {
+    message: Message,
+    reason: Reason,
+    error: machine.blockedReason,
+    at: now,
+  });
   return IsFailing === undefined ? updated : { ...updated, status: { ...updated.status, IsFailing } };
 }
 
 interface Transition {
   readonly message: string;
-  readonly error?: string | undefined;
+  readonly reason?: TaskReason | undefined;
+  readonly error?: TaskError | undefined;
   readonly at: Instant | Timestamp;
 }
 
-function transition(machine: TaskMachine, state: TaskState, { message, error, at }: Transition): TaskMachine {
+function transition(machine: TaskMachine, state: TaskState, { message, reason, error, at }: Transition): TaskMachine {
   const { container, status } = machine;
   const hasContainerStatus = container !== undefined || isTerminal(state) || status.ContainerStatus !== undefined;
   const removedStatus =
@@ -273,7 +305,8 @@ function transition(machine: TaskMachine, state: TaskState, { message, error, at
       Timestamp: typeof at === 'string' ? at : timestamp(at),
       State: state,
       Message: message,
-      ...(error === undefined ? {} : { Err: error }),
+      ...(reason === undefined ? {} : { Reason: reason }),
+      ...(error === undefined ? {} : { Err: error.text, ErrReason: error.reason }),
       ...(hasContainerStatus
         ? { ContainerStatus: container === undefined ? removedStatus : statusOfContainer(machine, container) }
         : {}),

@@ -2,9 +2,11 @@ import { assert, backoffDelay, type Instant } from '../../base/index.ts';
 import {
   compareStates,
   type DesiredState,
+  errorReasonOf,
   isMutableReference,
   isTerminal,
   probesOf,
+  reasonOf,
   restartPolicy,
   type TaskStatus,
   type TaskTemplate,
@@ -13,15 +15,7 @@ import type { AssignedTask } from '../../rpc/index.ts';
 import { pendingStatuses } from '../probes/tracker.ts';
 import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
-import {
-  HOST_RESTARTED,
-  isAwaitingHealth,
-  isDraining,
-  isServing,
-  isToBeRemoved,
-  observe,
-  shouldRun,
-} from './observe.ts';
+import { isAwaitingHealth, isDraining, isServing, isToBeRemoved, observe, shouldRun } from './observe.ts';
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
@@ -124,7 +118,7 @@ function checkLease(machine: TaskMachine, now: Instant): TaskMachine {
   return {
     ...machine,
     lease,
-    stopCause: LEASE_EXPIRED,
+    stopCause: { reason: 'other', text: LEASE_EXPIRED },
     drain: 'complete',
     retryAt: undefined,
     offlineRestart: undefined,
@@ -155,11 +149,13 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return applyFailed(machine, { ...event, text: truncateError(event.text) }, now);
     case 'waiting':
       if (machine.step?.token !== event.token) return machine;
-      return { ...machine, blockedReason: event.text && truncateError(event.text) };
+      if (event.text === undefined) return { ...machine, blockedReason: undefined };
+      return { ...machine, blockedReason: { reason: 'image-pending', text: truncateError(event.text) } };
     case 'imageFallback':
       return { ...machine, imageWarning: truncateError(event.text) };
     case 'engineLost':
-      return isTerminal(machine.status.State) ? machine : { ...machine, blockedReason: truncateError(event.text) };
+      if (isTerminal(machine.status.State)) return machine;
+      return { ...machine, blockedReason: { reason: 'other', text: truncateError(event.text) } };
     case 'probed':
       return { ...machine, probes: { ...machine.probes, ...event.statuses } };
     case 'drained':
@@ -198,7 +194,7 @@ function applyListed(
   const fresh = { isListed: true, needsInspect, retryAt: undefined, blockedReason };
   const listed = { ...machine, ...fresh, container: current };
   const hadRun = machine.status.State === 'starting' || machine.status.State === 'running';
-  const wasRebooted = isAfterReboot || machine.status.Message === HOST_RESTARTED;
+  const wasRebooted = isAfterReboot || reasonOf(machine.status) === 'host-restarted';
   const died = wasRebooted && !machine.isListed && hadRun && shouldRun(machine) && current?.phase !== 'running';
   if (!died) return listed;
   // The managers count a job's completions, so only they may rerun a job task.
@@ -227,7 +223,7 @@ function applyDone(
     (kind === 'start' && current?.phase === 'created') || (kind === 'stop' && current?.phase === 'running');
   if (hadNoEffect) {
     const text = `the engine accepted the request to ${kind} the container, but the container is still ${current.phase}`;
-    return applyFailed(machine, { token, text, temporary: true }, now);
+    return applyFailed(machine, { kind: 'failed', token, text, temporary: true }, now);
   }
   return {
     ...machine,
@@ -242,24 +238,23 @@ function applyDone(
   };
 }
 
-function applyFailed(
-  machine: TaskMachine,
-  failure: { readonly token: number; readonly text: string; readonly temporary: boolean },
-  now: Instant,
-): TaskMachine {
+function applyFailed(machine: TaskMachine, failure: Extract<TaskEvent, { kind: 'failed' }>, now: Instant): TaskMachine {
   if (machine.step?.token !== failure.token) return machine;
   const { kind, isCanceled } = machine.step;
   const settled = { ...machine, step: undefined, needsInspect: kind !== 'pull' };
   if (isCanceled) return settled;
+  const { text } = failure;
+  // The errors of an engine have only a text.
+  const reason = failure.reason ?? errorReasonOf({ Err: text }) ?? 'other';
   // A failed stop or removal is always retried.
   const isFinal = !failure.temporary && (kind === 'pull' || kind === 'create' || kind === 'start');
-  if (isFinal) return { ...settled, needsInspect: false, fatalError: failure.text };
+  if (isFinal) return { ...settled, needsInspect: false, fatalError: { reason, text } };
   return {
     ...settled,
     failures: machine.failures + 1,
     stopFailures: machine.stopFailures + (kind === 'stop' && !failure.temporary ? 1 : 0),
     retryAt: now + backoffDelay(STEP_BACKOFF, machine.failures),
-    blockedReason: `${failure.text} (will try again)`,
+    blockedReason: { reason, text: `${text} (will try again)` },
   };
 }
 

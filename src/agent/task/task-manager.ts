@@ -40,8 +40,7 @@ import { StatusReporter } from '../session/status-reporter.ts';
 import type { DirtyTracker, StateSource } from '../state/dirty-tracker.ts';
 import { Durability } from '../state/saver.ts';
 import type { AgentRecord } from '../state/state.ts';
-import type { TaskEntry } from '../state/task-manager-state.ts';
-import { TaskManagerState } from '../state/task-manager-state.ts';
+import { type TaskEntry, TaskManagerState } from '../state/task-manager-state.ts';
 import { AbortGroup } from './abort-group.ts';
 import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
@@ -480,7 +479,13 @@ export class TaskManager {
         // An engine quotes the options of a mount that fails, and viewers can read the error but not the options.
         const text = maskPasswords(messageOf(error));
         if (isStartStep) this.starts.fail(task.ID, text);
-        this.#dispatch(entry, { kind: 'failed', token, text, temporary });
+        this.#dispatch(entry, {
+          kind: 'failed',
+          token,
+          text,
+          temporary,
+          ...(isImageError(error) && { reason: 'image-unavailable' }),
+        });
       },
     );
   }
@@ -547,4 +552,8 @@ function isWaitingToStart(machine: TaskMachine): boolean {
   const { status, container } = machine;
   if (!shouldRun(machine)) return false;
   return status.State === 'preparing' || (status.State === 'starting' && container?.phase === 'created');
+}
+
+function isImageError(error: unknown): boolean {
+  return error instanceof RucheError && (error.code === 'no-such-image' || error.code === 'pull-stalled');
 }

@@ -1,21 +1,25 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
-import { affinityViolations, conditionsAgainst, WAITING_MESSAGE } from '../../control/index.ts';
+import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
   describeConditions,
   endedOnItsOwn,
+  errorReasonOf,
   fixConditions,
   hasTasks,
+  isHealthReason,
   isJob,
   isTerminal,
   nameOf,
   parseInstant,
   probeProblem,
+  reasonOf,
   type Service,
   serviceModeKind,
   type Task,
+  type TaskErrorReason,
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -160,7 +164,6 @@ function withHint(cause: Cause, hint: string): Cause {
   return { ...cause, Hint: cause.Hint === undefined ? hint : `${cause.Hint} ${hint}` };
 }
 
-/** Classifies a task by its status. The texts that it matches are Swarm's, which clients depend on too. */
 function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
   const { State, Message, Err = '', IsFailing } = task.Status;
   if (State === 'complete')
@@ -178,11 +181,13 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
     return IsFailing
       ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
       : probeCause;
-  if (Message.startsWith('the health check failed') && (State === 'starting' || Err.includes('unhealthy container')))
+  const reason = reasonOf(task.Status);
+  const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message);
+  if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
   if (probeCause !== undefined && Err === '') return probeCause;
   const conditions = node === undefined || isTerminal(State) ? [] : conditionsAgainst(view, node, task);
-  if (node !== undefined && conditions.length > 0 && !Message.includes('health')) {
+  if (node !== undefined && conditions.length > 0 && !isHealthReason(reason)) {
     const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
     return {
       Reason: 'start',
@@ -193,9 +198,9 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
   const takeover = task.DesiredState === 'ready' && !isTerminal(State) ? describeTakeover(view, task, now) : undefined;
   if (takeover !== undefined) return takeover;
   if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
-  if (Message === WAITING_MESSAGE) return { Reason: 'network', Message: Err };
+  if (reason === 'allocation-pending') return { Reason: 'network', Message: Err };
   if (State === 'pending') return { Reason: 'placement', Message: Err };
-  return classifyError(Err || Message);
+  return errorCause;
 }
 
 function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefined {
@@ -241,26 +246,33 @@ function describeTakeover(view: View, task: Task, now: Instant): Cause | undefin
   return undefined;
 }
 
-function classifyError(Message: string): Cause {
-  if (Message.includes('unhealthy container')) return { Reason: 'health', Message };
-  if (/^waiting for the (managers to resolve|registry of) /.test(Message)) return { Reason: 'waiting', Message };
-  if (/^(No such image|pulling )/.test(Message))
-    return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
-  if (!/^(task: non-zero exit|No such container|the container exited)/.test(Message))
-    return { Reason: 'start', Message };
-  const isOutOfMemory = Message.endsWith('out of memory');
-  return {
-    Reason: 'crash',
-    Message,
-    ...(isOutOfMemory && { Hint: 'Raise --limit-memory, or free memory on the node.' }),
-  };
+function causeOfError(reason: TaskErrorReason | undefined, Message: string): Cause {
+  switch (reason) {
+    case 'unhealthy':
+    case 'exit-unhealthy':
+      return { Reason: 'health', Message };
+    case 'image-pending':
+      return { Reason: 'waiting', Message };
+    case 'image-unavailable':
+      return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
+    case 'exit-out-of-memory':
+      return { Reason: 'crash', Message, Hint: 'Raise --limit-memory, or free memory on the node.' };
+    case 'exit':
+    case 'exit-aborted':
+    case 'host-shutdown':
+    case 'container-missing':
+      return { Reason: 'crash', Message };
+    default:
+      return { Reason: 'start', Message };
+  }
 }
 
-function describeWait({ Status: { State, Message }, DesiredState, Internal }: Task, now: Instant): string {
+function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): string {
+  const { State, Message } = Status;
   if (State === 'new' || State === 'pending') return 'the task has not been scheduled yet';
   if (State === 'assigned') return 'the node has not accepted the task yet';
   if (State === 'accepted' || State === 'preparing') return 'the node is pulling the image or creating the container';
-  if (DesiredState !== 'ready') return Message.includes('health') ? Message : 'the container is starting';
+  if (DesiredState !== 'ready') return isHealthReason(reasonOf(Status)) ? Message : 'the container is starting';
   return (Internal.StartAt ?? now) > now
     ? 'the restart delay has not passed yet'
     : 'the previous task is still stopping';

@@ -113,7 +113,10 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     })),
     ...(UpdateStatus && {
       Rollout: {
-        ...UpdateStatus,
+        State: UpdateStatus.State,
+        StartedAt: UpdateStatus.StartedAt,
+        ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
+        Message: UpdateStatus.Message,
         ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
         ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
       },

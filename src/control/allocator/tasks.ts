@@ -97,9 +97,8 @@ export function markAllocated(
 /** Records in a task's status why it is waiting, unless the status already has that reason. */
 export function markWaiting(task: Task, reason: string, context: LoopContext): readonly Transaction[] {
   if (task.Status.Message === WAITING_MESSAGE && task.Status.Err === reason) return [];
-  return [
-    replaceTask(task, withObservedStatus(task, { State: 'new', Message: WAITING_MESSAGE, Err: reason }, context)),
-  ];
+  const status = { State: 'new', Message: WAITING_MESSAGE, Reason: 'allocation-pending', Err: reason } as const;
+  return [replaceTask(task, withObservedStatus(task, status, context))];
 }
 
 /** The networks in which the tasks of a template need addresses. Computed once per template. */

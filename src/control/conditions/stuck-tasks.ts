@@ -65,7 +65,11 @@ export function stuckTaskLoop(): Loop {
     stuckSince.set(id, since);
     if (context.now < since + STUCK_TASK_MS) return { transactions: [], recheckAt: since + STUCK_TASK_MS };
     const { service, task, node } = stuck;
-    const status = { Message: MOVED_MESSAGE, Err: describeConditions(conditionsAgainst(view, node, task)) };
+    const status = {
+      Message: MOVED_MESSAGE,
+      Reason: 'moved',
+      Err: describeConditions(conditionsAgainst(view, node, task)),
+    } as const;
     return {
       transactions: hasBetterNode(view, stuck) ? [replaceUnstarted(view, service, task, status, context)] : [],
       scanned: view.count('node'),

@@ -53,6 +53,7 @@ function evict(view: View, task: Task, context: LoopContext): readonly Transacti
   const status = {
     State: 'rejected',
     Message: interruptionMessages.constraints,
+    Reason: 'evicted',
     Err: 'assigned node no longer meets constraints',
   } as const;
   return [replaceTask(task, withObservedStatus(task, status, context))];

@@ -125,7 +125,7 @@ export function replaceUnstarted(
   view: View,
   service: Service,
   task: Task,
-  status: Pick<TaskStatus, 'Message' | 'Err'>,
+  status: Pick<TaskStatus, 'Message' | 'Reason' | 'Err'>,
   context: LoopContext,
 ): Transaction {
   const State = needsStopReport(service, task) ? task.Status.State : 'shutdown';

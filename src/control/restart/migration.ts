@@ -174,6 +174,6 @@ function blockedReason(slot: readonly Task[], task: Task, others: readonly Task[
 /** Returns the task with a new status message and error but the same timestamp, or itself if nothing changes. */
 function withStatusMessage(task: Task, message: string, error: string | undefined): Task {
   if (task.Status.Message === message && task.Status.Err === error) return task;
-  const { Err: _old, ...status } = task.Status;
+  const { Reason: _reason, Err: _error, ErrReason: _errorReason, ...status } = task.Status;
   return { ...task, Status: { ...status, Message: message, ...(error === undefined ? {} : { Err: error }) } };
 }

@@ -2,9 +2,11 @@ import type { Instant } from '../../base/index.ts';
 import {
   desiredReplicas,
   endedOnItsOwn,
+  isHealthReason,
   isJob,
   probeProblem,
   readySince,
+  reasonOf,
   restartPolicy,
   type Service,
   type ServiceDependency,
@@ -12,6 +14,7 @@ import {
   type Task,
   type TaskId,
   updatePolicy,
+  updateReasonOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, mayRunGlobal } from '../restart/index.ts';
@@ -113,7 +116,8 @@ export function describeFailedUpdate(view: View, service: Service): Pick<Readine
   const message = service.UpdateStatus?.Message ?? '';
   const hasFailed = (task: Task) => endedOnItsOwn(task) || probeProblem(task.Status) !== undefined;
   const failed = [...view.tasksOfService(service.ID)].filter(hasFailed);
-  const task = failed.find(({ ID }) => message.includes(ID));
+  const { FailedTask } = updateReasonOf(service.UpdateStatus);
+  const task = failed.find(({ ID }) => ID === FailedTask);
   if (task !== undefined) return describeTask(task);
   const newest = service.UpdateStatus?.State === 'rollback_completed' ? newestOf(failed) : undefined;
   return newest === undefined ? { message } : describeTask(newest);
@@ -153,9 +157,10 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
 }
 
 /** The agent mentions the health check and the probes only after it has started the container. */
-function hasStarted({ Status: { State, Message, Probes } }: Task): boolean {
+function hasStarted({ Status }: Task): boolean {
+  const { State, Probes } = Status;
   if (State === 'running') return Probes !== undefined;
-  return State === 'starting' && (Probes !== undefined || Message.includes('health'));
+  return State === 'starting' && (Probes !== undefined || isHealthReason(reasonOf(Status)));
 }
 
 function describeFailedTask(view: View, task: Task): { message: string; taskId: TaskId } {
@@ -167,8 +172,8 @@ function describeTask({ ID, Status }: Task): { message: string; taskId: TaskId }
   const { State, Message } = Status;
   const Err = Status.Err ?? probeProblem(Status);
   // This message quotes the output of the check, which the error does not.
-  if (Message.startsWith('the health check failed')) return { message: Message, taskId: ID };
+  if (reasonOf(Status) === 'health-check-failed') return { message: Message, taskId: ID };
   if (Err !== undefined) return { message: Err, taskId: ID };
   if (State === 'complete') return { message: 'the container exited with code 0', taskId: ID };
-  return { message: Message.includes('health') ? Message : `the task is in the state ${State}`, taskId: ID };
+  return { message: isHealthReason(reasonOf(Status)) ? Message : `the task is in the state ${State}`, taskId: ID };
 }

@@ -46,10 +46,10 @@ export function withDesiredState(task: Task, state: DesiredState): Task {
  */
 export function withObservedStatus(
   task: Task,
-  status: Pick<TaskStatus, 'State' | 'Message'> & { readonly Err?: string | undefined },
+  status: Pick<TaskStatus, 'State' | 'Message' | 'Reason'> & { readonly Err?: string | undefined },
   context: Pick<LoopContext, 'now' | 'clockOffsetMs'>,
 ): Task {
-  const { Err: _old, ...previous } = task.Status;
+  const { Reason: _reason, Err: _error, ErrReason: _errorReason, ...previous } = task.Status;
   const { Err, ...observed } = status;
   return {
     ...task,

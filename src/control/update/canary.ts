@@ -25,7 +25,7 @@ import { controlError } from '../errors.ts';
 import type { Decision } from '../runtime/worklist.ts';
 import { putIfUnchanged } from '../runtime/writes.ts';
 import { isDirty, isKnownReady, isLive } from '../tasks/index.ts';
-import { isPaused } from './status.ts';
+import { isPaused, withExplanation } from './status.ts';
 
 /**
  * Returns the canary that a service has after an update to `next`, if any.
@@ -88,7 +88,7 @@ export function decideCanary(view: View, service: Service, canary: Canary, now: 
   if (canary.IsWaiting !== true && UpdateStatus !== undefined) {
     const waiting: Service = {
       ...service,
-      UpdateStatus: { ...UpdateStatus, Message: waitingMessage(service) },
+      UpdateStatus: withExplanation(UpdateStatus, { Message: waitingMessage(service) }),
       Internal: { ...Internal, Canary: { ...canary, IsWaiting: true } },
     };
     return { transactions: [putIfUnchanged('service', waiting)] };
@@ -142,7 +142,7 @@ export function canaryPromotion(service: Service): Transaction {
   const { Canary: _canary, Rollout: _rollout, ...Internal } = service.Internal;
   return putIfUnchanged('service', {
     ...service,
-    ...(UpdateStatus && { UpdateStatus: { ...UpdateStatus, Message: 'update in progress' } }),
+    ...(UpdateStatus && { UpdateStatus: withExplanation(UpdateStatus, { Message: 'update in progress' }) }),
     Internal,
   });
 }

@@ -30,7 +30,7 @@ import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { specToRestore } from './spec-change.ts';
-import { pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
+import { explanation, pauseRollout, recordFailures, rollBack, withFailures } from './status.ts';
 
 /** Returns the changed task if it reached a terminal state or first lost its readiness while it was still live. */
 export function failedTaskIn(changed: Changed): Task | undefined {
@@ -129,23 +129,23 @@ export function handleFailures(
   const { Failed, Slots } = updated.Internal.Rollout ?? { Failed: failures, Slots: failures.length };
   if (Failed.length / Math.max(1, Slots) <= policy.maxFailureRatio) return recordFailures(service, failures);
   const cause = describeCause(last);
+  const explain = (message: string) => explanation(view, message, { FailedTask: last });
+  const pause = (message: string) => pauseRollout(updated, explain(message));
   // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
-  if (policy.failureAction === 'pause') return pauseRollout(updated, `update paused ${cause}`);
-  if (service.UpdateStatus?.State === 'rollback_started') return pauseRollout(updated, `rollback paused ${cause}`);
+  if (policy.failureAction === 'pause') return pause(`update paused ${cause}`);
+  if (service.UpdateStatus?.State === 'rollback_started') return pause(`rollback paused ${cause}`);
   const previous = specToRestore(view, service);
-  if (previous === undefined)
-    return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
+  if (previous === undefined) return pause(`update paused ${cause}; there is no previous spec to roll back to`);
   const dependencies = dependenciesOf(view, previous);
   const missing = dependencies.filter(({ table, id }) => view.get(table, id) === undefined);
   if (missing.length > 0) {
     const names = missing.map(({ table, name }) => `${table} ${name}`).join(', ');
     const problem = `cannot roll back, because objects that the previous spec uses were removed: ${names}`;
-    return pauseRollout(updated, `update paused ${cause}; ${problem}; update the service to a working spec`);
+    return pause(`update paused ${cause}; ${problem}; update the service to a working spec`);
   }
   const conflict = findProxyPortConflict(view, previous) ?? findHostConflict(view, previous, service.ID);
-  if (conflict !== undefined)
-    return pauseRollout(updated, `update paused ${cause}; cannot roll back, because ${conflict.message}`);
-  const rollback = rollBack(service, previous, `update rolled back ${cause}`, context);
+  if (conflict !== undefined) return pause(`update paused ${cause}; cannot roll back, because ${conflict.message}`);
+  const rollback = rollBack(service, previous, explain(`update rolled back ${cause}`), context);
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
   const noConflict = [
     ...proxyPortPreconditions(view, previous, service.Spec),

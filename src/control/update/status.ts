@@ -1,13 +1,17 @@
 import {
   desiredReplicas,
+  hasFeatureLevel,
+  LEVEL_0_4,
   type Service,
   type ServiceSpec,
   type TaskId,
+  type UpdateReason,
   type UpdateStatus,
+  updateReasonOf,
   withAutoscaledReplicas,
   withScalingRecord,
 } from '../../model/index.ts';
-import type { Transaction } from '../../store/index.ts';
+import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
 import { timestampOf } from '../tasks/index.ts';
@@ -56,40 +60,52 @@ export function startRollout(service: Service, slots: number, surplus: number, c
   return putIfUnchanged('service', { ...service, UpdateStatus: status, Internal: { ...service.Internal, Rollout } });
 }
 
+type Explanation = Pick<UpdateStatus, 'Message' | 'Reason'>;
+
+/** Pairs a message with its reason, if the cluster's feature level allows that. */
+export function explanation(view: View, Message: string, Reason: UpdateReason): Explanation {
+  return hasFeatureLevel(view, LEVEL_0_4) ? { Message, Reason } : { Message };
+}
+
+/** Replaces the message and its reason together. */
+export function withExplanation({ Reason: _old, ...status }: UpdateStatus, next: Explanation): UpdateStatus {
+  return { ...status, ...next };
+}
+
 const FALLBACK_NOTE = ' (start-first fell back to stop-first, because an old task blocked its replacement)';
 
-/** Reports whether the current update has stopped an old task first, against its order. The service must have an update. */
+/** Reports whether the current update has stopped an old task first, against its order. */
 export function hasFallenBack(service: Service): boolean {
-  return statusOf(service).Message.endsWith(FALLBACK_NOTE);
+  return updateReasonOf(service.UpdateStatus).FellBack === true;
 }
 
 /** Adds to the status message that a slot was updated with stop-first, unless the message already has that note. */
-export function recordFallback(service: Service): readonly Transaction[] {
+export function recordFallback(view: View, service: Service): readonly Transaction[] {
   if (!isRolling(service) || hasFallenBack(service)) return [];
   const status = statusOf(service);
-  return [
-    putIfUnchanged('service', { ...service, UpdateStatus: { ...status, Message: status.Message + FALLBACK_NOTE } }),
-  ];
+  const noted = explanation(view, status.Message + FALLBACK_NOTE, { ...updateReasonOf(status), FellBack: true });
+  return [putIfUnchanged('service', { ...service, UpdateStatus: withExplanation(status, noted) })];
 }
 
 /** Marks the update or rollback as completed. */
-export function completeRollout(service: Service, context: LoopContext): Transaction {
+export function completeRollout(view: View, service: Service, context: LoopContext): Transaction {
   const rolledBack = service.UpdateStatus?.State === 'rollback_started';
+  const Message = `${rolledBack ? 'rollback' : 'update'} completed`;
+  const outcome = hasFallenBack(service) ? explanation(view, Message + FALLBACK_NOTE, { FellBack: true }) : { Message };
   const UpdateStatus: UpdateStatus = {
-    ...statusOf(service),
+    ...withExplanation(statusOf(service), outcome),
     State: rolledBack ? 'rollback_completed' : 'completed',
-    Message: `${rolledBack ? 'rollback' : 'update'} completed${hasFallenBack(service) ? FALLBACK_NOTE : ''}`,
     CompletedAt: timestampOf(context),
   };
   return putIfUnchanged('service', { ...service, UpdateStatus });
 }
 
 /** Pauses the update or rollback. */
-export function pauseRollout(service: Service, message: string): Transaction {
+export function pauseRollout(service: Service, cause: Explanation): Transaction {
   const state = service.UpdateStatus?.State === 'rollback_started' ? 'rollback_paused' : 'paused';
   return putIfUnchanged('service', {
     ...service,
-    UpdateStatus: { ...statusOf(service), State: state, Message: message },
+    UpdateStatus: { ...withExplanation(statusOf(service), cause), State: state },
   });
 }
 
@@ -110,7 +126,12 @@ export function withFailures(service: Service, failed: readonly TaskId[]): Servi
  *
  * @param previous The result of `specToRestore`.
  */
-export function rollBack(service: Service, previous: ServiceSpec, message: string, context: LoopContext): Transaction {
+export function rollBack(
+  service: Service,
+  previous: ServiceSpec,
+  cause: Explanation,
+  context: LoopContext,
+): Transaction {
   const { PreviousSpec: _stored, ...rest } = service;
   const {
     PreviousCredentials,
@@ -127,7 +148,7 @@ export function rollBack(service: Service, previous: ServiceSpec, message: strin
   const restored: Service = {
     ...rest,
     Spec: withAutoscaledReplicas(previous, desiredReplicas(service.Spec)),
-    UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), Message: message },
+    UpdateStatus: { State: 'rollback_started', StartedAt: timestampOf(context), ...cause },
     Internal: {
       ...internal,
       ...(PreviousCredentials && { Credentials: PreviousCredentials }),

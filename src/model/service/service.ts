@@ -7,6 +7,7 @@ import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
 import type { Run } from './run.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
+import type { UpdateReason } from './update-reason.ts';
 
 export type UpdateState =
   | 'updating'
@@ -21,6 +22,8 @@ export interface UpdateStatus {
   readonly StartedAt: Timestamp;
   readonly CompletedAt?: Timestamp;
   readonly Message: string;
+  /** Read it with `updateReasonOf`. Whoever replaces `Message` also replaces this field. The API does not expose it. */
+  readonly Reason?: UpdateReason;
 }
 
 export interface Endpoint {

@@ -35,6 +35,9 @@ const statusLevels: FieldLevels<TaskStatus> = {
   PortStatus: LEVEL_0_2,
   IsFailing: LEVEL_0_2,
   Probes: LEVEL_0_3,
+  // These may be proposed at any level. Below that of 0.4, the store drops them, exactly as an older manager does.
+  Reason: LEVEL_0_2,
+  ErrReason: LEVEL_0_2,
 };
 
 const internalLevels: FieldLevels<TaskInternal> = {

@@ -4,6 +4,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
+import { reasonOf, type TaskErrorReason, type TaskReason } from './reasons.ts';
 import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
 export interface ContainerStatus {
@@ -39,7 +40,11 @@ export interface TaskStatus {
   readonly State: TaskState;
   /** Explains the current state. Never empty. */
   readonly Message: string;
+  /** Read it with `reasonOf`. Whoever replaces `Message` also replaces this field. */
+  readonly Reason?: TaskReason;
   readonly Err?: string;
+  /** Read it with `errorReasonOf`. Whoever replaces `Err` also replaces this field. */
+  readonly ErrReason?: TaskErrorReason;
   readonly ContainerStatus?: ContainerStatus;
   readonly PortStatus?: { readonly Ports?: readonly PortConfig[] };
   /**
@@ -156,8 +161,6 @@ export function creationTime({ CreatedAt, Internal }: Task, offsetMs = 0): Insta
 /** The status messages of tasks that ended because of their node. Nothing is wrong with such a task itself. */
 export const interruptionMessages = {
   constraints: 'task rejected by constraint enforcer',
-  /** Written by version 0.2.0. */
-  diskPressure: 'task rejected because of disk pressure',
   reboot: 'the host restarted',
 } as const;
 
@@ -165,9 +168,11 @@ export const interruptionMessages = {
 export const MOVED_MESSAGE = 'moved to another node because of a node condition';
 
 /** Reports whether a task exited or failed to start, as opposed to being stopped, evicted or killed by a reboot. */
-export function endedOnItsOwn({ Status: { State, Message } }: Task): boolean {
+export function endedOnItsOwn({ Status }: Task): boolean {
+  const { State } = Status;
   if (State !== 'complete' && State !== 'failed' && State !== 'rejected') return false;
-  return !Object.values<string>(interruptionMessages).includes(Message);
+  const reason = reasonOf(Status);
+  return reason !== 'evicted' && reason !== 'host-restarted';
 }
 
 /** Returns the volume notice that a change to a task added, for events and the log. */

@@ -29,7 +29,9 @@ import {
   portConfigSchema,
   type ServiceId,
   type ServiceImage,
+  type TaskErrorReason,
   type TaskId,
+  type TaskReason,
   type TaskSpec,
   type TaskState,
   type TaskStatus,
@@ -118,7 +120,9 @@ export const taskStatus = typed<TaskStatus>(
   object(
     { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: displayText },
     {
+      Reason: identifier<TaskReason>(),
       Err: displayText,
+      ErrReason: identifier<TaskErrorReason>(),
       ContainerStatus: object(
         { ContainerID: containerId },
         { PID: integer, ExitCode: integer, ImageID: imageDigest, ImageWarning: displayLine },

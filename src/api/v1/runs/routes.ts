@@ -2,7 +2,15 @@ import * as Type from 'typebox';
 import type { Instant } from '../../../base/index.ts';
 import { flag, integer, list, named, oneOf, text } from '../../../contract/index.ts';
 import { findRunTask, runCreation, runRenewal, runStart } from '../../../control/index.ts';
-import { endedOnItsOwn, isTerminal, RUN_LEASE_MS, type Service, type Task } from '../../../model/index.ts';
+import {
+  endedOnItsOwn,
+  errorReasonOf,
+  isExitReason,
+  isTerminal,
+  RUN_LEASE_MS,
+  type Service,
+  type Task,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { readRequest } from '../../access/requests.ts';
 import { authorizeRun } from '../../access/stack-rules.ts';
@@ -128,7 +136,7 @@ function describeRun(view: View, service: Service): RunStatus {
 
 function stateOf(task: Task): Pick<RunStatus, 'State' | 'Message' | 'ExitCode'> {
   const { State, Message, Err, ContainerStatus } = task.Status;
-  const isOwnExit = endedOnItsOwn(task) && (State === 'complete' || Err?.startsWith('task: non-zero exit') === true);
+  const isOwnExit = endedOnItsOwn(task) && (State === 'complete' || isExitReason(errorReasonOf(task.Status)));
   const detail = Err === undefined ? {} : { Message: Err };
   if (isOwnExit)
     return { State: 'exited', ExitCode: State === 'complete' ? 0 : ContainerStatus?.ExitCode || 1, ...detail };

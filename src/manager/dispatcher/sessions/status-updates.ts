@@ -3,7 +3,7 @@ import {
   compareStates,
   equalCanonical,
   isTerminal,
-  MOVED_MESSAGE,
+  reasonOf,
   reportedAt,
   type Task,
   type TaskId,
@@ -224,6 +224,6 @@ function shouldStore(task: Task, status: TaskStatus): boolean {
   if (compareStates(task.Status.State, 'assigned') < 0) return false;
   if (status.State === 'remove' || status.State === 'orphaned') return false;
   // The agent's report that it has stopped the task would hide why the task was moved. An exclusive task needs that report.
-  if (task.Status.Message === MOVED_MESSAGE && isTerminal(task.Status.State)) return false;
+  if (isTerminal(task.Status.State) && reasonOf(task.Status) === 'moved') return false;
   return compareStates(status.State, task.Status.State) >= 0 && !equalCanonical(status, task.Status);
 }

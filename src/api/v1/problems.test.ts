@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest';
+import { cluster } from '../../../test/support/store/fixtures.ts';
+import type { TaskErrorReason, TaskStatus } from '../../model/index.ts';
+import { taskProblems } from './problems.ts';
+
+test.each<[string, Partial<TaskStatus>]>([
+  ['network', { State: 'new', Reason: 'allocation-pending' }],
+  ['health', { State: 'starting', Reason: 'health-check-failed' }],
+  ['health', { ErrReason: 'exit-unhealthy' }],
+  ['waiting', { State: 'preparing', ErrReason: 'image-pending' }],
+  ['image', { ErrReason: 'image-unavailable' }],
+  ['crash', { ErrReason: 'exit' }],
+  ['start', { ErrReason: 'other', Err: 'No such image' }],
+  ['start', { ErrReason: 'from-a-newer-node' as TaskErrorReason }],
+])('reports the problem %s for %j, whatever the wording', (Reason, status) => {
+  const store = cluster({ nodes: [{}], services: [{}], tasks: [{ node: 'node1' }] });
+  const [task = expect.unreachable('no task')] = store.list('task');
+  const Status: TaskStatus = { ...task.Status, State: 'failed', Message: 'reworded', Err: 'reworded', ...status };
+  expect(taskProblems(store, { ...task, Status }, 0)).toMatchObject([{ Reason }]);
+});
