@@ -1,7 +1,7 @@
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ownerName } from '../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../src/node/runtime/owner-name.ts';
 import { importImages } from '../../test/support/busybox.ts';
 import { NetworkNamespace } from '../../test/support/network-namespace.ts';
 import { Client } from '../lifecycle/client.ts';

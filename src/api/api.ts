@@ -6,16 +6,16 @@ import { addAbortSignal } from 'node:stream';
 import { EndpointListener } from './access/endpoint-listener.ts';
 import { AccessGate } from './access/gate.ts';
 import { auditRequests } from './audit/middleware.ts';
-import { ContainerLocator } from './docker/remote/locator.ts';
 import { withRemoteTasks } from './docker/remote/routes.ts';
 import { EventJournal } from './docker/swarm/events/journal.ts';
-import { explainNoLeader } from './docker/swarm/no-leader.ts';
 import { delayExitStatus } from './http/exit-status.ts';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
 import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
 import { Router } from './http/router.ts';
 import { createHttpServer, serveTunnel } from './http/server.ts';
+import { ContainerLocator } from './lookup/locator.ts';
+import { explainNoLeader } from './manager/no-leader.ts';
 import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 

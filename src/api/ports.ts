@@ -3,7 +3,7 @@ import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { UploadProgress } from '../contract/index.ts';
 import type { ImageResolver, SendDelivery } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs } from '../engine/index.ts';
-import type { History } from '../history/index.ts';
+import type { AuditLog, History } from '../history/index.ts';
 import type {
   Cluster,
   ManagerProbe,
@@ -20,15 +20,16 @@ import type {
   UsageQuery,
   UsageReport,
 } from '../model/index.ts';
+import type { StatusSource } from '../status/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
-import type { AuditLog } from './audit/log.ts';
 import type { EngineBackend } from './engine-routes.ts';
+import type { TunnelCaller } from './http/exchange.ts';
 import type { Middleware, TimeRequest } from './http/pipeline.ts';
 import type { ApiLog } from './log.ts';
 import type { VolumesPort } from './volumes-port.ts';
 
 /** Read and write access to the cluster state. It is available only while this node is a running manager. */
-export interface ManagerPort {
+export interface ManagerPort extends Pick<StatusSource, 'stats'> {
   /** Returns a view of the local store, valid until the next `await`. */
   view(): View;
   /** Resolves when `view()` includes all earlier commits, which makes subsequent reads linearizable. */
@@ -48,13 +49,6 @@ export interface ManagerPort {
   probeManagers(signal: AbortSignal): Promise<readonly ManagerProbe[]>;
   /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
-  /** Returns the end of the Raft log and, on the leader, the index up to which each follower has it. */
-  stats?(): {
-    readonly log: {
-      readonly lastIndex: number;
-      readonly others: ReadonlyArray<{ readonly id: string; readonly match: number }>;
-    };
-  };
 }
 
 /** This node's swarm membership state. */
@@ -244,12 +238,6 @@ export interface ApiEvent {
   readonly cursor?: string;
   /** The stack of a cluster event's object. It is used for access control and is not sent to clients. */
   readonly stack?: string;
-}
-
-/** The origin of a tunnel: a manager that forwards a request, or the read-only socket of any node. */
-export interface TunnelCaller {
-  readonly kind: 'node' | 'viewer';
-  readonly nodeId: NodeId;
 }
 
 /** API connections between nodes, over the cluster's mutual TLS. */

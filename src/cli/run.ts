@@ -1,7 +1,6 @@
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { RunRequestBody, RunStatus } from '../api/index.ts';
 import { formatMs, messageOf, RucheError } from '../base/index.ts';
 import {
   callApi,
@@ -12,6 +11,7 @@ import {
   singleManager,
   upgradeApi,
 } from '../client/index.ts';
+import type { RunRequestBody, RunStatus } from '../contract/index.ts';
 import { errorReasonOf, RUN_LEASE_MS } from '../model/index.ts';
 import { connectStandardStreams, resizeTerminal } from './attach.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';

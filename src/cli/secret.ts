@@ -1,10 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import type { RotationResult } from '../api/index.ts';
 import { formatList, RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { RolloutStatus } from '../contract/index.ts';
+import type { RolloutStatus, RotationResult } from '../contract/index.ts';
 import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';

@@ -2,6 +2,7 @@
  * The responses of `/ruche/v1`. The TypeScript types and the OpenAPI description are both derived from these schemas.
  * This file depends only on TypeBox and the model, so a browser application can import its types.
  */
+
 import * as Type from 'typebox';
 import {
   conditionTypes,
@@ -12,19 +13,9 @@ import {
   taskStateOrder,
   type UpdateState,
 } from '../model/index.ts';
+import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 
-const described = (description?: string) => (description === undefined ? {} : { description });
-export const text = (description?: string) => Type.String(described(description));
-export const integer = (description?: string) => Type.Integer(described(description));
-export const flag = (description?: string) => Type.Boolean(described(description));
-export const time = (description?: string) => Type.String({ format: 'date-time', ...described(description) });
-export const list = <T extends Type.TSchema>(items: T, description?: string) =>
-  Type.Array(items, described(description));
-export const oneOf = <const T extends string>(...values: T[]) => Type.Unsafe<T>({ type: 'string', enum: values });
 const optional = Type.Optional;
-/** The title becomes the name of the schema in the OpenAPI description. */
-export const named = <T extends Type.TProperties>(title: string, properties: T, description?: string) =>
-  Type.Object(properties, { title, ...described(description) });
 
 const labels = Type.Unsafe<Readonly<Record<string, string>>>({ type: 'object', additionalProperties: text() });
 const taskState = oneOf(...(Object.keys(taskStateOrder) as TaskState[]));

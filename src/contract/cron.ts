@@ -1,7 +1,7 @@
 /** The responses about scheduled jobs and autoscaling. A browser application can import their types. */
 import * as Type from 'typebox';
 import { runStates } from '../model/index.ts';
-import { flag, integer, list, named, oneOf, text, time } from './cluster.ts';
+import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 
 const optional = Type.Optional;
 

@@ -45,17 +45,12 @@ export {
   type FeedObject,
   feedKinds,
   feedMessageSchema,
-  flag,
   type IngressStatus,
   ingressStatusSchema,
-  integer,
-  list,
   type NodePlacement,
   type NodeSummary,
   type NodeUsage,
-  named,
   nodeUsageSchema,
-  oneOf,
   type Problem,
   placementSchema,
   type RebalancePlan,
@@ -73,7 +68,6 @@ export {
   type ServiceSummary,
   statusSchema,
   type TaskSummary,
-  text,
   type WhatIf,
   type WorkloadUsage,
   whatIfSchema,
@@ -88,6 +82,7 @@ export {
   scheduledJobSchema,
   startedRunSchema,
 } from './cron.ts';
+export { flag, integer, list, named, oneOf, text } from './fields.ts';
 export {
   type Coverage,
   coverageSchema,
@@ -126,6 +121,8 @@ export {
   destinationsSchema,
   destinationTestSchema,
 } from './notifications.ts';
+export { type RotationResult, rotationResultSchema } from './rotation.ts';
+export { type RunRequestBody, type RunStatus, runRequestSchema, runStatusSchema } from './runs.ts';
 export {
   type DeploymentStatus,
   deploymentStatusSchema,

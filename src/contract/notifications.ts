@@ -1,7 +1,7 @@
 /** The requests and responses for the destinations of notifications. */
 import * as Type from 'typebox';
 import { DESTINATION_NAME, destinationFormats, STACK_NAME } from '../model/index.ts';
-import { integer, list, named, oneOf, text, time } from './cluster.ts';
+import { integer, list, named, oneOf, text, time } from './fields.ts';
 
 const optional = Type.Optional;
 const format = Type.Unsafe<(typeof destinationFormats)[number]>({

@@ -7,7 +7,7 @@ import {
   revisionOrigins,
   serviceActions,
 } from '../model/index.ts';
-import { flag, integer, list, named, oneOf, text, time } from './cluster.ts';
+import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 
 const optional = Type.Optional;
 

@@ -201,6 +201,7 @@ export {
   requireCanary,
   updateSpec,
 } from './update/index.ts';
+export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';
 export { nameOfReplica, replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
 export {
   acceptSwarmNetwork,

@@ -4,7 +4,6 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import {
   type ApiListener,
-  AuditLog,
   checkListener,
   createApi,
   type EngineInfoPort,
@@ -12,6 +11,7 @@ import {
   socketGroupId,
 } from '../api/index.ts';
 import { runCredentialHelper } from '../distribution/index.ts';
+import { AuditLog } from '../history/index.ts';
 import { nanosToMs, parseDuration } from '../model/index.ts';
 import {
   BackupSchedule,

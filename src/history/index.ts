@@ -3,6 +3,7 @@
  */
 
 export { MAX_AGE_MS } from './archive.ts';
+export { AuditLog, newest } from './audit-log.ts';
 export { History, type HistoryHealth } from './history.ts';
 export { fetchExcerpt, type IndexRange, RECORDS_PATH } from './peers.ts';
 export { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';

@@ -354,6 +354,7 @@ export {
   type Notification,
   type NotificationEvent,
 } from './notification/destination.ts';
+export { defaultFormat, maskUrl, parseWebhookUrl } from './notification/urls.ts';
 export { type CronSchedule, cronType, nextOccurrence, parseCron, previousOccurrence } from './schedule/cron.ts';
 export {
   activeRuns,

@@ -2,6 +2,7 @@ import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { HostPort } from '../api/index.ts';
 import { assert, messageOf } from '../base/index.ts';
+import type { Node } from '../model/index.ts';
 import { nodeError } from './errors.ts';
 
 /** The Swarm manager port, used when an address has no port. */
@@ -85,4 +86,14 @@ export function probeListen({ host, port }: HostPort): Promise<string | undefine
     server.once('error', (error) => resolve(messageOf(error)));
     server.listen({ host, port }, () => server.close(() => resolve(undefined)));
   });
+}
+
+/** Returns a manager's address from the local store if that is current, and otherwise prefers the reported one. */
+export function managerAddress(
+  node: Node | undefined,
+  reported: string | undefined,
+  isCurrent: boolean,
+): string | undefined {
+  const stored = node?.ManagerStatus?.Addr;
+  return isCurrent ? (stored ?? reported) : (reported ?? stored);
 }

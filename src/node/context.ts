@@ -1,9 +1,7 @@
-import type { Clock, Log, Random, Stopwatch } from '../base/index.ts';
-import type { LeaderJob } from '../control/index.ts';
+import type { Clock, Log, Random } from '../base/index.ts';
 import type { LogDriver } from '../model/index.ts';
 import type { AddressPool } from '../network/index.ts';
 import type { Schedule } from '../rpc/index.ts';
-import type { NodeEngine } from './runtime/node-engine.ts';
 
 /** The settings that a node reads. The daemon's configuration extends them. */
 export interface NodeConfig {
@@ -76,18 +74,4 @@ export interface EngineContext extends Pick<NodeEnvironment, 'clock' | 'random'>
   readonly configuration: NodeConfig;
   readonly log: Log;
   readonly version: string;
-}
-
-/** What the node lifecycle needs to run. */
-export interface MemberContext extends EngineContext, NodeEnvironment {
-  readonly node: NodeEngine;
-  readonly metrics: {
-    readonly timeCommit: Stopwatch;
-    /** Shared memory in which the Raft thread records its fsync latency. */
-    readonly syncs: { readonly memory: SharedArrayBuffer };
-  };
-  /** The leader jobs that the daemon adds to those of `leader-jobs.ts`. */
-  readonly jobs?: readonly LeaderJob[];
-  /** Terminates the process. */
-  readonly fatal: (error: Error) => void;
 }

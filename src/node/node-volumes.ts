@@ -16,8 +16,8 @@ import {
 import { backupPort } from './backup/backup.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { SwarmNode } from './lifecycle/swarm-node.ts';
-import { ownerName } from './runtime/embedded/embedded.ts';
 import type { HostEngine } from './runtime/node-engine.ts';
+import { ownerName } from './runtime/owner-name.ts';
 
 /** Operators can start restic by listing snapshots, so these processes have a limit. */
 const MAX_CONCURRENT_LISTINGS = 2;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ownerName } from '../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../src/node/runtime/owner-name.ts';
 import { type ApiResponse, apiCall, apiCallOk } from './api-call.ts';
 import { type CommandOptions, run, succeed, waitFor } from './command.ts';
 import { waitForNoLeftovers } from './leftovers.ts';

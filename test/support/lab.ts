@@ -1,7 +1,6 @@
-import type { Lab } from '../../src/lab/index.ts';
-import { findLab, hostPaths } from '../../src/lab/index.ts';
+import { findLab, hostPaths, type Lab } from '../../src/lab/index.ts';
 import { labDirectory } from '../../src/lab/plan/names.ts';
-import { ownerName } from '../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../src/node/runtime/owner-name.ts';
 import { type CommandOptions, type CommandResult, run, succeed } from './command.ts';
 
 /** Runs `ruche lab` from the bundle. */

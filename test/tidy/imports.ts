@@ -58,3 +58,17 @@ export function importCycles(files: readonly Pick<SourceFile, 'path' | 'imports'
   for (const { path } of files) visit(path, []);
   return cycles;
 }
+
+/** Returns the cycles among the entries of each folder. A subfolder counts as one entry with the imports of all its files. */
+export function folderCycles(files: readonly Pick<SourceFile, 'path' | 'imports'>[]): string[] {
+  const edges = new Map<string, string[]>();
+  for (const { path, imports } of files) {
+    for (const imported of imports) {
+      const [from, to] = [path.split('/'), imported.split('/')];
+      const depth = from.findIndex((part, index) => part !== to[index]) + 1;
+      const entry = from.slice(0, depth).join('/');
+      edges.set(entry, [...(edges.get(entry) ?? []), to.slice(0, depth).join('/')]);
+    }
+  }
+  return importCycles([...edges].map(([path, imports]) => ({ path, imports })));
+}

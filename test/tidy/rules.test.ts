@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { importCycles, sourceFiles } from './imports.ts';
+import { folderCycles, importCycles, sourceFiles } from './imports.ts';
 import { allowedImports, pureFolders } from './rules.ts';
 
 // The simulator lives under test/, but the layering rules apply to it as they do to a package.
@@ -94,6 +94,18 @@ describe('packages', () => {
       )
       .map((file) => file.path);
     expect(direct).toEqual([]);
+  });
+
+  test.each(['api', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
+    expect(folderCycles(production.filter(({ packageName }) => packageName === name))).toEqual([]);
+  });
+
+  test('folders are reported if they import each other through different files', () => {
+    const files = [
+      { path: 'p/a/one', imports: ['p/b/deep/one', 'p/a/two'] },
+      { path: 'p/b/two', imports: ['p/a/two', 'node:fs'] },
+    ];
+    expect(folderCycles(files)).toEqual(['p/a → p/b → p/a']);
   });
 
   test('packages have no import cycles', () => {

@@ -18,6 +18,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   agent: ['base', 'model', 'os', 'rpc', 'engine', 'network'],
   replication: ['base', 'os', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
+  status: ['base', 'model', 'store', 'control', 'contract'],
   history: ['base', 'model', 'os', 'store', 'control', 'contract'],
   volumes: ['base', 'model', 'os', 'store', 'control', 'contract', 'engine', 'agent'],
   distribution: [
@@ -33,7 +34,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'replication',
     'manager',
   ],
-  api: ['os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine'],
+  api: ['status', 'os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine'],
   sim: [
     'contract',
     'base',
@@ -98,6 +99,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   provision: ['contract', 'base', 'model', 'os', 'network', 'api', 'client', 'diagnostics', 'node'],
   daemon: [
+    'status',
     'contract',
     'history',
     'distribution',
@@ -123,6 +125,7 @@ export const pureFolders: readonly string[] = [
   'src/store/',
   'src/control/',
   'src/contract/',
+  'src/status/',
   'src/compose/',
   'src/network/plan/',
   'src/lab/plan/',

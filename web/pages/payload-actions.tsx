@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
-import type { RotationResult } from '../../src/api/v1/rotation/routes.ts';
+import type { RotationResult } from '../../src/contract/rotation.ts';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';

@@ -69,7 +69,7 @@ function milliseconds(duration: Integer | undefined): number {
   return Math.ceil(nanosToMs(duration ?? 0));
 }
 
-/** Notifications recognize this wording, in order to leave out the output. See `api/v1/notifications/findings.ts`. */
+/** Notifications recognize this wording, in order to leave out the output. See `status/findings.ts`. */
 function describeFailure(
   streak: number,
   { ExitCode, Output }: { readonly ExitCode: number; readonly Output: string },

@@ -2,7 +2,7 @@
  * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import { type MovePlan, type RestorePlan, stackOf } from '../../control/index.ts';
+import { type MovePlan, type RestorePlan, stackOf, visibleView } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   type Permissions,
@@ -13,9 +13,8 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_SPEC_BYTES } from '../http/body.ts';
-import { denied } from './errors.ts';
+import { denied } from '../http/errors.ts';
 import type { Rule } from './rule-context.ts';
-import { visibleView } from './visibility.ts';
 import { check, checkService, operateService, requireOperator } from './write-rules.ts';
 
 /** The gate checks the grants again after a rule, so a rule reads the body. A slow one then cannot outlast a revocation. */

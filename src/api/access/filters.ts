@@ -4,10 +4,10 @@ import { assert, maskPasswords } from '../../base/index.ts';
 import { stackOf, stackOfTask } from '../../control/index.ts';
 import { type Permissions, SERVICE_ID_LABEL, STACK_LABEL } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { accessError } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import type { ApiEvent } from '../ports.ts';
-import { accessError } from './errors.ts';
 
 /**
  * Maps a response document, or each element of a list, to what the user may see. `undefined` hides it. The type of the

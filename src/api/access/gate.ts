@@ -1,13 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Instant, RucheError, unreachable } from '../../base/index.ts';
+import { visibleView, withoutHiddenNames } from '../../control/index.ts';
 import { formatScope } from '../../model/index.ts';
-import type { ContainerLocator } from '../docker/remote/locator.ts';
-import { requireManager, tryCatchUp } from '../docker/swarm/manager-access.ts';
+import { accessError, denied } from '../http/errors.ts';
 import type { Caller, Exchange } from '../http/exchange.ts';
 import type { Middleware } from '../http/pipeline.ts';
 import type { ApiResponse } from '../http/response.ts';
+import type { ContainerLocator } from '../lookup/locator.ts';
+import { requireManager, tryCatchUp } from '../manager/manager-access.ts';
 import type { ApiPorts } from '../ports.ts';
-import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter } from './filters.ts';
 import {
   endpointOf,
@@ -21,7 +22,6 @@ import {
 import type { Rule } from './rule-context.ts';
 import { adminOnly, ruleFor } from './rules.ts';
 import { ViewerSocket } from './viewer-socket.ts';
-import { visibleView, withoutHiddenNames } from './visibility.ts';
 
 /** A manager that has had no leader for this long may have missed a revocation. An election takes much less time. */
 export const MAX_LEADERLESS_MS = 10_000;

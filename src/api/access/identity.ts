@@ -10,9 +10,9 @@ import {
   type User,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { accessError } from '../http/errors.ts';
 import type { Exchange, Identity } from '../http/exchange.ts';
 import type { ApiPorts } from '../ports.ts';
-import { accessError } from './errors.ts';
 
 /** The lifetime of a client certificate. */
 export const CERTIFICATE_MS = 30 * 24 * 3_600_000;

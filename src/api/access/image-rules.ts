@@ -13,10 +13,9 @@ import {
   type ServiceSpec,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { readUploadRequest, requestedStack } from '../v1/images/routes.ts';
-import { denied, invalid } from './errors.ts';
+import { denied, invalid } from '../http/errors.ts';
 import { missingPrivileges } from './privileges.ts';
-import { readRequest } from './requests.ts';
+import { readRequest, readUploadRequest, requestedStack } from './requests.ts';
 import type { Rule, RuleContext } from './rule-context.ts';
 import { requireOperator } from './write-rules.ts';
 

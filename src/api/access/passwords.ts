@@ -3,7 +3,7 @@ import crypto from 'node:crypto';
 import { promisify } from 'node:util';
 import { type Clock, Semaphore } from '../../base/index.ts';
 import { RateLimit } from '../../ca/index.ts';
-import { accessError, invalid } from './errors.ts';
+import { accessError, invalid } from '../http/errors.ts';
 
 /** The Argon2id parameters that OWASP recommends. The memory is in KiB. */
 const COST = { memory: 19_456, passes: 2, parallelism: 1 };

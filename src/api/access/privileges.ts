@@ -34,7 +34,7 @@ import {
   taskNetworks,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { findNetwork } from '../docker/swarm/networks/find.ts';
+import { findNetwork } from '../lookup/networks.ts';
 import { endpointOf } from './identity.ts';
 
 /** What a spec requires beyond the operator role: a privilege, or the admin role because of a field. */

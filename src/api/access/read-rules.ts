@@ -4,7 +4,7 @@
  */
 import { RucheError } from '../../base/index.ts';
 import type { ClusterStatus, ClusterUsage, NodeUsage } from '../../contract/index.ts';
-import { stackOf } from '../../control/index.ts';
+import { hasHiddenContainers, stackOf } from '../../control/index.ts';
 import {
   grantableNames,
   type Permissions,
@@ -14,16 +14,15 @@ import {
   STACK_LABEL,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { ContainerLocation } from '../docker/remote/location.ts';
-import { findObject } from '../docker/swarm/lookup.ts';
-import { findNetwork } from '../docker/swarm/networks/find.ts';
 import { isStreamingEndpoint } from '../engine-routes.ts';
+import { denied } from '../http/errors.ts';
 import { parseFilters } from '../http/filters.ts';
-import { findNewestTask } from '../v1/find-task.ts';
-import { denied } from './errors.ts';
+import { findNewestTask } from '../lookup/find-task.ts';
+import type { ContainerLocation } from '../lookup/location.ts';
+import { findNetwork } from '../lookup/networks.ts';
+import { findObject } from '../lookup/objects.ts';
 import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext } from './rule-context.ts';
-import { hasHiddenContainers } from './visibility.ts';
 
 /** A network, a volume, or an entry of the container list. */
 interface Labeled {

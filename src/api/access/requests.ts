@@ -1,9 +1,19 @@
 import type { Static, TSchema } from 'typebox';
-import { findViolation, type Grant, type Meta, zeroTimestamp } from '../../model/index.ts';
+import { type UploadRequest, uploadRequestSchema } from '../../contract/index.ts';
+import {
+  findViolation,
+  type Grant,
+  type Meta,
+  type PullCredentials,
+  type ServiceSpec,
+  STACK_NAME,
+  serviceSpecSchema,
+  zeroTimestamp,
+} from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { readObject } from '../http/body.ts';
+import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
+import { invalid } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { invalid } from './errors.ts';
 
 export const MAX_REQUEST_BYTES = 128 * 1024;
 
@@ -35,4 +45,27 @@ export function checkGrants(grants: readonly Grant[] = []): void {
 /** Throws if the client has sent a version and the object has changed since. */
 export function checkUnchanged({ Version }: Meta, version: number | undefined): void {
   if (version !== undefined && version !== Version.Index) throw apiError('update-out-of-sequence');
+}
+
+export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
+  return readDocument(exchange, serviceSpecSchema, MAX_SPEC_BYTES);
+}
+
+/** Returns the registry credentials from the request. They are stored unparsed, because only the agent decodes them. */
+export function registryCredentials(exchange: Exchange): PullCredentials | undefined {
+  const header = exchange.header('x-registry-auth');
+  return header === undefined || header === '' ? undefined : { RegistryAuth: header };
+}
+
+/** Real configurations have a few kilobytes. */
+const MAX_UPLOAD_REQUEST_BYTES = 2 * 1024 * 1024;
+/** Returns the `stack` parameter of a request. Rules and handlers must agree on it. */
+export function requestedStack({ query }: Exchange): string | undefined {
+  const stack = query.get('stack') ?? undefined;
+  if (stack !== undefined && !STACK_NAME.test(stack)) throw invalid('stack must be a stack name');
+  return stack;
+}
+
+export function readUploadRequest(exchange: Exchange): Promise<UploadRequest> {
+  return readRequest(exchange, uploadRequestSchema, MAX_UPLOAD_REQUEST_BYTES);
 }

@@ -2,9 +2,9 @@
 import { type RotationScope, stackOf } from '../../control/index.ts';
 import type { Config, PayloadKind, Permissions, Secret } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { findPayloadVersion } from '../docker/swarm/lookup.ts';
 import { MAX_DATA_BODY_BYTES } from '../http/body.ts';
-import { denied } from './errors.ts';
+import { denied } from '../http/errors.ts';
+import { findPayloadVersion } from '../lookup/objects.ts';
 import { payloadRequirements, serviceRequirements } from './privileges.ts';
 import { pin } from './read-rules.ts';
 import type { Rule } from './rule-context.ts';

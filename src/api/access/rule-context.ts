@@ -1,7 +1,7 @@
 import type { NodeId, Permissions } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { ContainerLocator } from '../docker/remote/locator.ts';
 import type { Exchange } from '../http/exchange.ts';
+import type { ContainerLocator } from '../lookup/locator.ts';
 import type { Filter } from './filters.ts';
 
 export interface RuleContext {

@@ -1,8 +1,8 @@
 /** What viewers and operators may do. Administrators pass every rule. */
 import type { Permissions, Privilege } from '../../model/index.ts';
+import { denied } from '../http/errors.ts';
 import type { Resource, RouteInfo, Verb } from '../http/route-info.ts';
 import * as backup from './backup-rules.ts';
-import { denied } from './errors.ts';
 import * as image from './image-rules.ts';
 import * as read from './read-rules.ts';
 import { rotatePayload } from './rotation-rules.ts';

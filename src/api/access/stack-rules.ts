@@ -10,6 +10,7 @@ import {
   payloadsOf,
   servicesOfStack,
   stackOf,
+  visibleView,
 } from '../../control/index.ts';
 import {
   canonicalNetworkSpec,
@@ -22,12 +23,11 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
-import { denied, invalid } from './errors.ts';
+import { denied, invalid } from '../http/errors.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { missingPrivileges, networkRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule } from './rule-context.ts';
-import { visibleView } from './visibility.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
 export const list: Rule =

@@ -9,13 +9,13 @@ import {
   type Task,
   type TaskSpec,
 } from '../../model/index.ts';
-import { send } from '../docker/remote/forward.ts';
-import { tryCatchUp } from '../docker/swarm/manager-access.ts';
+import { accessError, denied } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { cancelWhenStopping } from '../http/pipeline.ts';
 import type { ApiResponse } from '../http/response.ts';
+import { send } from '../http/tunnel-request.ts';
+import { tryCatchUp } from '../manager/manager-access.ts';
 import type { ApiEvent, ApiPorts, TunnelsPort } from '../ports.ts';
-import { accessError, denied } from './errors.ts';
 import { applyFilter, type Filter, redact } from './filters.ts';
 
 /** A worker tries the next manager if the response has not started after this time. */

@@ -15,19 +15,18 @@ import {
   secretSpecSchema,
   updatePolicy,
 } from '../../model/index.ts';
-import { subjectOf } from '../docker/remote/locator.ts';
-import { findObject } from '../docker/swarm/lookup.ts';
-import { findNetwork } from '../docker/swarm/networks/find.ts';
-import { readServiceSpec, registryCredentials } from '../docker/swarm/services/spec.ts';
 import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import { denied } from '../http/errors.ts';
 import { parseVersionParam } from '../http/query.ts';
-import { denied } from './errors.ts';
+import { subjectOf } from '../lookup/locator.ts';
+import { findNetwork } from '../lookup/networks.ts';
+import { findObject } from '../lookup/objects.ts';
 import { hidden } from './filters.ts';
 import { principalOf } from './identity.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 import { locateVisible, pin } from './read-rules.ts';
-import { MAX_REQUEST_BYTES } from './requests.ts';
+import { MAX_REQUEST_BYTES, readServiceSpec, registryCredentials } from './requests.ts';
 import type { Rule, RuleContext } from './rule-context.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;

@@ -11,6 +11,7 @@ import type {
   RegistryLoginRequest,
   RepositoryRequest,
   RestoreRequest,
+  RunRequestBody,
   UploadRequest,
 } from '../../contract/index.ts';
 import {
@@ -21,15 +22,15 @@ import {
   type Grant,
   hostClaims,
   type Mount,
+  maskUrl,
   type NodeSpec,
   networkConnectSchema,
+  parseWebhookUrl,
   type ServiceSpec,
   type SwarmSpec,
   type TokenScope,
 } from '../../model/index.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { maskUrl, parseWebhookUrl } from '../v1/notifications/urls.ts';
-import type { RunRequestBody } from '../v1/runs/routes.ts';
 
 /** The limit for the values of a request that may have had an effect. Paths on Linux have the same limit. */
 export const MAX_VALUE_LENGTH = 4_096;

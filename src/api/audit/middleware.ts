@@ -4,6 +4,7 @@
  */
 import { RucheError } from '../../base/index.ts';
 import type { AuditRecord } from '../../contract/index.ts';
+import type { AuditLog } from '../../history/index.ts';
 import { nameOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { wallTime } from '../access/identity.ts';
@@ -14,7 +15,6 @@ import { type ApiResponse, empty } from '../http/response.ts';
 import type { RouteInfo } from '../http/route-info.ts';
 import type { ApiPorts } from '../ports.ts';
 import { detailsOf, MAX_VALUE_LENGTH } from './details.ts';
-import type { AuditLog } from './log.ts';
 
 /** The limit for the values of a denied request, which anyone can send. */
 const MAX_DENIED_VALUE_LENGTH = 256;

@@ -225,3 +225,9 @@ export class Exchange {
     this.#abort?.abort(this.#cancelReason);
   }
 }
+
+/** The origin of a tunnel: a manager that forwards a request, or the read-only socket of any node. */
+export interface TunnelCaller {
+  readonly kind: 'node' | 'viewer';
+  readonly nodeId: NodeId;
+}

@@ -6,9 +6,9 @@
 
 import type { IncomingMessage } from 'node:http';
 import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
-import { denialOf } from '../access/errors.ts';
 import { apiError } from '../errors.ts';
 import type { ApiLog } from '../log.ts';
+import { denialOf } from './errors.ts';
 import type { Exchange, ResolvedRequest } from './exchange.ts';
 import { cleanTarget, MAX_API_MINOR, parseApiMinor, parseTarget, type Target } from './path.ts';
 import { type ApiResponse, empty, json } from './response.ts';

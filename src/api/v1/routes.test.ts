@@ -4,7 +4,7 @@ import { type ClusterInput, cluster, type TaskInput } from '../../../test/suppor
 import { explanationSchema, statusSchema } from '../../contract/index.ts';
 import { WAITING_MESSAGE } from '../../control/index.ts';
 import { findViolation, interruptionMessages } from '../../model/index.ts';
-import { RECENT_FAILURE_MS } from './problems.ts';
+import { RECENT_FAILURE_MS } from '../../status/services/problems.ts';
 
 async function serve(input: ClusterInput) {
   const api = await startApi(cluster({ nodes: 1, service: { name: 'web' }, storeTime: Date.now(), ...input }));

@@ -1,8 +1,8 @@
-import { backupStatuses } from '../../api/index.ts';
 import type { Instant } from '../../base/index.ts';
 import type { BackupStatus } from '../../contract/index.ts';
 import { findRepository } from '../../control/index.ts';
 import type { BackupReport } from '../../node/index.ts';
+import { backupStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';

@@ -1,5 +1,5 @@
-import { summarizeService } from '../../api/index.ts';
 import { autoscalePolicy, runStates, type UpdateState } from '../../model/index.ts';
+import { summarizeService } from '../../status/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';

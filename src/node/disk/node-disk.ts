@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { MemberContext } from '../context.ts';
+import type { MemberContext } from '../member-context.ts';
 import { DiskMonitor } from './disk-monitor.ts';
 import { PulledImages, type PulledImagesOptions } from './pulled-images.ts';
 

@@ -1,8 +1,8 @@
 import type { NodeId } from '../../model/index.ts';
 import type { RaftPeersOptions } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
+import { managerAddress } from '../address.ts';
 import type { NodeEnvironment } from '../context.ts';
-import { managerAddress } from '../lifecycle/known-managers.ts';
 import { type AuthorizationState, EXPIRY_GRACE_MS, nodeAuthorizer } from './peer-authorization.ts';
 import { openPeers } from './peers.ts';
 

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import { hostInterfaces } from '../address.ts';
-import type { MemberContext } from '../context.ts';
+import type { MemberContext } from '../member-context.ts';
 import { type Member, writeMember } from './member-file.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 

@@ -12,11 +12,11 @@ import {
   tlsNetwork,
 } from '../../rpc/index.ts';
 import { parseRemoteAddress } from '../address.ts';
-import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
 import { commonPeerOptions, type PeerContext, tlsCredentialsOf } from '../identity/peers.ts';
+import type { MemberContext } from '../member-context.ts';
 
 /** The timeout for one response. The manager must persist the new node before it responds. */
 const RESPONSE_TIMEOUT_MS = 10_000;

@@ -1,5 +1,5 @@
 import type { Random } from '../../base/index.ts';
-import type { Node, NodeId } from '../../model/index.ts';
+import type { NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 
 /** Tracks the cluster's managers and chooses which one this node connects to. It never chooses the node itself. */
@@ -72,14 +72,4 @@ export class KnownManagers {
   get #others(): readonly RemoteManager[] {
     return this.#managers.filter(({ nodeId }) => nodeId !== this.#self);
   }
-}
-
-/** Returns a manager's address from the local store if that is current, and otherwise prefers the reported one. */
-export function managerAddress(
-  node: Node | undefined,
-  reported: string | undefined,
-  isCurrent: boolean,
-): string | undefined {
-  const stored = node?.ManagerStatus?.Addr;
-  return isCurrent ? (stored ?? reported) : (reported ?? stored);
 }

@@ -8,10 +8,10 @@ import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/inde
 import { isHostRunning, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { bindHost } from '../address.ts';
-import type { MemberContext } from '../context.ts';
 import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
+import type { MemberContext } from '../member-context.ts';
 import { openApiTunnel } from './api-tunnels.ts';
 import { createLeaderJobs, type TaskLogs, tailReader } from './leader-jobs.ts';
 import type { Member } from './member-file.ts';

@@ -3,14 +3,15 @@ import { isUnlistedRejection } from '../../ca/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { agentTransport, nodeRole, type Peers } from '../../rpc/index.ts';
-import type { MemberContext } from '../context.ts';
+import { managerAddress } from '../address.ts';
 import { nodeError } from '../errors.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
+import type { MemberContext } from '../member-context.ts';
 import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
 import { identifyManager } from './join.ts';
-import { KnownManagers, managerAddress } from './known-managers.ts';
+import { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent } from './manager-component.ts';
 import type { Member } from './member-file.ts';
 

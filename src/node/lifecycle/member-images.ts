@@ -22,8 +22,8 @@ import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
 import { findShortage, measureDisk } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
-import type { MemberContext } from '../context.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
+import type { MemberContext } from '../member-context.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** Copies of images leave this much space for the Raft log, even if the disk pressure thresholds are turned off. */

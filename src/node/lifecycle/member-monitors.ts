@@ -5,10 +5,10 @@ import { engineCheck, runtimeChecks, startsCheck } from '../conditions/checks.ts
 import { diskCheck } from '../conditions/disk-check.ts';
 import { ConditionMonitor, toOneLine } from '../conditions/monitor.ts';
 import { PeerReport } from '../conditions/peer-report.ts';
-import type { MemberContext } from '../context.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
+import type { MemberContext } from '../member-context.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import type { MemberConnections } from './member-connections.ts';

@@ -1,8 +1,8 @@
 import { apiError } from '../../api/index.ts';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { writeKeyFile } from '../../ca/index.ts';
-import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
+import type { MemberContext } from '../member-context.ts';
 import { ActiveMember, type ActiveMemberOptions, type MemberHooks } from './active-member.ts';
 import { refreshMember } from './address-change.ts';
 import { type Member, MemberFileWriter, readMember, writeMember } from './member-file.ts';

@@ -2,7 +2,7 @@ import { baseError, type Clock, messageOf, type RucheError, waitUntil, withTimeo
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { managerResign, nodeRole, type Peers, rpcError } from '../../rpc/index.ts';
-import type { MemberContext } from '../context.ts';
+import type { MemberContext } from '../member-context.ts';
 
 /** How long the other managers may take to remove a leaving manager from Raft. */
 const RESIGN_TIMEOUT_MS = 5_000;

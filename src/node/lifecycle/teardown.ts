@@ -5,9 +5,10 @@ import { parseNodeCertificate, readKeyFile, type StoredIdentity } from '../../ca
 import type { NodeId } from '../../model/index.ts';
 import { readBoot } from '../../os/index.ts';
 import { memoryTransport } from '../../rpc/index.ts';
-import type { EngineContext, MemberContext } from '../context.ts';
+import type { EngineContext } from '../context.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
+import type { MemberContext } from '../member-context.ts';
 import { secretsDirectory } from '../runtime/embedded/embedded.ts';
 import { stopIngressProxy } from '../runtime/ingress.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';

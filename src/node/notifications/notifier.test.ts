@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { MemoryLog, settle } from '../../../test/support/replication/fixtures.ts';
 import { type ManagerPort, readFindings, type SwarmControl } from '../../api/index.ts';
-import { clusterStatus } from '../../api/v1/status.ts';
+import { clusterStatus } from '../../api/v1/status/routes.ts';
 import { deliveryJob, destinationWrite, type Findings, problemCheckJob } from '../../control/index.ts';
 import { MAX_EVENTS, MAX_OPEN_PROBLEMS } from '../../control/notifications/check-job.ts';
 import { JobRunner } from '../../manager/job-runner.ts';

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/index.ts';
 import { IngressProxy, proxyDirectory, stopHaproxy } from '../../ingress/index.ts';
 import { hostAddressFor } from '../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../context.ts';
-import { ownerName } from './embedded/embedded.ts';
+import { ownerName } from './owner-name.ts';
 
 type Directories = Pick<NodeConfig, 'runDirectory' | 'stateDirectory'>;
 

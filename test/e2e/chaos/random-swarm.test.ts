@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { hostPaths, labHostAddress } from '../../../src/lab/index.ts';
 import { hostNamespace } from '../../../src/lab/plan/names.ts';
-import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { dumpKernelState } from '../../support/actual-kernel.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';

@@ -1,7 +1,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { Cluster } from '../../support/cluster.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';

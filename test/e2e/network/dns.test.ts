@@ -5,7 +5,7 @@ import type { Service } from '../../../src/model/index.ts';
 import { hostNameServers } from '../../../src/network/dns/resolv-conf.ts';
 import { NAME_SERVER } from '../../../src/network/index.ts';
 import { type TableFamily, tableName } from '../../../src/network/plan/rules.ts';
-import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { findHelperProcesses } from '../../../src/os/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';

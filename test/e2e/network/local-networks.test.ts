@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';

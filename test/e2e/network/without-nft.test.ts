@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { DEFAULT_BRIDGE_SUBNET } from '../../../src/network/plan/default-bridge.ts';
-import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
+import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';

@@ -1,4 +1,4 @@
-import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
+import { type IncomingMessage, request } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { messageOf, RucheError, sanitizeText } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
@@ -6,8 +6,9 @@ import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { FrameAligner, failureFrame, isMultiplexed } from '../../http/raw-stream.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
+import { pickHeaders, send } from '../../http/tunnel-request.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
 
 /** The size limit for a response that is not a stream. */
@@ -16,8 +17,6 @@ const MAX_DOCUMENT_BYTES = 8 * 1024 * 1024;
 /** The size limit for an error response. */
 const MAX_ERROR_BYTES = 64 * 1024;
 
-/** Workers are not trusted. They must not see the client's credentials, redirect it, or set its cookies. */
-const FORWARDED_HEADERS = /^(content-(type|length)|x-docker-container-path-stat|sec-websocket-(key|version|accept))$/;
 /** A worker must not serve a page or a script from the manager's origin either. */
 const SAFE_CONTENT_TYPE = /^application\/(json|jsonl|x-ndjson|x-tar|vnd\.docker\.[a-z-]+)$/;
 
@@ -94,39 +93,6 @@ export async function forward(
       throw unreachable('it is a simulated worker, which has no containers or volumes');
     throw unreachable(isOlder ? 'it or its manager runs an older version of Ruche' : messageOf(error));
   }
-}
-
-/** Resolves when the response headers have arrived. After an upgrade, the tunnel carries the raw stream. */
-export function send(tunnel: Duplex, exchange: Exchange, upgradeBody: Buffer | undefined): Promise<IncomingMessage> {
-  const { rawPath, query } = exchange.target;
-  return new Promise((resolve, reject) => {
-    const upgrade = upgradeBody && { connection: 'Upgrade', upgrade: exchange.header('upgrade') ?? 'tcp' };
-    const outgoing = request({
-      createConnection: () => tunnel,
-      method: exchange.route.method,
-      path: `/v1.${exchange.apiMinor}${rawPath}${query && `?${query}`}`,
-      headers: {
-        ...pickHeaders(exchange.request.headers),
-        // Node.js sends the body of a GET or DELETE unframed by default, and the node would read it as another request.
-        ...(exchange.header('transfer-encoding') !== undefined && { 'transfer-encoding': 'chunked' }),
-        ...upgrade,
-      },
-    });
-    outgoing.on('error', reject).once('response', resolve);
-    outgoing.once('upgrade', (response, _socket, head) => {
-      if (head.length > 0) tunnel.unshift(head);
-      resolve(response);
-    });
-    if (upgradeBody !== undefined || !exchange.hasBody) return void outgoing.end(upgradeBody);
-    const body = exchange.bodyStream().once('error', reject);
-    // If the node rejects an upload, the rest is discarded so that the client gets to read the error.
-    body.pipe(outgoing).once('close', () => body.resume());
-  });
-}
-
-function pickHeaders(headers: IncomingHttpHeaders): Record<string, string> {
-  const picked = Object.entries(headers).filter(([name]) => FORWARDED_HEADERS.test(name));
-  return Object.fromEntries(picked.map(([name, value]) => [name, String(value)]));
 }
 
 async function readBody(response: AsyncIterable<Buffer>): Promise<Buffer> {

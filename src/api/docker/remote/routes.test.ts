@@ -8,8 +8,8 @@ import type { Middleware } from '../../http/pipeline.ts';
 import { FrameAligner, frame } from '../../http/raw-stream.ts';
 import { Router } from '../../http/router.ts';
 import { createHttpServer } from '../../http/server.ts';
+import { ContainerLocator } from '../../lookup/locator.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { ContainerLocator } from './locator.ts';
 import { withRemoteTasks } from './routes.ts';
 
 const EXEC_ID = 'e'.repeat(64);

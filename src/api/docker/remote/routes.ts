@@ -7,14 +7,14 @@ import { MAX_SPEC_BYTES, readDocument, readObject } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiResponse } from '../../http/response.ts';
 import { failWith, type Handler, type Route, unboundedRoute } from '../../http/route.ts';
+import type { ExecRegistry } from '../../lookup/execs.ts';
+import type { ContainerLocation } from '../../lookup/location.ts';
+import { type ContainerLocator, subjectOf } from '../../lookup/locator.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findObject } from '../swarm/lookup.ts';
-import { requireManager } from '../swarm/manager-access.ts';
 import { bridge } from './bridge.ts';
-import type { ExecRegistry } from './execs.ts';
 import { forward } from './forward.ts';
-import type { ContainerLocation } from './location.ts';
-import { type ContainerLocator, subjectOf } from './locator.ts';
 
 /** The routes that start an exec instance: Docker's raw stream, and the WebSocket of the dashboard's terminal. */
 const EXEC_START_PATHS: ReadonlySet<string> = new Set(['/exec/{id}/start', '/exec/{id}/ws']);

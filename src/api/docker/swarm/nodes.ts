@@ -9,9 +9,9 @@ import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '..
 import { flag, parseVersionParam } from '../../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
+import { findObject, findSubject } from '../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findObject, findSubject } from './lookup.ts';
-import { commit, consistentView, requireManager } from './manager-access.ts';
 import { toApiNode } from './representation.ts';
 
 /** How long a request waits for an earlier promotion or demotion to finish. It is then handled as usual. */

@@ -13,10 +13,10 @@ import { allowKeys, anyValue, labelsMatch, parseFilters } from '../../http/filte
 import { parseVersionParam } from '../../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
+import { findObject, findSubject } from '../../lookup/objects.ts';
+import { commitWrite } from '../../manager/commit-write.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { commitWrite } from './commit-write.ts';
-import { findObject, findSubject } from './lookup.ts';
-import { commit, consistentView } from './manager-access.ts';
 
 /** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
 export function secretAndConfigRoutes(ports: ApiPorts): readonly Route[] {

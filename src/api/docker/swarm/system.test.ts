@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { clusterObject } from '../../../../test/support/store/fixtures.ts';
+import { evictionPauseWarnings } from '../../../status/eviction-pause.ts';
 import { Store } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { evictionPauseWarnings, systemRoutes } from './system.ts';
+import { systemRoutes } from './system.ts';
 
 /** Returns the `GET /info` body from a manager that has the given leader. */
 async function swarmInfo(leader: string | undefined): Promise<unknown> {
@@ -28,7 +29,7 @@ test('warns for as long as eviction is paused and a node has not returned', () =
   const cluster = clusterObject();
   const Internal = { ...cluster.Internal, EvictionPause: { Since: 1_000, Until: 31_000, Lost: 4, Total: 9 } };
   expect(evictionPauseWarnings({ ...cluster, Internal }, [ready, down], 2_500)).toEqual([
-    'WARNING: 4 of 9 nodes went down at the same time. Their tasks will be replaced in 29 s unless the nodes recover.',
+    '4 of 9 nodes went down at the same time. Their tasks will be replaced in 29 s unless the nodes recover.',
   ]);
   expect(evictionPauseWarnings({ ...cluster, Internal }, [down], 31_000)).toEqual([]);
   expect(evictionPauseWarnings({ ...cluster, Internal }, [ready], 2_500)).toEqual([]);

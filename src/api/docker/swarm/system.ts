@@ -1,6 +1,6 @@
-import type { Instant } from '../../../base/index.ts';
 import { addressWarning } from '../../../control/index.ts';
-import { type Cluster, type Node, present } from '../../../model/index.ts';
+import { type Cluster, present } from '../../../model/index.ts';
+import { evictionPauseWarnings } from '../../../status/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { engineVersion, MAX_API_VERSION, MIN_API_VERSION } from '../../http/path.ts';
@@ -35,7 +35,9 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
     manager === undefined
       ? []
       : [
-          ...evictionPauseWarnings(manager.view().cluster(), manager.view().list('node'), manager.storeNow()),
+          ...evictionPauseWarnings(manager.view().cluster(), manager.view().list('node'), manager.storeNow()).map(
+            (text) => `WARNING: ${text}`,
+          ),
           ...addressWarnings(manager.view()),
         ];
   const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagersWarning] : []), ...swarmWarnings];
@@ -97,22 +99,6 @@ function activeInfo(
     Managers: managers,
     ...(cluster && { Cluster: present('cluster', cluster, apiMinor) }),
   };
-}
-
-/** Returns a warning while eviction is paused, to explain why tasks on down nodes are not being replaced. */
-export function evictionPauseWarnings(
-  cluster: Cluster | undefined,
-  nodes: Iterable<Pick<Node, 'Status'>>,
-  now: Instant,
-): readonly string[] {
-  const pause = cluster?.Internal.EvictionPause;
-  if (pause === undefined || now >= pause.Until) return [];
-  // The pause lasts for its whole time, even if the nodes have returned.
-  if ([...nodes].every(({ Status }) => Status.State === 'ready')) return [];
-  const seconds = Math.ceil((pause.Until - now) / 1_000);
-  return [
-    `WARNING: ${pause.Lost} of ${pause.Total} nodes went down at the same time. Their tasks will be replaced in ${seconds} s unless the nodes recover.`,
-  ];
 }
 
 /** Returns a warning for each network that is running out of IP addresses. */

@@ -1,16 +1,16 @@
+import { visibleView } from '../../../control/index.ts';
 import { mayRunGlobal } from '../../../control/restart/index.ts';
 import { isInCurrentIteration, isLive, isOutdated } from '../../../control/tasks/index.ts';
 import { type NodeId, type ServiceId, serviceModeKind, type Task, taskStateOrder } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { visibleView } from '../../access/visibility.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type ApiResponse, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
+import { findObject, taskName } from '../../lookup/objects.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findObject, taskName } from './lookup.ts';
-import { consistentView, requireManager } from './manager-access.ts';
 import { findPortConflicts, withPortConflicts } from './port-conflicts.ts';
 import { toApiTask } from './representation.ts';
 

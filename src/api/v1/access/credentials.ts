@@ -18,14 +18,14 @@ import {
   type User,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { accessError, denied, invalid } from '../../access/errors.ts';
 import { hidden } from '../../access/filters.ts';
 import { digestOf, grantsOf, isLive, wallTime } from '../../access/identity.ts';
 import { readRequest, unsavedMeta } from '../../access/requests.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { accessError, denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json, list } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { findUser, revocation, saveUser } from './users.ts';

@@ -12,13 +12,13 @@ import {
 import { DEFAULT_HTTPS_PORT, HTTPS_ENDPOINT_ID, type HttpsEndpoint, timestamp } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { crossCertificatesOf, type EndpointListener, isHostName } from '../../access/endpoint-listener.ts';
-import { invalid } from '../../access/errors.ts';
 import { endpointOf, wallTime } from '../../access/identity.ts';
 import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { discover } from './sso.ts';

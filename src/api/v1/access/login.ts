@@ -12,7 +12,6 @@ import {
 } from '../../../contract/index.ts';
 import type { Credential, HttpsEndpoint, User } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { accessError, denied, invalid } from '../../access/errors.ts';
 import {
   CERTIFICATE_MS,
   digestOf,
@@ -25,10 +24,11 @@ import {
 } from '../../access/identity.ts';
 import { hashPassword, LoginLimiter, verifyPassword } from '../../access/passwords.ts';
 import { readRequest } from '../../access/requests.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { accessError, denied, invalid } from '../../http/errors.ts';
 import type { Exchange, Identity } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts, ManagerPort } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { describeCredential, issueCredential, newSecret, revokeCredential } from './credentials.ts';

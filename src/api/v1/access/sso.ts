@@ -8,10 +8,10 @@ import { messageOf } from '../../../base/index.ts';
 import { type LoginRequest, USER_NAME } from '../../../contract/index.ts';
 import { newId, type SsoProvider, type User } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { accessError, invalid } from '../../access/errors.ts';
 import { endpointOf, grantsOf } from '../../access/identity.ts';
 import { unsavedMeta } from '../../access/requests.ts';
-import { commit, requireManager } from '../../docker/swarm/manager-access.ts';
+import { accessError, invalid } from '../../http/errors.ts';
+import { commit, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { saveUser } from './users.ts';
 

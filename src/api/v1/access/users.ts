@@ -9,14 +9,14 @@ import {
 import { controlError } from '../../../control/index.ts';
 import { type Credential, newId, type User } from '../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../store/index.ts';
-import { accessError, invalid } from '../../access/errors.ts';
 import { grantsOf } from '../../access/identity.ts';
 import { hashPassword } from '../../access/passwords.ts';
 import { checkGrants, checkUnchanged, readRequest, unsavedMeta } from '../../access/requests.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
+import { accessError, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json, list } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 

@@ -1,15 +1,15 @@
 import { messageOf, RucheError, withTimeout } from '../../../base/index.ts';
 import { type AuditRecord, type AuditReport, auditReportSchema, auditResults } from '../../../contract/index.ts';
+import { newest } from '../../../history/index.ts';
 import { findViolation, type Node, nameOf, parseInstant } from '../../../model/index.ts';
-import { newest } from '../../audit/log.ts';
 import { forward } from '../../docker/remote/forward.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { requireManager } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import { readObject } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 

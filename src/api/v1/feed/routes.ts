@@ -1,14 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { sleep } from '../../../base/index.ts';
 import { type FeedKind, type FeedMessage, feedKinds, feedMessageSchema } from '../../../contract/index.ts';
+import { summarize } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type ChangeHistory, type Cursor, formatCursor, parseCursor } from '../../docker/swarm/events/history.ts';
-import { tryCatchUp } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import { unboundedRoute } from '../../http/route.ts';
+import { tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-import { summarize } from '../summaries.ts';
 
 /** Changes are collected for up to this long. An object that changes several times in between is sent once. */
 export const BATCH_MS = 100;

@@ -9,7 +9,7 @@ import {
   historyReportSchema,
   lastTimeOf,
 } from '../../../contract/index.ts';
-import { stackOf } from '../../../control/index.ts';
+import { stackOf, visibleView } from '../../../control/index.ts';
 import {
   type Group,
   groupOfKind,
@@ -26,12 +26,11 @@ import {
 } from '../../../history/index.ts';
 import { clockOffsetMs, nameOf, type Permissions, parseInstant, stackId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { requireManager, tryCatchUp } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../http/route.ts';
+import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';

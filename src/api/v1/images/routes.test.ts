@@ -4,10 +4,10 @@ import { type AccessApi, stackService, startAccessApi } from '../../../../test/s
 import { clusterObject, nodeObject, put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
 import { type CopyReport, findUpload, recordCopy } from '../../../control/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { imageWarnings } from '../../../status/images.ts';
 import { Store } from '../../../store/index.ts';
-import { invalid } from '../../access/errors.ts';
 import { checkKeptUpload, uploadRejection } from '../../access/image-rules.ts';
-import { imageWarnings } from './routes.ts';
+import { invalid } from '../../http/errors.ts';
 
 const ID = `sha256:${'1'.repeat(64)}`;
 const image = { ID, Platform: 'linux/amd64', SizeBytes: 1 };

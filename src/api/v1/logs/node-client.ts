@@ -5,7 +5,7 @@ import * as Type from 'typebox';
 import { RucheError, sanitizeLine, withTimeout } from '../../../base/index.ts';
 import type { LogScan, ScanMessage, TaskLogList } from '../../../engine/index.ts';
 import { findViolation, type NodeId } from '../../../model/index.ts';
-import { requireManager } from '../../docker/swarm/manager-access.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
 export const LIST_PATH = '/ruche/v1/node-logs/list';

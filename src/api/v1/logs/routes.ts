@@ -1,11 +1,11 @@
 import { jsonLineChunks } from '../../../base/index.ts';
 import { type LogMessage, logMessageSchema } from '../../../contract/index.ts';
 import type { LogScan, TaskLogs } from '../../../engine/index.ts';
-import { tryCatchUp } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../http/route.ts';
+import { tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { followLines } from './follow.ts';

@@ -8,6 +8,7 @@ import {
   wallTime,
 } from '../../../base/index.ts';
 import type { FoundLine, LogMessage } from '../../../contract/index.ts';
+import { visibleView } from '../../../control/index.ts';
 import {
   type LogLoss,
   type LogScan,
@@ -17,11 +18,10 @@ import {
 } from '../../../engine/index.ts';
 import { fixedTimestampOf, type NodeId, nameOf, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { requireManager } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import { prefetchFirst } from '../../http/response.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import { runInSlices } from '../slices.ts';
 import { listLogs, type NodePorts, scanLogs } from './node-client.ts';
 import type { LogQuery } from './query.ts';

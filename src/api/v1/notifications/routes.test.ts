@@ -1,8 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type AccessApi, startAccessApi } from '../../../../test/support/access.ts';
 import { destinationsSchema } from '../../../contract/index.ts';
-import { findViolation } from '../../../model/index.ts';
-import { maskUrl } from './urls.ts';
+import { findViolation, maskUrl } from '../../../model/index.ts';
 
 const PATH = '/ruche/v1/destinations';
 

@@ -13,22 +13,24 @@ import { controlError, deliveryOf, destinationWrite } from '../../../control/ind
 import {
   clockOffsetMs,
   type Destination,
+  defaultFormat,
   destinationId,
+  maskUrl,
   type Notification,
   newId,
+  parseWebhookUrl,
   timestamp,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { invalid } from '../../access/errors.ts';
 import { readRequest } from '../../access/requests.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-import { defaultFormat, maskUrl, parseWebhookUrl } from './urls.ts';
 
 const DEFAULT_HEARTBEAT_SECONDS = 60;
 

@@ -1,6 +1,5 @@
 import { compareText, type Instant, Semaphore } from '../../../base/index.ts';
 import {
-  type ClusterStatus,
   type RebalancePlan,
   rebalanceListSchema,
   rebalancePlanSchema,
@@ -14,27 +13,24 @@ import {
   rebalanceCancellation,
   rebalanceStart,
   stackOf,
+  visibleView,
 } from '../../../control/index.ts';
 import { isReplicated } from '../../../control/tasks/index.ts';
 import { MAX_MOVES, nameOf, type Permissions, type Service, type TaskMove } from '../../../model/index.ts';
+import { rebalancedServices, summarizeRebalance } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { readRequest } from '../../access/requests.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';
-import { summarizeRebalance } from '../summaries.ts';
 
 /** Each plan holds the reservations of all tasks, so further requests wait. */
 const MAX_CONCURRENT_PLANS = 2;
-
-/** How long `ruche status` reports a failed rebalancing, in milliseconds. */
-const FAILURE_REPORTED_MS = 60 * 60_000;
 
 /** `MAX_MOVES` moves take about 40 KB. */
 const MAX_REQUEST_BYTES = 128 * 1024;
@@ -131,24 +127,3 @@ function* makePlan(view: View, selected: readonly Service[], now: Instant): Gene
 }
 
 const identify = (service: Service) => ({ ID: service.ID, Name: nameOf('service', service) });
-
-function rebalancedServices(view: View, permissions: Permissions | undefined): readonly Service[] {
-  return [...view.find('service', 'has', 'rebalance')].filter(
-    (service) => permissions === undefined || permissions.views(stackOf(service)),
-  );
-}
-
-/** Returns a warning for each service that the user may see and whose last rebalancing failed recently. */
-export function rebalanceWarnings(
-  view: View,
-  permissions: Permissions | undefined,
-  now: Instant,
-): ClusterStatus['Warnings'] {
-  return rebalancedServices(view, permissions).flatMap((service) => {
-    const { Rebalance } = service.Internal;
-    if (Rebalance?.State !== 'failed' || now > Rebalance.ChangedAt + FAILURE_REPORTED_MS) return [];
-    const Stack = stackOf(service);
-    const Message = `the rebalancing of ${nameOf('service', service)} failed, because ${Rebalance.Reason}`;
-    return [{ Message, ...(Stack && { Stack }) }];
-  });
-}

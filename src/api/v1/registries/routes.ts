@@ -1,6 +1,5 @@
 import {
   emptySchema,
-  type RegistryLoginInfo,
   type RegistryLoginRequest,
   registryLoginRequestSchema,
   registryLoginSchema,
@@ -8,26 +7,24 @@ import {
 } from '../../../contract/index.ts';
 import { controlError, registryLoginCreation } from '../../../control/index.ts';
 import {
-  type ClusterProblem,
   LEVEL_0_3,
-  type Permissions,
   parseRegistryHost,
   type RegistryAccount,
-  type RegistryLogin,
   registryCredentialsOf,
   registryLoginId,
   registryServerAddress,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
-import { invalid } from '../../access/errors.ts';
-import { readRequest } from '../../access/requests.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { describeLogin, registryLogins } from '../../../status/index.ts';
+import { requireFeature } from '../../../store/index.ts';
+import { readRequest, requestedStack } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts, RegistriesPort } from '../../ports.ts';
-import { requestedStack, stackParameter } from '../images/routes.ts';
+import { stackParameter } from '../images/routes.ts';
 import type { Operation } from '../openapi.ts';
 
 export function registryOperations(ports: ApiPorts): readonly Operation[] {
@@ -104,27 +101,4 @@ async function accountOf(
   if (Helper !== undefined && Username === undefined && Password === undefined)
     return await registries.runCredentialHelper(Helper, Registry, signal);
   throw invalid('a registry login needs either Username and Password, or Helper');
-}
-
-function describeLogin({ Spec, UpdatedAt, Internal: { Problem } }: RegistryLogin): RegistryLoginInfo {
-  return { ...Spec, UpdatedAt, ...(Problem !== undefined && { Problem }) };
-}
-
-/** Every user sees that the cluster has a login, because it applies to their services. Only its secret stays hidden. */
-function registryLogins(view: View, permissions: Permissions | undefined): RegistryLoginInfo[] {
-  return [...view.list('registryLogin')]
-    .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))
-    .map(describeLogin)
-    .sort((a, b) => (a.Stack ?? '').localeCompare(b.Stack ?? '') || a.Registry.localeCompare(b.Registry));
-}
-
-/** Describes the logins whose credential helper fails, for `ruche status`. */
-export function registryProblems(view: View, permissions?: Permissions): ClusterProblem[] {
-  return registryLogins(view, permissions)
-    .filter(({ Problem }) => Problem !== undefined)
-    .map(({ Registry, Stack, Problem }) => ({
-      Key: `registry/${Stack ?? ''}/${Registry}`,
-      Message: `the leader cannot refresh the credentials for ${Registry}: ${Problem}`,
-      ...(Stack && { Stack }),
-    }));
 }

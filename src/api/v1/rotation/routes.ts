@@ -1,28 +1,16 @@
-import type * as Type from 'typebox';
 import { assert } from '../../../base/index.ts';
-import { flag, list, named, text } from '../../../contract/index.ts';
+import { type RotationResult, rotationResultSchema } from '../../../contract/index.ts';
 import { decideRotation, type RotationStep } from '../../../control/index.ts';
 import { isJob, type PayloadKind, rotationRequestSchema } from '../../../model/index.ts';
 import { authorizeRotation } from '../../access/rotation-rules.ts';
-import { findPayloadVersion } from '../../docker/swarm/lookup.ts';
-import { commit } from '../../docker/swarm/manager-access.ts';
 import { MAX_DATA_BODY_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findPayloadVersion } from '../../lookup/objects.ts';
+import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-
-const rotationResultSchema = named('RotationResult', {
-  ID: text('The version that has the new content.'),
-  Name: text(),
-  Services: list(
-    named('RotatedService', { ID: text(), Name: text(), IsJob: flag('A job is not run again.') }),
-    'The services that use this version. Their rolling updates have only started.',
-  ),
-  Warnings: list(text()),
-});
-export type RotationResult = Type.Static<typeof rotationResultSchema>;
 
 export function rotationOperations(ports: ApiPorts): readonly Operation[] {
   return (['secret', 'config'] as const).map((kind) => ({

@@ -1,19 +1,11 @@
 import { type Autoscaling, autoscaleSchema } from '../../../contract/index.ts';
-import { stackOf } from '../../../control/index.ts';
-import {
-  autoscalePolicy,
-  desiredReplicas,
-  nameOf,
-  type Permissions,
-  type Service,
-  timestamp,
-} from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { consistentView } from '../../docker/swarm/manager-access.ts';
+import { autoscalePolicy, desiredReplicas, nameOf, type Service, timestamp } from '../../../model/index.ts';
+import { describeObstacle } from '../../../status/index.ts';
 import { apiError } from '../../errors.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 
@@ -41,24 +33,4 @@ function describeAutoscaling(service: Service): Autoscaling {
     ...(Obstacle && { Obstacle }),
     Decisions: (service.Internal.Autoscale?.Decisions ?? []).map((each) => ({ ...each, At: timestamp(each.At) })),
   };
-}
-
-function describeObstacle(service: Service): string | undefined {
-  const name = nameOf('service', service);
-  switch (service.Internal.Autoscale?.Obstacle) {
-    case 'max':
-      return `${name} needs more than its maximum of ${desiredReplicas(service.Spec)} replicas: raise the label ruche.autoscale.max`;
-    case 'no-samples':
-      return `${name} is not being autoscaled, because its nodes report no usage for its tasks: check that the managers can reach them`;
-    default:
-      return undefined;
-  }
-}
-
-/** Returns a warning for each visible service that the autoscaler cannot give the replicas that it needs. */
-export function autoscaleWarnings(view: View, permissions: Permissions | undefined) {
-  return [...view.find('service', 'has', 'autoscale')].flatMap((service) => {
-    const [Message, Stack] = [describeObstacle(service), stackOf(service)];
-    return Message === undefined || permissions?.views(Stack) === false ? [] : { Message, ...(Stack && { Stack }) };
-  });
 }

@@ -1,6 +1,5 @@
 import { compareText, type Instant } from '../../../base/index.ts';
 import {
-  type ClusterStatus,
   list,
   type RunInfo,
   type ScheduledJobInfo,
@@ -8,36 +7,29 @@ import {
   scheduledJobSchema,
   startedRunSchema,
 } from '../../../contract/index.ts';
-import { manualRun, requireSchedule, runCancellation, stackOf } from '../../../control/index.ts';
+import { manualRun, requireSchedule, runCancellation } from '../../../control/index.ts';
 import {
-  type ClusterProblem,
   type CronRun,
-  type CronState,
-  clockOffsetMs,
   exitCodeOf,
-  hasTasks,
   labelValue,
   nameOf,
-  nextOccurrence,
-  type Permissions,
   type Service,
   scheduleOf,
   type Task,
   timestamp,
 } from '../../../model/index.ts';
+import { visibleJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findSubject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findSubject } from '../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 
 /** A run of a global job has a task on every node. */
 const MAX_LISTED_TASKS = 50;
-/** A clock that is corrected by less than this delays no run noticeably. */
-const CLOCK_TOLERANCE_MS = 60_000;
 
 export function cronOperations({ swarm }: ApiPorts): readonly Operation[] {
   const respond = async (exchange: Exchange) => {
@@ -92,10 +84,6 @@ export function cronOperations({ swarm }: ApiPorts): readonly Operation[] {
   ];
 }
 
-function visibleJobs(view: View, permissions: Permissions | undefined): Service[] {
-  return [...view.find('service', 'has', 'schedule')].filter((job) => permissions?.views(stackOf(job)) ?? true);
-}
-
 function describeJob(view: View, job: Service, tasks: readonly Task[], now: Instant): ScheduledJobInfo {
   const { NextAt, Runs } = requireSchedule(job).Internal.Cron;
   const schedule = scheduleOf(job.Spec);
@@ -135,52 +123,4 @@ function describeRun(view: View, run: CronRun, tasks: readonly Task[], now: Inst
       tasks.length === 0 ? [] : [...others.slice(-MAX_LISTED_TASKS), ...(failed ? [failed] : [])].map(({ ID }) => ID),
     ...(UnlistedTasks > 0 && { UnlistedTasks }),
   };
-}
-
-type Warning = ClusterStatus['Warnings'][number];
-
-/** Returns the jobs whose last run has failed as `problems`, and those that have left out a time as `warnings`. */
-export function cronProblems(view: View, permissions: Permissions | undefined, now: Instant) {
-  const [problems, warnings]: [ClusterProblem[], Warning[]] = [[], []];
-  const timeOfDay = now + clockOffsetMs(view);
-  for (const job of visibleJobs(view, permissions)) {
-    const { Cron } = requireSchedule(job).Internal;
-    const [name, Stack] = [nameOf('service', job), stackOf(job)];
-    const scope = Stack && { Stack };
-    const report = (kind: string, Message: string) => problems.push({ Key: `${kind}/${job.ID}`, Message, ...scope });
-    const warn = (Message: string) => warnings.push({ Message, ...scope });
-    const result = Cron.Runs.findLast(({ State }) => State === 'succeeded' || State === 'failed');
-    if (result?.State === 'failed')
-      report(
-        'cron-run',
-        `run ${result.Number} of ${name} failed (${result.Message}): see "ruche cron logs ${name} ${result.Number}"`,
-      );
-    const gap = recentGap(Cron);
-    if (gap !== undefined) {
-      const runs = gap.Count === 1 ? 'its run' : `${gap.Count} runs from`;
-      warn(
-        `${name} ${gap.State} ${runs} ${gap.Count === 1 ? 'at ' : ''}${timestamp(gap.ScheduledAt ?? 0)}, because ${gap.Message}`,
-      );
-    }
-    const lastTime = Cron.Runs.findLast(({ ScheduledAt }) => ScheduledAt !== undefined)?.ScheduledAt ?? 0;
-    const anchor = Math.max(lastTime, Date.parse(job.UpdatedAt));
-    if (Cron.NextAt !== undefined && isWithheld(job, Cron.NextAt, anchor, timeOfDay))
-      report(
-        'cron-clock',
-        `the clock was set back, so ${name} does not run before ${timestamp(Cron.NextAt)}: to run it earlier, set and then remove the label ruche.cron.suspend=true`,
-      );
-  }
-  return { problems, warnings };
-}
-
-/** A gap is reported until two runs have started after it, because the first one may be the late run of an outage. */
-function recentGap({ Runs }: CronState): CronRun | undefined {
-  const secondLast = Runs.filter(hasTasks).at(-2);
-  return Runs.findLast((run) => !hasTasks(run) && run.Number > (secondLast?.Number ?? 0));
-}
-
-/** @param anchor The time of day from which `nextAt` was computed, at the latest. Comparing it first saves evaluating the schedule. */
-function isWithheld(job: Service, nextAt: Instant, anchor: Instant, timeOfDay: Instant): boolean {
-  const schedule = anchor > timeOfDay + CLOCK_TOLERANCE_MS ? scheduleOf(job.Spec) : undefined;
-  return schedule !== undefined && (nextOccurrence(schedule, timeOfDay) ?? nextAt) < nextAt;
 }

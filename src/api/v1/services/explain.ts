@@ -2,17 +2,22 @@ import { messageOf, withTimeout } from '../../../base/index.ts';
 import { type Explanation, explanationSchema, type Problem } from '../../../contract/index.ts';
 import { isLive } from '../../../control/tasks/index.ts';
 import { describeProbes, type Task } from '../../../model/index.ts';
+import {
+  describeImage,
+  imageProblems,
+  serviceProblems,
+  summarizeService,
+  summarizeTask,
+  taskProblems,
+} from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findNewestTask } from '../../lookup/find-task.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findNewestTask } from '../find-task.ts';
-import { describeImage, imageProblems } from '../image-problems.ts';
 import type { Operation } from '../openapi.ts';
-import { serviceProblems, taskProblems } from '../problems.ts';
-import { summarizeService, summarizeTask } from '../summaries.ts';
 
 const MAX_PROBLEMS = 10;
 const LOG_LINES = 10;

@@ -1,14 +1,19 @@
 import { type NodePlacement, placementSchema } from '../../../contract/index.ts';
-import { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from '../../../control/index.ts';
+import {
+  explainNode,
+  explainVolumes,
+  type NodeExplanation,
+  type VolumeExplanation,
+  visibleView,
+} from '../../../control/index.ts';
 import type { NodeId, ServiceId } from '../../../model/index.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, list } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findNewestTask } from '../../lookup/find-task.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findNewestTask } from '../find-task.ts';
 import type { Operation } from '../openapi.ts';
 
 /** A placement has one entry per node. A removed node is listed if it has data of the service. */

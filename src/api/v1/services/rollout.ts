@@ -13,17 +13,17 @@ import {
   type Task,
   timestamp,
 } from '../../../model/index.ts';
+import { summarizeService } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-import { summarizeService } from '../summaries.ts';
 
 const query = {
   version: "The service's version. It ensures that the decision applies to the canary that was reviewed.",

@@ -8,12 +8,10 @@ import type {
 } from '../../../contract/index.ts';
 import { contentOf, latestRecord, matchesRevision, servicesOfStack, stackOf } from '../../../control/index.ts';
 import {
-  type ClusterProblem,
   type Deployment,
   httpRoutes,
   isJob,
   isTerminal,
-  type Permissions,
   pinDigest,
   presentServiceSpec,
   proxySettings,
@@ -125,23 +123,6 @@ function urlsOf(view: View, stack: string): string[] {
       Tls === 'off' ? ['http', settings.HttpPort, 80] : ['https', settings.HttpsPort, 443];
     const suffix = `${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
     return Hosts.map((host) => `${scheme}://${host}${suffix}`);
-  });
-}
-
-/** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
-export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
-  return Array.from(view.list('stack')).flatMap((stack) => {
-    const { Name } = stack.Spec;
-    const { State, Number: revision } = latestRecord(stack);
-    if (State !== 'failed' && State !== 'rollback-failed') return [];
-    if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
-    const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
-    const advice = `see "ruche stack history ${Name}", and deploy it again or roll it back`;
-    return {
-      Key: `stack/${Name}`,
-      Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
-      Stack: Name,
-    };
   });
 }
 

@@ -1,7 +1,7 @@
 import { RucheError, Semaphore, withTimeout } from '../../../base/index.ts';
 import type { Plan } from '../../../contract/index.ts';
 import { Forecast, predictFit } from '../../../control/index.ts';
-import { requireManager } from '../../docker/swarm/manager-access.ts';
+import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { runInSlices } from '../slices.ts';
 import type { Decision } from './plan.ts';

@@ -11,8 +11,8 @@ import {
 import { type ImagePin, isUploadPin } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { uploadRejection } from '../../access/image-rules.ts';
-import { consistentView } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
+import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
 /** How long a request waits for all its tags, in milliseconds. It leaves time to copy a new build to a second manager. */

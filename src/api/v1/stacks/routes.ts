@@ -32,12 +32,12 @@ import {
 import { requireFeature, type View } from '../../../store/index.ts';
 import { readRequest } from '../../access/requests.ts';
 import { authorizeNetworks, authorizeRollback } from '../../access/stack-rules.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, MAX_STACK_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';

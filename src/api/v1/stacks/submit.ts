@@ -1,12 +1,11 @@
 import type { Instant } from '../../../base/index.ts';
 import type { Plan } from '../../../contract/index.ts';
-import { type Candidate, type CandidateContext, decideSubmission } from '../../../control/index.ts';
+import { type Candidate, type CandidateContext, decideSubmission, visibleView } from '../../../control/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorizeCandidate } from '../../access/stack-rules.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { type Decision, describePlan, fingerprintOf } from './plan.ts';

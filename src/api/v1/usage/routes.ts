@@ -23,13 +23,13 @@ import {
   usageSteps,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { latestView } from '../../docker/swarm/manager-access.ts';
 import { apiError } from '../../errors.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findNewestTask } from '../../lookup/find-task.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { latestView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { findNewestTask } from '../find-task.ts';
 import type { Operation } from '../openapi.ts';
 
 /** The number of nodes that one request queries at a time. */

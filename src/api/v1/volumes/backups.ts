@@ -1,16 +1,16 @@
 import { backupRequestSchema, backupStatusesSchema, backupStatusSchema } from '../../../contract/index.ts';
 import { backupCancellation, backupRequest, backupStateOf, controlError } from '../../../control/index.ts';
 import { newId, type Service } from '../../../model/index.ts';
+import { backupStatuses, describeBackups } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { readRequest } from '../../access/requests.ts';
-import { findObject, findSubject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
+import { findObject, findSubject } from '../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-import { backupStatuses, describeBackups } from './status.ts';
 
 const PATH = '/ruche/v1/services/{id}/backup';
 

@@ -1,18 +1,17 @@
 import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
 import { type ClusterVolumes, clusterVolumesSchema } from '../../../contract/index.ts';
-import { replicasWithVolumes, volumeMountsOn } from '../../../control/index.ts';
+import { hasHiddenContainers, replicasWithVolumes, visibleView, volumeMountsOn } from '../../../control/index.ts';
 import { nameOf, type Permissions } from '../../../model/index.ts';
+import { backupStatuses } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
-import { hasHiddenContainers, visibleView } from '../../access/visibility.ts';
-import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { unboundedRoute } from '../../http/route.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
-import { backupStatuses } from './status.ts';
 
 /** The limit is shared by all requests, because any viewer can send them. */
 const MAX_CONCURRENT_NODES = 16;

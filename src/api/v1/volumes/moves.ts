@@ -1,6 +1,5 @@
 import { withTimeout } from '../../../base/index.ts';
 import {
-  type ClusterStatus,
   type DataReplica,
   dataReplicasSchema,
   type MoveInfo,
@@ -17,25 +16,19 @@ import {
   nameOfReplica,
   planMove,
   replicasWithDataOn,
+  visibleView,
 } from '../../../control/index.ts';
-import {
-  type ClusterProblem,
-  isMoveFinished,
-  nameOf,
-  newId,
-  type Permissions,
-  type VolumeMove,
-} from '../../../model/index.ts';
+import { nameOf, newId, type VolumeMove } from '../../../model/index.ts';
+import { subjectName, visibleMoves, type Warnings } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeMove } from '../../access/backup-rules.ts';
-import { denied, invalid } from '../../access/errors.ts';
 import { readRequest } from '../../access/requests.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
@@ -94,8 +87,6 @@ export function moveOperations(ports: ApiPorts): readonly Operation[] {
   ];
 }
 
-const subjectName = ({ Replica, Target }: VolumeMove['Spec']) => `${Replica} to ${Target.Hostname}`;
-
 function dataReplicas(view: View, exchange: Exchange): DataReplica[] {
   const node = findObject(view, 'node', exchange.param('id'));
   return replicasWithDataOn(visibleView(view, exchange.identity?.permissions), node)
@@ -145,12 +136,6 @@ async function startMove(ports: ApiPorts, exchange: Exchange): Promise<ApiRespon
   return json({ ID, ...plan });
 }
 
-function visibleMoves(view: View, permissions: Permissions | undefined): VolumeMove[] {
-  return [...view.list('volumeMove')]
-    .filter(({ Spec }) => permissions?.views(Spec.Stack) ?? true)
-    .sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
-}
-
 function findMove(view: View, exchange: Exchange): VolumeMove {
   const id = exchange.param('id');
   const move = view.get('volumeMove', id);
@@ -177,22 +162,4 @@ function describeMove({ ID, CreatedAt, Spec, Status }: VolumeMove): MoveInfo {
     KeptVolumes: [...(Status.KeptVolumes ?? [])],
     ...(hasDowntime && { StoppedMs: Math.round(FinishedAt - StoppedAt) }),
   };
-}
-
-type Warnings = ClusterStatus['Warnings'];
-
-/** Returns the lines for `ruche status`. The problems make the cluster degraded. */
-export function moveWarnings(
-  view: View,
-  permissions: Permissions | undefined,
-): { problems: ClusterProblem[]; notes: Warnings } {
-  const problems: ClusterProblem[] = [];
-  const notes: Warnings = [];
-  for (const { ID, Spec, Status } of visibleMoves(view, permissions).filter((move) => !isMoveFinished(move))) {
-    const what = `move ${ID} of ${subjectName(Spec)}`;
-    const stack = Spec.Stack && { Stack: Spec.Stack };
-    if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
-    else problems.push({ Key: `move/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
-  }
-  return { problems, notes };
 }

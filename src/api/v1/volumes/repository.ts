@@ -17,12 +17,12 @@ import {
   timestamp,
 } from '../../../model/index.ts';
 import { requireFeature, type View } from '../../../store/index.ts';
-import { invalid } from '../../access/errors.ts';
 import { readRequest } from '../../access/requests.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';

@@ -17,14 +17,14 @@ import {
 import { type BackupSnapshot, nameOf, newId, type Permissions, type VolumeRestore } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeRestore, authorizeSnapshot, isSnapshotVisible } from '../../access/backup-rules.ts';
-import { invalid } from '../../access/errors.ts';
 import { readRequest } from '../../access/requests.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { commit, consistentView } from '../../docker/swarm/manager-access.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { type ApiResponse, json, prefetchFirst } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { VOLUME_TRANSFER_PATH } from '../../../contract/index.ts';
 import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
+import { backupWarnings } from '../../../status/backups.ts';
 import type { VolumesPort } from '../../volumes-port.ts';
-import { backupWarnings } from './status.ts';
 
 const REPOSITORY = '/ruche/v1/backup-repository';
 

@@ -14,6 +14,7 @@ import {
   type Scenario,
   stackOf,
   updateSpec,
+  visibleView,
 } from '../../../control/index.ts';
 import {
   autoscalePolicy,
@@ -24,15 +25,14 @@ import {
   type Service,
   timestamp,
 } from '../../../model/index.ts';
+import { serviceStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
-import { visibleView } from '../../access/visibility.ts';
-import { findObject } from '../../docker/swarm/lookup.ts';
-import { consistentView, requireManager } from '../../docker/swarm/manager-access.ts';
-import { serviceStatus } from '../../docker/swarm/services/status.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';

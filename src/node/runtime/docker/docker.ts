@@ -15,13 +15,14 @@ import { copyLogBeforeRemoval, NodeTaskLogs } from '../../../engine/task-logs/in
 import { dockerVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { dockerSocketUsers } from '../api-socket/socket-users.ts';
-import { ownerName } from '../embedded/embedded.ts';
 import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import type { CommandRunner } from '../node-networks.ts';
-import { overlayUnsupportedReason, relayedNetworks } from '../relayed-networks.ts';
+import { overlayUnsupportedReason } from '../overlay-support.ts';
+import { ownerName } from '../owner-name.ts';
 import { dockerNetworks } from './docker-networks.ts';
 import { EngineInfoCache } from './engine-info.ts';
+import { relayedNetworks } from './relayed-networks.ts';
 
 /** Timeout for the engine's first response when the daemon starts. */
 const CONNECT_TIMEOUT_MS = 15_000;

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/docker/engine/index.ts';
 import { type ApiEvent, engineVersion } from '../../../api/index.ts';
@@ -14,6 +13,7 @@ import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
+import { ownerName } from '../owner-name.ts';
 import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
 import { type EmbeddedNetworking, openNetworking } from './networking.ts';
@@ -150,12 +150,6 @@ function imageLookup(images: Images): ImageLookup {
       return (await images.distribution(reference, options)).Descriptor.digest;
     },
   };
-}
-
-/** Returns the prefix for a daemon's cgroups, namespaces and other host resources. It is unique per state directory. */
-export function ownerName(stateDirectory: string): string {
-  if (stateDirectory === '/var/lib/ruche') return 'ruche';
-  return `ruche-${createHash('sha256').update(stateDirectory).digest('hex').slice(0, 12)}`;
 }
 
 /**

@@ -6,7 +6,7 @@ import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import { hasOnlyLocalNameServers, NodeBridges } from '../../../network/index.ts';
 import type { EngineContext } from '../../context.ts';
 import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
-import { overlayUnsupportedReason } from '../relayed-networks.ts';
+import { overlayUnsupportedReason } from '../overlay-support.ts';
 import { BridgeNetworks } from './bridge-networks.ts';
 import { ConfigNetworks } from './config-networks.ts';
 import { ContainerNetworks } from './container-networks.ts';

@@ -16,9 +16,9 @@ import { MAX_SPEC_BYTES, readDocument } from '../../../http/body.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { flag } from '../../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../../http/response.ts';
+import { findObject } from '../../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts, ResolvedInit, SwarmControl } from '../../../ports.ts';
-import { findObject } from '../lookup.ts';
-import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { requireListenAddress, resolveAddresses, withCurrentAddresses } from './addresses.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 

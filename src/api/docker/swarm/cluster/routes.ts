@@ -13,8 +13,8 @@ import type { Exchange } from '../../../http/exchange.ts';
 import { parseVersionParam, plainStrictFlag } from '../../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../../http/response.ts';
 import { type Route, route, unboundedRoute } from '../../../http/route.ts';
+import { consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { consistentView, requireManager } from '../manager-access.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 

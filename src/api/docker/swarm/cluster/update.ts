@@ -2,8 +2,8 @@ import { checkProxyPortsFree } from '../../../../control/index.ts';
 import type { Cluster, SwarmSpec } from '../../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
+import { commit } from '../../../manager/manager-access.ts';
 import type { SwarmControl } from '../../../ports.ts';
-import { commit } from '../manager-access.ts';
 
 export interface SwarmUpdate {
   /** The cluster on which the update is based. The update fails if its spec has changed since. */

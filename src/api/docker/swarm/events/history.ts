@@ -3,7 +3,7 @@ import { NO_SERVICE, nameOf, type Task } from '../../../../model/index.ts';
 import { type Changed, type Commit, templateKey, type View } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
 import type { ApiEvent } from '../../../ports.ts';
-import { backupEvent } from '../../../v1/volumes/events.ts';
+import { backupEvent } from './backup-events.ts';
 import { certificateEvent } from './certificate-events.ts';
 import { type EventSubject, stampEvent, swarmEventOf } from './swarm-events.ts';
 import { rolloutEvent, type TaskTransition, taskAction, taskEvent } from './task-events.ts';

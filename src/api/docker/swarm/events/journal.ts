@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { baseError, type Cancel, wallTime } from '../../../../base/index.ts';
 import { apiError } from '../../../errors.ts';
+import { consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiEvent, ApiPorts } from '../../../ports.ts';
-import { consistentView, requireManager } from '../manager-access.ts';
 import { ChangeHistory, type Cursor } from './history.ts';
 import { eventsOfCommit } from './swarm-events.ts';
 

@@ -6,7 +6,7 @@ import {
   type Task,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { taskName } from '../lookup.ts';
+import { taskName } from '../../../lookup/objects.ts';
 import type { ApiObject } from '../representation.ts';
 import { syntheticNetwork } from './synthetic-network.ts';
 

@@ -17,9 +17,9 @@ import { apiError } from '../../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../../http/body.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
+import { commitWrite } from '../../../manager/commit-write.ts';
+import { requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../../ports.ts';
-import { commitWrite } from '../commit-write.ts';
-import { requireManager } from '../manager-access.ts';
 import { callLocalEngine, findLocal } from './local.ts';
 
 /** Creates a swarm network and waits for its subnet, or forwards the request to the local engine. */

@@ -4,21 +4,21 @@ import {
   findNetworkExact,
   networkUsage,
   tasksInNetwork,
+  visibleView,
 } from '../../../../control/index.ts';
 import { isKnownToRun } from '../../../../control/tasks/index.ts';
 import { type Network, present, type Service } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { visibleView } from '../../../access/visibility.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { strictFlag } from '../../../http/query.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
+import { findNetwork } from '../../../lookup/networks.ts';
+import { taskName } from '../../../lookup/objects.ts';
+import { latestView } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { taskName } from '../lookup.ts';
-import { latestView } from '../manager-access.ts';
 import type { ApiObject } from '../representation.ts';
 import { containersOn, networkOnWorker } from './containers.ts';
 import { findPredefinedNetwork } from './filters.ts';
-import { findNetwork } from './find.ts';
 import { findLocal } from './local.ts';
 
 /** Format of a local network's ID. Swarm network IDs never match it. */

@@ -5,9 +5,9 @@ import { apiError } from '../../../errors.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { allowKeys, type Filters, hasAllLabels, parseFilters } from '../../../http/filters.ts';
 import { type ApiResponse, empty, json } from '../../../http/response.ts';
+import { findNetwork } from '../../../lookup/networks.ts';
+import { commit } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { commit } from '../manager-access.ts';
-import { findNetwork } from './find.ts';
 import { callLocalEngine, findLocal, localPath } from './local.ts';
 
 /** Docker's built-in networks, which cannot be removed. */

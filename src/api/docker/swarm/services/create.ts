@@ -1,10 +1,11 @@
 import { serviceCreation } from '../../../../control/index.ts';
+import { readServiceSpec, registryCredentials } from '../../../access/requests.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
+import { commitWrite } from '../../../manager/commit-write.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { commitWrite } from '../commit-write.ts';
 import { findLatestPin } from './images.ts';
-import { networkLookup, readServiceSpec, registryCredentials } from './spec.ts';
+import { networkLookup } from './spec.ts';
 
 /** First API minor version whose create response includes `Warnings` even if there are none. */
 const WARNINGS_SINCE_MINOR = 42;

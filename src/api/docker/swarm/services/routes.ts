@@ -1,16 +1,16 @@
 import { serviceRemoval } from '../../../../control/index.ts';
 import { present, type Service, serviceModeKind, withDefaults } from '../../../../model/index.ts';
+import { serviceStatus } from '../../../../status/index.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../../http/filters.ts';
 import { strictFlag } from '../../../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../../../http/response.ts';
 import { type Route, route } from '../../../http/route.ts';
+import { findObject, findSubject } from '../../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { findObject, findSubject } from '../lookup.ts';
-import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { findPortConflicts } from '../port-conflicts.ts';
 import { createService } from './create.ts';
-import { serviceStatus } from './status.ts';
 import { updateService } from './update.ts';
 
 /** First API minor version that includes `ServiceStatus`. */

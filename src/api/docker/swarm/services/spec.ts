@@ -1,25 +1,8 @@
-import type { NetworkLookup } from '../../../../control/index.ts';
-import {
-  type PullCredentials,
-  predefinedNetworks,
-  type ServiceSpec,
-  serviceSpecSchema,
-} from '../../../../model/index.ts';
-import { visibleView } from '../../../access/visibility.ts';
+import { type NetworkLookup, visibleView } from '../../../../control/index.ts';
+import { predefinedNetworks } from '../../../../model/index.ts';
 import { apiError } from '../../../errors.ts';
-import { MAX_SPEC_BYTES, readDocument } from '../../../http/body.ts';
 import type { Exchange } from '../../../http/exchange.ts';
-import { findNetwork } from '../networks/find.ts';
-
-export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
-  return readDocument(exchange, serviceSpecSchema, MAX_SPEC_BYTES);
-}
-
-/** Returns the registry credentials from the request. They are stored unparsed, because only the agent decodes them. */
-export function registryCredentials(exchange: Exchange): PullCredentials | undefined {
-  const header = exchange.header('x-registry-auth');
-  return header === undefined || header === '' ? undefined : { RegistryAuth: header };
-}
+import { findNetwork } from '../../../lookup/networks.ts';
 
 /** Returns a lookup of the networks that the caller may see. A client may also name a network by an ID prefix. */
 export function networkLookup(exchange: Exchange): NetworkLookup {

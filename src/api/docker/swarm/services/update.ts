@@ -1,16 +1,17 @@
 import { needsResolution, serviceRollback, serviceUpdate } from '../../../../control/index.ts';
 import { acceptServiceSpec, type PullCredentials, type Service } from '../../../../model/index.ts';
 import { checkKeptUpload } from '../../../access/image-rules.ts';
+import { readServiceSpec, registryCredentials } from '../../../access/requests.ts';
 import { apiError } from '../../../errors.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { parseVersionParam } from '../../../http/query.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
+import { findSubject } from '../../../lookup/objects.ts';
+import { commitWrite } from '../../../manager/commit-write.ts';
+import { requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { commitWrite } from '../commit-write.ts';
-import { findSubject } from '../lookup.ts';
-import { requireManager } from '../manager-access.ts';
 import { findLatestPin } from './images.ts';
-import { networkLookup, readServiceSpec, registryCredentials } from './spec.ts';
+import { networkLookup } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
 

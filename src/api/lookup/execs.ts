@@ -1,0 +1,191 @@
+/**
+ * What managers know about exec instances. Each request of a client may reach another manager, for example through a DNS
+ * name with several addresses. A manager therefore asks the others about an instance that it has not created or started.
+ */
+import { type IncomingMessage, request } from 'node:http';
+import { addAbortSignal, type Duplex } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { withTimeout } from '../../base/index.ts';
+import type { Node } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
+import { type ApiResponse, json } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
+import type { ApiPorts, TunnelsPort } from '../ports.ts';
+import type { ContainerLocation } from './location.ts';
+
+/** How many exec instances a manager remembers. It forgets the least recently used one first. */
+const MAX_EXECS = 10_000;
+/** How long a manager waits for the others. The wait ends as soon as one of them knows the instance. */
+const PEER_TIMEOUT_MS = 5_000;
+const RECORD_PATH = '/ruche/execs';
+
+const isExecId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
+
+interface Entry {
+  /** It is absent if this manager has only run the process, on behalf of another one. */
+  location?: ContainerLocation;
+  /** Whether this manager has answered the client's request to start it, and so knows how its stream ended. */
+  isStartedHere?: boolean;
+  /** The error with which the container's node cut off the stream. */
+  failure?: Error;
+  /** Whether the client's connection closed before all output was written to it. */
+  isCutOff?: boolean;
+}
+
+/** An entry as another manager receives it. Its location always names the node. */
+interface PeerRecord {
+  readonly Location: ContainerLocation;
+  readonly IsStarted: boolean;
+  readonly Failure?: string | undefined;
+}
+
+export type ExecPorts = Pick<ApiPorts, 'swarm' | 'tunnels' | 'clock'>;
+
+export class ExecRegistry {
+  readonly #ports: ExecPorts;
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(ports: ExecPorts) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Records where a new instance is, because later requests name only its ID.
+   *
+   * @throws {RucheError} `exec-id-invalid`, which keeps a node from taking over another instance.
+   */
+  add(id: string, location: ContainerLocation): void {
+    if (!isExecId(id) || this.#entries.has(id)) throw apiError('exec-id-invalid');
+    this.#touch(id).location = location;
+  }
+
+  /** Returns where an instance is, or `undefined` if no manager that responds knows it. */
+  async locate(id: string, signal: AbortSignal): Promise<ContainerLocation | undefined> {
+    if (this.#entries.get(id)?.location !== undefined) return this.#touch(id).location;
+    const record = isExecId(id) ? await this.#queryPeers(id, () => true, signal) : undefined;
+    if (record === undefined) return undefined;
+    const { remoteNode } = record.Location;
+    const location = { ...record.Location, remoteNode: remoteNode === this.#ownId() ? undefined : remoteNode };
+    this.#touch(id).location = location;
+    return location;
+  }
+
+  /** Returns the error with which the container's node has cut off a stream that this manager relayed. */
+  failureOf(id: string): Error | undefined {
+    return this.#entries.get(id)?.failure;
+  }
+
+  recordFailure(id: string, failure: Error): void {
+    this.#touch(id).failure = failure;
+  }
+
+  /** Records that this node runs an instance whose output another manager relays. */
+  recordRelayedStart(id: string): void {
+    if (isExecId(id) && this.#ports.swarm.manager() !== undefined) this.#touch(id);
+  }
+
+  /** Records that this manager delivers the output of an instance. It returns the response to send in place of `response`. */
+  recordStart(id: string, response: ApiResponse): ApiResponse {
+    const entry = this.#touch(id);
+    entry.isStartedHere = true;
+    if (response.kind !== 'upgrade') return response;
+    return {
+      ...response,
+      takeOver: (socket, head) => {
+        socket.once('close', () => {
+          entry.isCutOff = !socket.writableFinished;
+        });
+        return response.takeOver(socket, head);
+      },
+    };
+  }
+
+  /** Reports whether an instance is known, but its output, if it has started, went through another manager. */
+  mayBeRelayedElsewhere(id: string): boolean {
+    const entry = this.#entries.get(id);
+    return entry !== undefined && entry.isStartedHere !== true;
+  }
+
+  /**
+   * Requires that the manager that started an instance reports no loss of output. A client takes the end of its connection
+   * for the end of the output, and then asks any manager for the exit code.
+   *
+   * @throws {RucheError} `exec-output-unconfirmed` if that manager is gone, has restarted, or has cut off the stream.
+   */
+  async confirmOutput(id: string, signal: AbortSignal): Promise<void> {
+    const record = await this.#queryPeers(id, ({ IsStarted }) => IsStarted, signal);
+    const reason = record === undefined ? 'the manager that relayed it has stopped or is unreachable' : record.Failure;
+    if (reason !== undefined) throw apiError('exec-output-unconfirmed', { reason });
+  }
+
+  /** Returns the route that answers the other managers. It does not exist for clients. */
+  peerRoute(): Route {
+    return route(`GET ${RECORD_PATH}/{id}`, 'cluster', 'read', (exchange) => {
+      const id = exchange.param('id');
+      const entry = exchange.caller.kind === 'node' ? this.#entries.get(id) : undefined;
+      if (entry?.location === undefined) throw apiError('api-no-such-exec', { id });
+      const { location, isStartedHere = false, failure, isCutOff } = entry;
+      const record: PeerRecord = {
+        Location: { ...location, remoteNode: location.remoteNode ?? this.#ownId() },
+        IsStarted: isStartedHere,
+        Failure: failure?.message ?? (isCutOff ? 'the connection to the client closed early' : undefined),
+      };
+      return json(record);
+    });
+  }
+
+  /** Returns the entry of an instance, which becomes the most recently used one. */
+  #touch(id: string): Entry {
+    const entry = this.#entries.get(id) ?? {};
+    this.#entries.delete(id);
+    this.#entries.set(id, entry);
+    if (this.#entries.size > MAX_EXECS) this.#entries.delete(this.#entries.keys().next().value ?? id);
+    return entry;
+  }
+
+  #ownId() {
+    const membership = this.#ports.swarm.membership();
+    return 'nodeId' in membership ? membership.nodeId : undefined;
+  }
+
+  /** Returns the first record that `accepts` selects, or `undefined` if no manager sends one in time. */
+  async #queryPeers(
+    id: string,
+    accepts: (record: PeerRecord) => boolean,
+    signal: AbortSignal,
+  ): Promise<PeerRecord | undefined> {
+    const { swarm, tunnels, clock } = this.#ports;
+    const managers = [...(swarm.manager()?.view().find('node', 'has', 'managerStatus') ?? [])];
+    const peers = managers.filter(({ ID }) => ID !== this.#ownId());
+    if (tunnels === undefined || peers.length === 0) return undefined;
+    const finished = new AbortController();
+    const query = async (peer: Node) => {
+      const record = await readRecord(tunnels, peer, id, finished.signal);
+      if (!accepts(record)) throw new Error('the manager has not started the instance');
+      return record;
+    };
+    try {
+      const deadline = { what: 'asking the managers', timeoutMs: PEER_TIMEOUT_MS, signal };
+      return await withTimeout(clock, deadline, () => Promise.any(peers.map(query)));
+    } catch {
+      signal.throwIfAborted();
+      // Each caller turns the lack of a record into an error, whatever its reason.
+      return undefined;
+    } finally {
+      finished.abort();
+    }
+  }
+}
+
+/** Rejects if the manager is unreachable, does not know the instance, or is too old to have the route. */
+async function readRecord(tunnels: TunnelsPort, manager: Node, id: string, signal: AbortSignal): Promise<PeerRecord> {
+  const tunnel: Duplex = await tunnels.openTunnel(manager, signal);
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    addAbortSignal(signal, tunnel.on('error', reject));
+    const outgoing = request({ createConnection: () => tunnel, path: `${RECORD_PATH}/${id}` }, resolve);
+    outgoing.on('error', reject).end();
+  });
+  const body = await text(response);
+  if (response.statusCode !== 200) throw new Error(`the manager responded with status ${response.statusCode}`);
+  return JSON.parse(body); // Managers trust each other.
+}

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import { cluster, nodeObject, put, write } from '../../../../test/support/store/fixtures.ts';
+import type { ManagerPort } from '../../ports.ts';
+import { clusterStatus } from './routes.ts';
+
+test('does not count a manager that is still joining toward the quorum', async () => {
+  const store = cluster();
+  const managers = (['reachable', 'reachable', 'reachable', 'unknown'] as const).map((Reachability, index) => ({
+    ...nodeObject({ role: 'manager' }, index + 1),
+    ManagerStatus: { Reachability, Addr: `192.0.2.${index + 1}:2377` },
+  }));
+  write(
+    store,
+    managers.map((node) => put('node', node)),
+  );
+  const port: Partial<ManagerPort> = {
+    view: () => store,
+    leader: () => managers[0]?.ID,
+    storeNow: () => store.storeTime,
+  };
+  // With a quorum, the status uses no other method.
+  const { Quorum, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal);
+  expect(Quorum).toMatchObject({ Required: 2, FailuresTolerated: 1 });
+  expect(Health).toBe('degraded');
+});

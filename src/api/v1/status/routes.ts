@@ -1,0 +1,46 @@
+import { type ClusterStatus, statusSchema } from '../../../contract/index.ts';
+import type { Findings } from '../../../control/index.ts';
+import type { OwnHealth, Permissions } from '../../../model/index.ts';
+import { assessCluster, findingsOf } from '../../../status/index.ts';
+import { ignoredUploads } from '../../access/image-rules.ts';
+import { json } from '../../http/response.ts';
+import { route } from '../../http/route.ts';
+import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
+import type { ApiPorts, ManagerPort, SwarmControl } from '../../ports.ts';
+import { historyWarnings } from '../history/routes.ts';
+import type { Operation } from '../openapi.ts';
+import { runInSlices } from '../slices.ts';
+
+export function statusOperation({ swarm }: ApiPorts): Operation {
+  return {
+    id: 'getStatus',
+    summary: 'Get the health of the cluster and what needs attention',
+    response: statusSchema,
+    route: route('GET /ruche/v1/status', 'cluster', 'read', async ({ signal, identity }) => {
+      const hasQuorum = await tryCatchUp(swarm, signal);
+      const own = swarm.ownHealth?.();
+      const status = await clusterStatus(requireManager(swarm), hasQuorum, signal, own, identity?.permissions);
+      return json({ ...status, Warnings: [...status.Warnings, ...historyWarnings(swarm)] });
+    }),
+  };
+}
+
+/** Returns the problems of `ruche status` and the failed deployments. It is for the leader, whose state is current. */
+export async function readFindings(swarm: SwarmControl): Promise<Findings> {
+  const manager = requireManager(swarm);
+  const status = await clusterStatus(manager, true, new AbortController().signal, swarm.ownHealth?.());
+  return findingsOf(manager.view(), status);
+}
+
+/** Describes the cluster. Without quorum, it probes the other managers and otherwise reports the last known state. */
+export async function clusterStatus(
+  manager: ManagerPort,
+  hasQuorum: boolean,
+  signal: AbortSignal,
+  own?: OwnHealth,
+  permissions?: Permissions,
+): Promise<ClusterStatus> {
+  const probes = hasQuorum ? undefined : await manager.probeManagers(signal);
+  const accessWarnings = ignoredUploads(manager.view(), permissions);
+  return runInSlices(assessCluster(manager, { probes, own, permissions, accessWarnings }), signal);
+}

@@ -1,0 +1,103 @@
+import type { Instant } from '../base/index.ts';
+import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
+import { type BackupState, backupStateOf, backupSubjects, findRepository, stackOf } from '../control/index.ts';
+import {
+  type ClusterProblem,
+  clockOffsetMs,
+  describeVolumes,
+  isRestoreFinished,
+  nameOf,
+  type Permissions,
+  timestamp,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { moveWarnings } from './moves.ts';
+
+/** Describes the backups of the services that have a schedule or an earlier backup, and those of the cluster state. */
+export function backupStatuses(view: View, now: Instant, permissions?: Permissions): BackupStatus[] {
+  return [...backupSubjects(view)]
+    .flatMap((subject) => backupStateOf(view, subject) ?? [])
+    .map((state) => describeBackups(view, state, now))
+    .filter(({ Stack }) => permissions?.views(Stack) ?? true)
+    .sort((a, b) => a.Name.localeCompare(b.Name));
+}
+
+export function describeBackups(view: View, state: BackupState, now: Instant): BackupStatus {
+  const { service, schedule, record, pendingRequest, dueAt } = state;
+  const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
+  const Stack = service && stackOf(service);
+  const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
+  return {
+    ...(service && { ServiceID: service.ID }),
+    Name: service === undefined ? 'the cluster state' : nameOf('service', service),
+    ...(Stack !== undefined && { Stack }),
+    ...(schedule && { Schedule: zone + schedule.expression }),
+    ...healthOf(view, state, now, timeOf),
+    ...(record?.SucceededAt !== undefined && { SucceededAt: timeOf(record.SucceededAt) }),
+    ...(dueAt !== undefined && { NextAt: timeOf(dueAt) }),
+    ...(pendingRequest && { PendingRequest: pendingRequest.ID, ProgressBytes: record?.ProgressBytes ?? 0 }),
+    ...(record?.Attempt?.RequestID !== undefined && { ServedRequest: record.Attempt.RequestID }),
+    Snapshots: (record?.Snapshots ?? []).map(({ At, Volumes, ...snapshot }) => ({
+      ...snapshot,
+      Hostname: view.get('node', snapshot.NodeID)?.Description?.Hostname ?? '',
+      Volumes: [...Volumes],
+      Time: timeOf(At),
+    })),
+  };
+}
+
+function healthOf(
+  view: View,
+  { schedule, record, dueAt, overdueAt }: BackupState,
+  now: Instant,
+  timeOf: (instant: Instant) => string,
+): Pick<BackupStatus, 'State' | 'Problem'> {
+  if (schedule !== undefined && findRepository(view) === undefined)
+    return {
+      State: 'no-repository',
+      Problem: 'the cluster has no backup repository; run: ruche backup repository set',
+    };
+  if (record?.Attempt?.Error !== undefined) return { State: 'failed', Problem: record.Attempt.Error };
+  if (dueAt !== undefined && overdueAt !== undefined && now > overdueAt)
+    return { State: 'overdue', Problem: `it was due at ${timeOf(dueAt)} and has not ended` };
+  return { State: record?.SucceededAt === undefined ? 'none' : 'complete' };
+}
+
+const problemVerbs: Partial<Record<BackupStatus['State'], string>> = { failed: 'has failed', overdue: 'is overdue' };
+
+type Warnings = ClusterStatus['Warnings'];
+
+/** Returns the lines about backups, restores and moves for `ruche status`. The problems make the cluster degraded. */
+export function backupWarnings(
+  view: View,
+  now: Instant,
+  permissions: Permissions | undefined,
+): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
+  const { problems, notes } = moveWarnings(view, permissions);
+  const statuses = backupStatuses(view, now, permissions);
+  for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
+    // Without a schedule, the user has asked for the backup and has seen its error.
+    if (Problem === undefined || Schedule === undefined) continue;
+    const verb = problemVerbs[State] ?? 'cannot run';
+    problems.push({
+      Key: `backup/${ServiceID}`,
+      Message: `the backup of ${Name} ${verb}: ${Problem}`,
+      ...(Stack && { Stack }),
+    });
+  }
+  const maintenanceError = findRepository(view)?.Internal.Maintenance?.Error;
+  if (maintenanceError !== undefined && (permissions?.viewsAllStacks ?? true))
+    problems.push({
+      Key: 'backup-repository',
+      Message: `the backup repository could not be pruned and checked: ${maintenanceError}`,
+    });
+  for (const restore of view.list('volumeRestore')) {
+    const { ID, Spec, Status } = restore;
+    if (isRestoreFinished(restore) || permissions?.views(Spec.Stack) === false) continue;
+    const what = `restore ${ID} of ${describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name))} on ${Spec.Hostname}`;
+    const stack = Spec.Stack && { Stack: Spec.Stack };
+    if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
+    else problems.push({ Key: `restore/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
+  }
+  return { problems, notes };
+}

@@ -1,0 +1,248 @@
+import { compareText, formatList, type Instant } from '../base/index.ts';
+import type { ClusterStatus, ServiceSummary } from '../contract/index.ts';
+import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visibleView } from '../control/index.ts';
+import {
+  conditionsOf,
+  conditionTraits,
+  isJob,
+  type ManagerProbe,
+  type Node,
+  type NodeId,
+  nameOf,
+  type OwnHealth,
+  type Permissions,
+  restartPolicy,
+  type Service,
+  unreachablePeersOf,
+  withOwnHealth,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { autoscaleWarnings } from './autoscale.ts';
+import { backupWarnings } from './backups.ts';
+import { cronProblems } from './cron.ts';
+import { dataPathWarnings } from './data-path-warnings.ts';
+import { evictionPauseWarnings } from './eviction-pause.ts';
+import { imageWarnings } from './images.ts';
+import { ingressProblems } from './ingress.ts';
+import { describeNoLeader } from './no-leader.ts';
+import { rebalanceWarnings } from './rebalance.ts';
+import { recordingWarnings } from './recording-warnings.ts';
+import { registryProblems } from './registries.ts';
+import { imageProblems } from './services/image-problems.ts';
+import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
+import { stackProblems } from './stacks.ts';
+import { statusProblems } from './status-problems.ts';
+import { summarizeNode, summarizeService } from './summaries.ts';
+import { upgradeWarnings } from './upgrade-warnings.ts';
+
+/** What a manager knows about its cluster. */
+export interface StatusSource {
+  /** Returns the current state. It may differ after each step of `assessCluster`. */
+  view(): View;
+  storeNow(): Instant;
+  leader(): NodeId | undefined;
+  /** Returns the end of the Raft log and, on the leader, the index up to which each follower has it. */
+  stats?(): {
+    readonly log: {
+      readonly lastIndex: number;
+      readonly others: ReadonlyArray<{ readonly id: string; readonly match: number }>;
+    };
+  };
+}
+
+export interface StatusOptions {
+  /** The result of probing the other managers. It is set exactly if there is no quorum. */
+  readonly probes: readonly ManagerProbe[] | undefined;
+  readonly own: OwnHealth | undefined;
+  /** The totals and the health consider only the services that these cover. */
+  readonly permissions: Permissions | undefined;
+  /** The warnings that follow from the API's access rules. */
+  readonly accessWarnings: ClusterStatus['Warnings'];
+}
+
+/** Describes the cluster. It yields before each service, so that the caller can let other work run. */
+export function* assessCluster(
+  manager: StatusSource,
+  { probes, own, permissions, accessWarnings }: StatusOptions,
+): Generator<undefined, ClusterStatus> {
+  const Quorum = quorumStatus(manager, probes);
+  const { Services, Rollouts } = yield* serviceStatuses(manager, permissions);
+  const view = manager.view();
+  const nodes = Array.from(view.list('node'), (node) => summarizeNode(withOwnHealth(node, own)));
+  const Attention = nodes.filter(
+    (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
+  );
+  const brokenPaths = describeBrokenPaths(view);
+  const ingress = ingressProblems(view, visibleView(view, permissions));
+  const stacks = stackProblems(view, permissions);
+  const images = imageWarnings(view, permissions);
+  const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
+  const backups = backupWarnings(view, manager.storeNow(), permissions);
+  const cron = cronProblems(view, permissions, manager.storeNow());
+  const deliveries = permissions?.viewsAllStacks === false ? [] : deliveryProblems(view, manager.storeNow());
+  const report: Omit<ClusterStatus, 'ClusterID' | 'Health'> = {
+    FeatureLevel: view.cluster()?.Internal.FeatureLevel ?? 0,
+    Quorum,
+    Nodes: {
+      Total: nodes.length,
+      Ready: nodes.filter(({ State }) => State === 'ready').length,
+      Attention: Attention.sort(byName),
+    },
+    Services,
+    Rollouts,
+    Warnings: [
+      ...brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
+      ...ingress,
+      ...deliveries,
+      ...rebalanceWarnings(view, permissions, manager.storeNow()),
+      ...stacks,
+      ...backups.problems,
+      ...backups.notes,
+      ...cron.problems,
+      ...cron.warnings,
+      ...autoscaleWarnings(view, permissions),
+      ...imageFailures,
+      ...images.warnings,
+      ...accessWarnings,
+      ...warnings(view, Quorum.Managers.length, manager.storeNow()),
+    ],
+  };
+  const healthWithQuorum = statusProblems(report).length > 0 ? 'degraded' : 'healthy';
+  return {
+    ClusterID: view.cluster()?.ID ?? '',
+    Health: Quorum.Available ? healthWithQuorum : 'unavailable',
+    ...report,
+  };
+}
+
+function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {
+  return compareText(a.Name, b.Name);
+}
+
+/** @param probes The result of probing the managers, if there is no leader to record their reachability. */
+function quorumStatus(manager: StatusSource, probes: readonly ManagerProbe[] | undefined): ClusterStatus['Quorum'] {
+  const Available = probes === undefined;
+  const unresponsive = probes?.filter(({ state }) => state === 'unreachable').map(({ node }) => node);
+  const log = manager.stats?.().log;
+  const nodes = [...manager.view().find('node', 'has', 'managerStatus')];
+  const Managers = Array.from(nodes, (node) => {
+    const follower = log?.others.find(({ id }) => id === node.ID);
+    return {
+      ID: node.ID,
+      Name: nameOf('node', node),
+      Addr: node.ManagerStatus?.Addr ?? '',
+      Leader: Available && manager.leader() === node.ID,
+      Reachable: unresponsive?.every(({ ID }) => ID !== node.ID) ?? node.ManagerStatus?.Reachability === 'reachable',
+      ...(log && follower && { Lag: log.lastIndex - follower.match }),
+    };
+  }).sort(byName);
+  // A promoted node has no vote until it has caught up, so its absence does not weaken the quorum.
+  const voters = nodes.filter(({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unknown');
+  const Required = Math.floor(voters.length / 2) + 1;
+  const spare = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length - Required;
+  return {
+    Available,
+    Required,
+    FailuresTolerated: Available ? Math.max(0, spare) : 0,
+    Managers,
+    ...(probes && { Problem: describeNoLeader(probes) }),
+  };
+}
+
+function* serviceStatuses(
+  manager: StatusSource,
+  permissions: Permissions | undefined,
+): Generator<undefined, Pick<ClusterStatus, 'Services' | 'Rollouts'>> {
+  const Services: ClusterStatus['Services'] = { Total: 0, RunningTasks: 0, Unconverged: [] };
+  const Rollouts: ServiceSummary[] = [];
+  for (const { ID } of [...visibleView(manager.view(), permissions).list('service')]) {
+    yield;
+    const view = manager.view();
+    const service = view.get('service', ID);
+    // The client of a one-off task reports its problems.
+    if (service === undefined || service.Internal.Run !== undefined) continue;
+    const summary = summarizeService(view, service);
+    Services.Total++;
+    Services.RunningTasks += summary.RunningTasks;
+    Services.Unconverged.push(...unconverged(view, service, summary, manager.storeNow()));
+    if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
+  }
+  Services.Unconverged.sort((a, b) => byName(a.Service, b.Service));
+  return { Services, Rollouts: Rollouts.sort(byName) };
+}
+
+/**
+ * Returns an entry for a service that is missing tasks, is in a crash loop, fails a probe, violates its affinity or may run
+ * a wrong image.
+ */
+function unconverged(
+  view: View,
+  service: Service,
+  Service: ServiceSummary,
+  now: Instant,
+): ClusterStatus['Services']['Unconverged'] {
+  // `cronProblems` reports the runs that have ended.
+  if (service.Internal.Cron !== undefined && Service.Run !== 'running') return [];
+  const isShort = Service.RunningTasks < Service.DesiredTasks;
+  const loop = isShort || isJob(service.Spec) ? undefined : crashLoopOf(view, service, now);
+  if (loop !== undefined) return [{ Service, Problem: loop }];
+  const probe = isShort ? undefined : probeProblemOf(view, service, now);
+  if (probe !== undefined) return [{ Service, Problem: probe }];
+  const misplacement = isShort ? undefined : misplacementOf(view, service);
+  if (misplacement !== undefined) return [{ Service, Problem: misplacement }];
+  const [imageProblem] = isShort || isJob(service.Spec) ? [] : imageProblems(view, service);
+  if (imageProblem !== undefined) return [{ Service, Problem: imageProblem }];
+  // The counts of other modes do not reveal every failure.
+  if (Service.Mode === 'replicated' && !isShort) return [];
+  const problems = serviceProblems(view, service, now).filter(({ Current, Count }) => Current && Count > 0);
+  if (problems.length === 0) return isShort && !isJob(service.Spec) ? [{ Service }] : [];
+  const mayExit = restartPolicy(service.Spec.TaskTemplate ?? {}).condition !== 'any';
+  const Problem = problems.find(
+    ({ Reason }) => !(Reason === 'exited' && mayExit) && !(Reason === 'waiting' && isJob(service.Spec)),
+  );
+  return Problem === undefined ? [] : [{ Service, Problem }];
+}
+
+function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {
+  const cluster = view.cluster();
+  const messages = [...evictionPauseWarnings(cluster, view.list('node'), now)];
+  if (managers === 2) messages.push('two managers tolerate no failure: promote a third node');
+  if (cluster?.RootRotationInProgress)
+    messages.push('a root CA rotation is waiting for nodes to renew their certificates');
+  messages.push(...upgradeWarnings(view));
+  const tolerated = toleratedConditions(view).map((type) => conditionTraits[type].label);
+  if (tolerated.length > 0)
+    messages.push(
+      `most nodes have conditions, so tasks that fit on no healthy node are placed despite ${formatList(tolerated)}`,
+    );
+  const conflicts: string[] = [];
+  for (const { Description, Status } of view.list('node')) {
+    if (Status.State !== 'ready') continue;
+    const { ConflictingPorts = [] } = Description?.Internal ?? {};
+    for (const port of ConflictingPorts) conflicts.push(`${port} on ${Description?.Hostname}`);
+  }
+  if (conflicts.length > 0) messages.push(`other processes use published ports: ${formatList(conflicts.sort())}`);
+  messages.push(...dataPathWarnings(view), ...recordingWarnings(view));
+  const networks = [...view.list('network')].flatMap((network) => {
+    const [Message, Stack] = [addressWarning(view, network), stackOf(network)];
+    return Message === undefined ? [] : { Message, ...(Stack && { Stack }) };
+  });
+  return [...messages.map((Message) => ({ Message })), ...networks];
+}
+
+/** Describes the pairs of ready nodes that cannot reach each other, unless a condition of either node explains it. */
+function describeBrokenPaths(view: View): string[] {
+  const isUnexplained = (node: Node | undefined): node is Node =>
+    node?.Status.State === 'ready' && !conditionsOf(node).some(({ Type }) => Type === 'data-path-unreachable');
+  const pairs = new Set<string>();
+  for (const node of view.find('node', 'has', 'unreachablePeers')) {
+    if (!isUnexplained(node)) continue;
+    for (const id of unreachablePeersOf(node)?.Nodes ?? []) {
+      const peer = view.get('node', id);
+      if (isUnexplained(peer)) pairs.add([nameOf('node', node), nameOf('node', peer)].sort().join(' <-> '));
+    }
+  }
+  if (pairs.size === 0) return [];
+  const { label, fix } = conditionTraits['data-path-unreachable'];
+  return [`${label}: ${formatList([...pairs].sort())}. ${fix}`];
+}

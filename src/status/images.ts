@@ -1,0 +1,97 @@
+import { formatList } from '../base/index.ts';
+import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
+import { availableManagers, type ImageUse, managersWithCopy, neededImages } from '../control/index.ts';
+import { type ClusterProblem, equalCanonical, type ImageUpload, nameOf, type Permissions } from '../model/index.ts';
+import type { View } from '../store/index.ts';
+
+type Uses = ReadonlyMap<string, readonly ImageUse[]>;
+
+export function visibleUses(view: View, permissions: Permissions | undefined): Uses {
+  const isVisible = ({ stack }: ImageUse) => permissions?.views(stack) ?? true;
+  return new Map(Array.from(neededImages(view), ([id, uses]) => [id, uses.filter(isVisible)]));
+}
+
+/** Lists the uploaded names, and the other images that services need, as far as the permissions cover their stacks. */
+export function catalogImages(view: View, permissions?: Permissions): CatalogImage[] {
+  const uses = visibleUses(view, permissions);
+  const images = [...view.list('imageUpload')]
+    .filter(({ Spec: { Stack } }) => Stack === undefined || (permissions?.views(Stack) ?? true))
+    .flatMap(({ Spec, Internal: { Uploader } }) => {
+      const hasOtherGrants = Uploader !== undefined && !equalCanonical(Uploader.Grants, permissions?.grants);
+      const entries = describeUpload(view, Spec, uses);
+      return hasOtherGrants ? entries.map((entry) => ({ ...entry, HasOtherGrants: true })) : entries;
+    });
+  const uploaded = new Set(images.map(({ ID }) => ID));
+  for (const [ID, all] of uses) {
+    if (uploaded.has(ID)) continue;
+    for (const [Stack, inStack] of Map.groupBy(all, ({ stack }) => stack)) {
+      const Name = inStack[0]?.reference ?? ID;
+      images.push({ Name, ...(Stack && { Stack }), Origin: 'node', ID, ...describeCopies(view, ID, inStack) });
+    }
+  }
+  return images.sort((a, b) => (a.Stack ?? '').localeCompare(b.Stack ?? '') || a.Name.localeCompare(b.Name));
+}
+
+export function describeUpload(view: View, { Name, Stack, Images }: ImageUpload['Spec'], uses: Uses): CatalogImage[] {
+  return Images.map((image) => ({
+    Name,
+    ...(Stack && { Stack }),
+    Origin: 'upload',
+    ...image,
+    ...describeCopies(view, image.ID, uses.get(image.ID) ?? []),
+  }));
+}
+
+function describeCopies(view: View, id: string, uses: readonly ImageUse[]) {
+  const image = view.get('replicatedImage', id);
+  const { Platform, SizeBytes, Failures = [] } = image?.Spec ?? {};
+  return {
+    ...(Platform !== undefined && SizeBytes !== undefined && { Platform, SizeBytes }),
+    Copies: managersWithCopy(view, image)
+      .map((node) => nameOf('node', node))
+      .sort(),
+    Failures: availableManagers(view).flatMap((node) =>
+      Failures.filter(({ NodeID }) => NodeID === node.ID).map(({ Reason }) => ({ Node: nameOf('node', node), Reason })),
+    ),
+    Services: [...new Set(uses.map(({ service }) => service))].sort(),
+  };
+}
+
+type Warnings = ClusterStatus['Warnings'];
+
+/**
+ * Describes the needed images that have fewer than two copies, for `ruche status`.
+ *
+ * @returns `problems` are failures that degrade the cluster. `warnings` are images that have one copy without a failure.
+ */
+export function imageWarnings(
+  view: View,
+  permissions?: Permissions,
+): { problems: ClusterProblem[]; warnings: Warnings } {
+  const problems: ClusterProblem[] = [];
+  const singles: CatalogImage[] = [];
+  for (const image of catalogImages(view, permissions)) {
+    const { Name, Stack, ID, Copies, Failures, Services } = image;
+    // An image without an entry is being copied for the first time.
+    if (Services.length === 0 || Copies.length > 1 || view.get('replicatedImage', ID) === undefined) continue;
+    const [failure] = Failures;
+    const cause = failure === undefined ? '' : ` (${failure.Node}: ${failure.Reason})`;
+    const identity = { Key: `image/${Stack ?? ''}/${ID}`, ...(Stack !== undefined && { Stack }) };
+    if (Copies.length === 0) {
+      const advice = 'bring back a node that has it, or build or upload it again and update the service with --force';
+      const Message = `image ${Name} of ${formatList(Services)} has no copy on an available manager${cause}: ${advice}`;
+      problems.push({ Message, ...identity });
+    } else if (failure !== undefined) {
+      problems.push({ Message: `image ${Name} has only one copy, on ${Copies[0]}${cause}`, ...identity });
+    } else singles.push(image);
+  }
+  const advice = availableManagers(view).length === 1 ? 'add managers, or use a registry' : 'see "ruche image ls"';
+  const groups = Map.groupBy(singles, ({ Stack, Copies }) => `${Stack} ${Copies[0]}`).values();
+  const warnings = Array.from(groups, (images) => {
+    const { Stack, Copies = [] } = images[0] ?? {};
+    const names = [...new Set(images.map(({ Name }) => Name))];
+    const subject = names.length === 1 ? `image ${names[0]} has` : `images ${formatList(names)} have`;
+    return { Message: `${subject} only one copy, on ${Copies[0]}: ${advice}`, ...(Stack && { Stack }) };
+  });
+  return { problems, warnings };
+}

@@ -1,0 +1,23 @@
+/**
+ * Decides what is wrong with a cluster, for `ruche status`, `ruche explain`, the dashboard and notifications. It is pure.
+ * - `cluster-status.ts` collects the warnings of all areas, and `status-problems.ts` decides which of them are problems.
+ * - `services/` explains why tasks do not run.
+ */
+
+export { describeObstacle } from './autoscale.ts';
+export { backupStatuses, describeBackups } from './backups.ts';
+export { assessCluster, type StatusSource } from './cluster-status.ts';
+export { visibleJobs } from './cron.ts';
+export { evictionPauseWarnings } from './eviction-pause.ts';
+export { findingsOf } from './findings.ts';
+export { catalogImages, describeUpload, visibleUses } from './images.ts';
+export { ingressStatus } from './ingress.ts';
+export { certificateStatus } from './ingress-certificates.ts';
+export { subjectName, visibleMoves, type Warnings } from './moves.ts';
+export { describeNoLeader } from './no-leader.ts';
+export { rebalancedServices } from './rebalance.ts';
+export { describeLogin, registryLogins } from './registries.ts';
+export { describeImage, imageProblems } from './services/image-problems.ts';
+export { serviceProblems, taskProblems } from './services/problems.ts';
+export { serviceStatus } from './services/task-counts.ts';
+export { summarize, summarizeRebalance, summarizeService, summarizeTask } from './summaries.ts';

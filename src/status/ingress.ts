@@ -1,0 +1,186 @@
+import { hash } from 'node:crypto';
+import { formatList } from '../base/index.ts';
+import type { IngressStatus } from '../contract/index.ts';
+import { addressUsage, canPassChallenges, ingressNetwork, missingIngressAddress, stackOf } from '../control/index.ts';
+import {
+  type ClusterProblem,
+  httpRoutes,
+  INGRESS,
+  INGRESS_CA_ID,
+  isIngressNode,
+  isReady,
+  labelValue,
+  type Network,
+  type Node,
+  nameOf,
+  type ProxySettings,
+  proxySettings,
+  proxySettingsKey,
+  type Service,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
+
+type NodeStatus = IngressStatus['Nodes'][number];
+type RouteStatus = IngressStatus['Routes'][number];
+
+/** @param visible The part of `view` that the user may see. Only its routes are listed. */
+export function ingressStatus(view: View, visible: View): IngressStatus {
+  const spec = view.cluster()?.Spec ?? {};
+  const settings = proxySettings(spec);
+  const selector = labelValue(spec, 'ruche.ingress.node-label');
+  const network = ingressNetwork(view);
+  const Nodes = settings === undefined ? [] : nodeStatuses(view, settings);
+  const Problem = settings && clusterProblem(network, Nodes);
+  const ca = view.get('ingressCa', INGRESS_CA_ID);
+  const certificateOf = certificateLookup(view);
+  const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
+  const Routes = [...visible.list('service')]
+    .flatMap((service) => routeStatuses(view, service, certificateOf))
+    .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
+  return {
+    Enabled: settings !== undefined,
+    HTTPPort: labelValue(spec, 'ruche.ingress.http-port'),
+    HTTPSPort: labelValue(spec, 'ruche.ingress.https-port'),
+    ...(selector && { NodeLabel: `${selector.key}=${selector.value}` }),
+    TrustedProxies: [...(labelValue(spec, 'ruche.ingress.trusted-proxies') ?? [])],
+    ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
+    DefaultTLS: labelValue(spec, 'ruche.ingress.default-tls'),
+    ACMEDirectory: labelValue(spec, 'ruche.ingress.acme-directory'),
+    ...(AccessLog !== undefined && { AccessLog }),
+    ...(Problem !== undefined && { Problem }),
+    ...(network && { Network: networkStatus(view, network) }),
+    ...(ca && { CACertificate: ca.Spec.Certificate }),
+    Nodes,
+    Routes,
+  };
+}
+
+/** Returns what is wrong with the ingress, for `ruche status`. Missing tasks and nodes that are down are shown elsewhere. */
+export function ingressProblems(view: View, visible: View): ClusterProblem[] {
+  const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible);
+  if (!Enabled)
+    return Array.from(
+      Map.groupBy(Routes, ({ Stack }) => Stack),
+      ([Stack, routes]) => {
+        const hosts = formatList([...new Set(routes.map(({ Host }) => Host))]);
+        const Key = `ingress/disabled/${Stack ?? ''}`;
+        return { Key, Message: `no proxy serves ${hosts}: run "ruche ingress enable"`, ...(Stack && { Stack }) };
+      },
+    );
+  const warnings: ClusterProblem[] = Problem === undefined ? [] : [{ Key: 'ingress', Message: Problem }];
+  const failing = Nodes.filter(({ State }) => State === 'failing');
+  for (const [problem, nodes] of Map.groupBy(failing, (node) => node.Problem))
+    warnings.push({
+      Key: 'ingress/proxy',
+      Message: `the HTTP proxy is failing on ${formatList(nodes.map(({ Name }) => Name))}: ${problem}`,
+    });
+  const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
+  const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
+  for (const { Host, Stack, Certificate } of onePerHost)
+    if (Certificate?.Problem)
+      warnings.push({
+        Key: `certificate/${Host}`,
+        Message: `${Host}: ${Certificate.Problem}`,
+        ...(Stack && { Stack }),
+      });
+  return warnings;
+}
+
+function clusterProblem(network: Network | undefined, nodes: readonly NodeStatus[]): string | undefined {
+  if (network === undefined) return 'the HTTP proxy needs the ingress network: run "ruche ingress enable" to create it';
+  if (nodes.length === 0) return 'no node has the label that selects the ingress nodes: see "ruche ingress status"';
+  if (nodes.every(({ State }) => State === 'down')) return 'all ingress nodes are down';
+  return undefined;
+}
+
+function networkStatus(view: View, network: Network): NonNullable<IngressStatus['Network']> {
+  const { IPAM, Options = {}, Labels = {}, EnableIPv6 } = network.Spec;
+  const hasSettings =
+    (IPAM?.Config ?? []).length > 0 || Object.keys({ ...Options, ...Labels }).length > 0 || EnableIPv6;
+  const [user] = view.find('template', 'network', INGRESS);
+  return {
+    ID: network.ID,
+    Addresses: addressUsage(view, network)?.capacity ?? 0,
+    Replaceable: !hasSettings && user === undefined,
+  };
+}
+
+function nodeStatuses(view: View, settings: ProxySettings): NodeStatus[] {
+  const settingsDigest = hash('sha256', proxySettingsKey(settings));
+  return [...view.list('node')]
+    .filter((node) => isIngressNode(view.cluster()?.Spec, node))
+    .map((node) => ({
+      ID: node.ID,
+      Name: nameOf('node', node) || node.ID,
+      Addr: node.Status.Addr ?? '',
+      ...proxyState(view, node, settingsDigest),
+    }))
+    .sort((a, b) => a.Name.localeCompare(b.Name));
+}
+
+function proxyState(view: View, node: Node, settingsDigest: string): Pick<NodeStatus, 'State' | 'Problem'> {
+  if (node.Status.State !== 'ready') return { State: 'down' };
+  const report = node.Description?.Internal?.Proxy;
+  const Problem = report?.Problem ?? missingIngressAddress(view, node);
+  if (Problem !== undefined) return { State: 'failing', Problem };
+  const isCurrent = report?.SettingsDigest === settingsDigest && report.Ports.length > 0;
+  return { State: isCurrent ? 'running' : 'starting' };
+}
+
+function certificateContext(view: View): CertificateContext {
+  const isEnabled = proxySettings(view.cluster()?.Spec) !== undefined;
+  return { now: Date.now(), rejections: certificateRejections(view), canOrder: isEnabled && canPassChallenges(view) };
+}
+
+/** Returns why an ingress node has rejected the certificate of a host name. */
+function certificateRejections(view: View): ReadonlyMap<string, string> {
+  const rejections = new Map<string, string>();
+  const spec = view.cluster()?.Spec;
+  if (proxySettings(spec) === undefined) return rejections;
+  for (const node of view.list('node')) {
+    if (node.Status.State !== 'ready' || !isIngressNode(spec, node)) continue;
+    for (const { Host, Reason } of node.Description?.Internal?.Proxy?.RejectedCertificates ?? [])
+      rejections.set(Host, `HAProxy on ${nameOf('node', node)} rejected the certificate: ${Reason}`);
+  }
+  return rejections;
+}
+
+type CertificateLookup = (host: string) => RouteStatus['Certificate'];
+
+/** The status of a certificate depends on all routes of its host name, so it is computed only once for all of them. */
+function certificateLookup(view: View): CertificateLookup {
+  const context = certificateContext(view);
+  const known = new Map<string, RouteStatus['Certificate']>();
+  return (host) => {
+    if (!known.has(host)) known.set(host, certificateStatus(view, host, context));
+    return known.get(host);
+  };
+}
+
+function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
+  const routes = httpRoutes(service.Spec.Labels);
+  if (routes.length === 0) return [];
+  const Stack = stackOf(service);
+  const common = {
+    ServiceID: service.ID,
+    Service: service.Spec.Name ?? '',
+    ...(Stack && { Stack }),
+    Tasks: countServingTasks(view, service),
+  };
+  return routes.flatMap(({ Hosts, Path, Port, Tls }) =>
+    Hosts.map((Host) => {
+      const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
+      return { Host, Path, Port, ...common, ...(Certificate && { Certificate }) };
+    }),
+  );
+}
+
+/** A task from before the service's first route is not on the ingress network, so it gets no requests. */
+function countServingTasks(view: View, service: Service): number {
+  const ingress = ingressNetwork(view)?.ID;
+  return [...view.tasksOfService(service.ID)].filter(
+    ({ Status, DesiredState, NetworksAttachments = [] }) =>
+      isReady(Status) && DesiredState === 'running' && NetworksAttachments.some(({ Network }) => Network === ingress),
+  ).length;
+}

@@ -1,0 +1,34 @@
+import { formatList } from '../base/index.ts';
+import type { ManagerProbe } from '../model/index.ts';
+import { NO_LEADER_MESSAGE } from '../store/index.ts';
+
+/**
+ * Explains why this manager has no leader, given the probes of all other managers.
+ *
+ * Forcing a new cluster takes over a cluster that may still work, and discards its latest changes. The text therefore
+ * mentions it only if this manager reaches neither a quorum nor a manager that has a leader. Even then, the others may
+ * be working on the other side of a partition.
+ */
+export function describeNoLeader(probes: readonly ManagerProbe[]): string {
+  const unreachable = probes.filter(({ state }) => state === 'unreachable');
+  const withLeader = probes.filter(({ state }) => state === 'has-leader');
+  const missing = unreachable.length === 0 ? [] : [`This node cannot reach these managers: ${names(unreachable)}.`];
+  if (withLeader.length > 0)
+    return [
+      'This manager has lost its link to the leader, but the swarm still has one.',
+      ...missing,
+      `Check the network between the managers. Until it is repaired, use one of these managers: ${names(withLeader)}.`,
+    ].join(' ');
+
+  const managers = probes.length + 1;
+  const reachesQuorum = managers - unreachable.length > managers / 2;
+  const advice = reachesQuorum
+    ? 'A majority of the managers is online, so they can elect a leader. If this error persists, check their disks, their logs and the network between them.'
+    : 'Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run "docker swarm init --force-new-cluster" on this node.';
+  return [NO_LEADER_MESSAGE, ...missing, advice].join(' ');
+}
+
+function names(probes: readonly ManagerProbe[]): string {
+  const labels = probes.map(({ node }) => `${node.Description?.Hostname ?? node.ID} (${node.ManagerStatus?.Addr})`);
+  return formatList(labels.sort());
+}

@@ -1,0 +1,22 @@
+import { expect, test } from 'vitest';
+import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
+import type { RecordingErrors } from '../model/index.ts';
+import { recordingWarnings } from './recording-warnings.ts';
+
+test('names the nodes that fail to record, and ignores a malformed report', () => {
+  const store = cluster();
+  // A manager of version 0.2 stores the field without validating it.
+  const reports = [{ Logs: 'disk full', Usage: 'read-only' }, { Logs: 'two\nlines', Usage: 7 }, null, undefined];
+  const nodes = reports.map((report, index) => ({
+    ...nodeObject({}, index + 1),
+    Description: { Hostname: `host${index + 1}`, Internal: { RecordingErrors: report as RecordingErrors } },
+  }));
+  write(
+    store,
+    nodes.map((node) => put('node', node)),
+  );
+  expect(recordingWarnings(store)).toEqual([
+    expect.stringMatching(/^logs of removed tasks were not kept on host1 \(disk full\): /),
+    expect.stringMatching(/^resource usage is not being stored on host1 \(read-only\): /),
+  ]);
+});

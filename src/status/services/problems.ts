@@ -1,0 +1,288 @@
+import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
+import type { Problem } from '../../contract/index.ts';
+import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
+import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
+import {
+  clockOffsetMs,
+  describeConditions,
+  endedOnItsOwn,
+  errorReasonOf,
+  fixConditions,
+  hasTasks,
+  isHealthReason,
+  isJob,
+  isTerminal,
+  nameOf,
+  parseInstant,
+  probeProblem,
+  reasonOf,
+  type Service,
+  serviceModeKind,
+  type Task,
+  type TaskErrorReason,
+  timestamp,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { serviceStatus } from './task-counts.ts';
+
+/** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
+export const RECENT_FAILURE_MS = 5 * 60_000;
+
+/** A starting task that is not ready after this long has a problem. Until then, it is merely starting. */
+const SLOW_START_MS = 30_000;
+
+type Cause = Pick<Problem, 'Reason' | 'Message' | 'Hint'>;
+
+interface Finding {
+  readonly task: Task;
+  readonly cause: Cause;
+  readonly isCurrent: boolean;
+}
+
+/** Returns why a task does not run at store time `now`. The list is empty if it runs or has completed its job. */
+export function taskProblems(view: View, task: Task, now: Instant): Problem[] {
+  const slot =
+    task.Slot === 0 && task.Internal.HasSlot !== true && task.NodeID !== undefined
+      ? [...view.tasksOfNode(task.NodeID)].filter(({ ServiceID }) => ServiceID === task.ServiceID)
+      : [...view.tasksOfSlot(task.ServiceID, task.Slot)];
+  const cause = causeOf(view, task, now);
+  const finding = isLive(task) ? examineLive(view, task, slot, now) : cause && { task, cause, isCurrent: true };
+  return finding === undefined ? [] : [toProblem(view, finding, 1)];
+}
+
+/**
+ * Returns why the replicas of a service do not run at store time `now`, most important first. Replicas with the same
+ * cause are reported together. Reads all tasks of the service.
+ */
+export function serviceProblems(view: View, service: Service, now: Instant): Problem[] {
+  const { Cron } = service.Internal;
+  if (Cron === undefined ? service.JobStatus?.IsSkipped : !Cron.Runs.some(hasTasks)) return [];
+  const isPerNode = serviceModeKind(service.Spec).startsWith('global');
+  const iteration = service.JobStatus?.JobIteration.Index;
+  const tasks = [...view.tasksOfService(service.ID)].filter(
+    (task) => task.DesiredState !== 'remove' && task.JobIteration?.Index === iteration,
+  );
+  const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
+  const groups = new Map<string, { finding: Finding; count: number }>();
+  for (const slot of Map.groupBy(tasks, (task) => (isPerNode ? task.NodeID : task.Slot)).values()) {
+    const live = newestOf(slot.filter(isLive));
+    // The history also has the slots of drained nodes and of replicas that were scaled away.
+    const isNeeded = isPerNode ? isOnActiveNode(view, slot[0]) : isJob(service.Spec) || RunningTasks < DesiredTasks;
+    const finding = live ? examineLive(view, live, slot, now) : isNeeded ? examineEnded(view, slot, now) : undefined;
+    if (finding === undefined) continue;
+    const key = `${finding.isCurrent} ${finding.cause.Message}`;
+    const group = groups.get(key) ?? { finding, count: 0 };
+    if (finding.task.Internal.AppliedAt > group.finding.task.Internal.AppliedAt) group.finding = finding;
+    group.count++;
+    groups.set(key, group);
+  }
+  if (isPerNode && groups.size === 0 && !tasks.some((task) => isLive(task) || task.Status.State === 'complete'))
+    return [{ Reason: 'placement', Message: 'no node is eligible for this service', Current: true, Count: 0 }];
+  const isWaiting = ({ Current, Reason }: Problem) => Current && Reason === 'waiting';
+  return Array.from(groups.values(), ({ finding, count }) => toProblem(view, finding, count)).sort(
+    (a, b) => trueFirst(a.Current, b.Current) || trueFirst(!isWaiting(a), !isWaiting(b)) || b.Count - a.Count,
+  );
+}
+
+/** Returns a problem if a replica has recently failed more than once with the current spec, even if it runs now. */
+export function crashLoopOf(view: View, service: Service, now: Instant): Problem | undefined {
+  const failed: Task[] = [];
+  for (const task of view.tasksOfService(service.ID))
+    if (
+      task.Status.State === 'failed' &&
+      endedOnItsOwn(task) &&
+      task.Internal.AppliedAt > now - RECENT_FAILURE_MS &&
+      !isDirty(view, service, task)
+    )
+      failed.push(task);
+  if (failed.length < 2) return undefined;
+  const placeOf = ({ Slot, NodeID }: Task) => Slot || NodeID;
+  const occupied = new Set([...view.tasksOfService(service.ID)].filter(isLive).map(placeOf));
+  const looping = [...Map.groupBy(failed, placeOf)].filter(([place, tasks]) => tasks.length > 1 && occupied.has(place));
+  const task = newestOf(looping.flatMap(([, tasks]) => tasks));
+  const cause = task && causeOf(view, task, now);
+  if (task === undefined || cause === undefined) return undefined;
+  const Message = `failing repeatedly: ${cause.Message}`;
+  return toProblem(view, { task, cause: { ...cause, Message }, isCurrent: false }, looping.length);
+}
+
+/** Returns a problem if tasks of a service run where a required affinity rule excludes them. */
+export function misplacementOf(view: View, service: Service): Problem | undefined {
+  const violations = affinityViolations(view, service);
+  const violation = violations.find(({ obstacle }) => obstacle !== undefined) ?? violations[0];
+  if (violation === undefined) return undefined;
+  const { task, rule, reason, obstacle } = violation;
+  const Hint =
+    obstacle === undefined
+      ? 'Ruche replaces such tasks one at a time, whenever all other tasks of the service run.'
+      : `Ruche does not move the task, because ${obstacle}. Move the other service, or change the rule.`;
+  const cause: Cause = { Reason: 'placement', Message: `${rule} is violated: ${reason}`, Hint };
+  return toProblem(view, { task, cause, isCurrent: true }, violations.length);
+}
+
+function isOnActiveNode(view: View, task: Task | undefined): boolean {
+  const node = view.get('node', task?.NodeID ?? '');
+  return node?.Status.State === 'ready' && (node.Spec.Availability ?? 'active') === 'active';
+}
+
+/** While a replacement starts normally, the failure of its predecessor is reported instead. */
+function examineLive(view: View, task: Task, slot: readonly Task[], now: Instant): Finding | undefined {
+  const cause = causeOf(view, task, now);
+  const own = cause && { task, cause, isCurrent: true };
+  if (cause !== undefined && cause.Reason !== 'waiting') return own;
+  const ended = slot.filter(({ Status }) => isTerminal(Status.State));
+  // A rollback shuts down the replacement of the task that failed, which must not hide that failure.
+  const previous = newestOf(cause === undefined ? ended.filter(({ Status }) => Status.State !== 'shutdown') : ended);
+  const failure = previous && causeOf(view, previous, now);
+  if (previous === undefined || failure === undefined || failure.Reason === 'stopped') return own;
+  if (cause === undefined)
+    return isRelevant(view, previous, now) ? { task: previous, cause: failure, isCurrent: false } : undefined;
+  if (previous.Internal.SpecVersion !== task.Internal.SpecVersion) return own;
+  const delayMs = (task.Internal.StartAt ?? now) - now;
+  const next = delayMs > 0 ? `The next attempt starts in ${formatMs(delayMs)}.` : 'Another attempt is starting.';
+  return { task: previous, cause: withHint(failure, next), isCurrent: true };
+}
+
+/** Reports whether a failure is recent, or may be the reason for the service's rollback or paused update. */
+function isRelevant(view: View, { ServiceID, Internal }: Task, now: Instant): boolean {
+  const status = view.get('service', ServiceID)?.UpdateStatus;
+  const isFailedRollout = Internal.ByUpdate === true && status !== undefined && /rollback|paused/.test(status.State);
+  const startedAt = isFailedRollout ? parseInstant(status.StartedAt) : undefined;
+  return Internal.AppliedAt > (startedAt === undefined ? now : startedAt - clockOffsetMs(view)) - RECENT_FAILURE_MS;
+}
+
+function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding | undefined {
+  const task = newestOf(slot);
+  const cause = task && causeOf(view, task, now);
+  if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
+  const isScheduled = view.get('service', task.ServiceID)?.Internal.Cron !== undefined;
+  const hint = `The restart policy allows no further attempt. To retry, run "${isScheduled ? 'ruche cron run' : 'docker service update --force'}".`;
+  return { task, cause: withHint(cause, hint), isCurrent: true };
+}
+
+function withHint(cause: Cause, hint: string): Cause {
+  return { ...cause, Hint: cause.Hint === undefined ? hint : `${cause.Hint} ${hint}` };
+}
+
+function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
+  const { State, Message, Err = '', IsFailing } = task.Status;
+  if (State === 'complete')
+    return task.JobIteration === undefined
+      ? { Reason: 'exited', Message: 'the container exited with code 0' }
+      : undefined;
+  if (State === 'shutdown')
+    return { Reason: 'stopped', Message: Err || probeProblem(task.Status) || 'the cluster shut the task down' };
+  const node = view.get('node', task.NodeID ?? '');
+  const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
+  if (State === 'orphaned' || (isNodeLost && !isTerminal(State)))
+    return { Reason: 'node', Message: node ? `node ${nameOf('node', node)} went down` : "the task's node was removed" };
+  const probeCause = isTerminal(State) || IsFailing ? undefined : probeCauseOf(task, now);
+  if (isKnownToRun(view, task))
+    return IsFailing
+      ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
+      : probeCause;
+  const reason = reasonOf(task.Status);
+  const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message);
+  if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
+    return { Reason: 'health', Message };
+  if (probeCause !== undefined && Err === '') return probeCause;
+  const conditions = node === undefined || isTerminal(State) ? [] : conditionsAgainst(view, node, task);
+  if (node !== undefined && conditions.length > 0 && !isHealthReason(reason)) {
+    const text = `waiting for ${nameOf('node', node)} (${describeConditions(conditions)})`;
+    return {
+      Reason: 'start',
+      Message: Err === '' || State === 'pending' ? text : `${text}: ${Err}`,
+      Hint: fixConditions(conditions),
+    };
+  }
+  const takeover = task.DesiredState === 'ready' && !isTerminal(State) ? describeTakeover(view, task, now) : undefined;
+  if (takeover !== undefined) return takeover;
+  if (Err === '' && !isTerminal(State)) return { Reason: 'waiting', Message: describeWait(task, now) };
+  if (reason === 'allocation-pending') return { Reason: 'network', Message: Err };
+  if (State === 'pending') return { Reason: 'placement', Message: Err };
+  return errorCause;
+}
+
+function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefined {
+  const Message = probeProblem(Status);
+  if (Message === undefined) return undefined;
+  if (Object.values(Status.Probes ?? {}).some(({ CannotRun }) => CannotRun))
+    return { Reason: 'probe', Message, Hint: 'Probes need Perl on the node, and a daemon that runs as root.' };
+  if (Status.State === 'running')
+    return { Reason: 'probe', Message, Hint: 'The task gets no new connections until its readiness probe passes.' };
+  if (now - Internal.AppliedAt < SLOW_START_MS) return { Reason: 'waiting', Message };
+  const Hint = 'Check the port and the path in ruche.probe.readiness. The server must not listen only on localhost.';
+  return { Reason: 'probe', Message, Hint };
+}
+
+/** Returns a problem if a running task of the service is not ready, or if its node cannot run its probes. */
+export function probeProblemOf(view: View, service: Service, now: Instant): Problem | undefined {
+  const findings = [...view.tasksOfService(service.ID)].flatMap((task) => {
+    const isProbed = task.Status.Probes !== undefined && isLive(task) && isKnownToRun(view, task);
+    const cause = isProbed ? probeCauseOf(task, now) : undefined;
+    return cause === undefined ? [] : { task, cause, isCurrent: true };
+  });
+  return findings[0] && toProblem(view, findings[0], findings.length);
+}
+
+/** Explains why an exclusive task waits for a node that is down. */
+function describeTakeover(view: View, task: Task, now: Instant): Cause | undefined {
+  const service = view.get('service', task.ServiceID);
+  for (const { node, stoppedBy } of service === undefined ? [] : takeoverObstacles(view, service, task)) {
+    if (node?.Status.State !== 'down') continue;
+    const name = nameOf('node', node);
+    if (stoppedBy === undefined)
+      return {
+        Reason: 'node',
+        Message: `the previous task may still run on ${name}, where nothing stops it`,
+        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run "docker node rm --force ${name}".`,
+      };
+    if (now < stoppedBy)
+      return {
+        Reason: 'node',
+        Message: `waiting ${formatMs(stoppedBy - now)}, until ${name} must have stopped the previous task`,
+      };
+  }
+  return undefined;
+}
+
+function causeOfError(reason: TaskErrorReason | undefined, Message: string): Cause {
+  switch (reason) {
+    case 'unhealthy':
+    case 'exit-unhealthy':
+      return { Reason: 'health', Message };
+    case 'image-pending':
+      return { Reason: 'waiting', Message };
+    case 'image-unavailable':
+      return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
+    case 'exit-out-of-memory':
+      return { Reason: 'crash', Message, Hint: 'Raise --limit-memory, or free memory on the node.' };
+    case 'exit':
+    case 'exit-aborted':
+    case 'host-shutdown':
+    case 'container-missing':
+      return { Reason: 'crash', Message };
+    default:
+      return { Reason: 'start', Message };
+  }
+}
+
+function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): string {
+  const { State, Message } = Status;
+  if (State === 'new' || State === 'pending') return 'the task has not been scheduled yet';
+  if (State === 'assigned') return 'the node has not accepted the task yet';
+  if (State === 'accepted' || State === 'preparing') return 'the node is pulling the image or creating the container';
+  if (DesiredState !== 'ready') return isHealthReason(reasonOf(Status)) ? Message : 'the container is starting';
+  return (Internal.StartAt ?? now) > now
+    ? 'the restart delay has not passed yet'
+    : 'the previous task is still stopping';
+}
+
+function toProblem(view: View, { task, cause, isCurrent }: Finding, Count: number): Problem {
+  const { ID, ServiceID, Slot, NodeID, Internal } = task;
+  const Node = view.get('node', NodeID ?? '')?.Description?.Hostname ?? NodeID;
+  const service = view.template(ServiceID, Internal.SpecVersion)?.ServiceName ?? ServiceID;
+  const Name = `${service}.${Slot === 0 && Internal.HasSlot !== true ? Node : Slot}`;
+  const Task = { ID, Name, ...(Node && { Node }), Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)) };
+  return { ...cause, Current: isCurrent, Count, Task };
+}

@@ -1,0 +1,63 @@
+import type { ClusterStatus, NodeSummary } from '../contract/index.ts';
+import type { ObservedProblem } from '../control/index.ts';
+
+/** Tasks normally take a while to pull their image and start, and a rolling update is missing some of them throughout. */
+const STARTING_HOLD_MS = 5 * 60_000;
+/** A dead manager is unreachable before its node is down and its tasks are missing. These belong in one notification. */
+const UNREACHABLE_HOLD_MS = 60_000;
+
+/**
+ * Lists the problems in a status, most important first. This is the only definition of a problem: the cluster is degraded
+ * exactly if the list is not empty, and notifications report the same list. A warning counts if it has a key.
+ */
+export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health'>): ObservedProblem[] {
+  const { Services, Rollouts, Warnings } = status;
+  const paused = Rollouts.filter(({ Rollout }) => Rollout?.State.endsWith('paused'));
+  return [
+    ...nodeProblems(status),
+    ...Warnings.flatMap(({ Key, ...warning }) => (Key === undefined ? [] : { Key, ...warning })),
+    ...paused.map(({ ID, Name, Stack, Rollout }) => ({
+      Key: `rollout/${ID}`,
+      Message: `service ${Name}: ${Rollout?.Message}`,
+      ...(Stack && { Stack }),
+    })),
+    ...Services.Unconverged.map(serviceProblem),
+  ];
+}
+
+/** A node has at most one problem, so that a node that gets worse or recovers in steps is reported once. */
+function nodeProblems({ Quorum, Nodes }: Pick<ClusterStatus, 'Quorum' | 'Nodes'>): ObservedProblem[] {
+  // A drained node is out of service on purpose.
+  const broken = Nodes.Attention.filter(
+    ({ Availability, State, Conditions }) => Availability !== 'drain' && (State !== 'ready' || Conditions.length > 0),
+  );
+  const unreachable = Quorum.Managers.filter(
+    ({ ID, Reachable }) => !Reachable && broken.every((node) => node.ID !== ID),
+  );
+  return [
+    ...broken.map((node) => ({ Key: `node/${node.ID}`, Message: describeNode(node) })),
+    ...unreachable.map(({ ID, Name }) => ({
+      Key: `node/${ID}`,
+      Message: `manager ${Name || ID} is unreachable`,
+      holdMs: UNREACHABLE_HOLD_MS,
+    })),
+  ];
+}
+
+function describeNode({ ID, Name, Role, State, Conditions }: NodeSummary): string {
+  const subject = `${Role === 'manager' ? 'manager' : 'node'} ${Name || ID}`;
+  if (State !== 'ready') return `${subject} is ${State === 'unknown' ? 'not connected' : State}`;
+  return `${subject}: ${Conditions.map(({ Label, Message }) => `${Label}: ${Message}`).join('; ')}`;
+}
+
+function serviceProblem({ Service, Problem }: ClusterStatus['Services']['Unconverged'][number]): ObservedProblem {
+  const { ID, Name, Stack, RunningTasks, UnreadyTasks = 0, DesiredTasks } = Service;
+  const cause = Problem === undefined ? '' : `: ${Problem.Message}`;
+  const isStarting = Problem === undefined || Problem.Reason === 'waiting';
+  return {
+    Key: `service/${ID}`,
+    Message: `service ${Name} (${RunningTasks - UnreadyTasks}/${DesiredTasks} tasks)${cause}`,
+    ...(Stack && { Stack }),
+    ...(isStarting && { holdMs: STARTING_HOLD_MS }),
+  };
+}

@@ -1,0 +1,190 @@
+// Summaries are small, and they contain no environment values, commands, secrets or config data.
+
+import type {
+  FeedKind,
+  FeedObject,
+  NodeSummary,
+  RebalanceStatus,
+  ServiceSummary,
+  TaskSummary,
+} from '../contract/index.ts';
+import { stackOf, stackOfTask } from '../control/index.ts';
+import { mayRunGlobal } from '../control/restart/index.ts';
+import { isKnownToRun, isLive, isOutdated } from '../control/tasks/index.ts';
+import {
+  activeRuns,
+  clockOffsetMs,
+  conditionsOf,
+  conditionTraits,
+  describeProbes,
+  desiredReplicas,
+  exitCodeOf,
+  failsReadiness,
+  hasTasks,
+  isAutoscaled,
+  NO_SERVICE,
+  type Node,
+  nameOf,
+  probeProblem,
+  publishAddressesOf,
+  reservations,
+  type Service,
+  serviceModeKind,
+  type Task,
+  timestamp,
+} from '../model/index.ts';
+import type { View } from '../store/index.ts';
+import { serviceStatus } from './services/task-counts.ts';
+
+/** Returns the summary of an object, or `undefined` if it does not exist or is the task of a standalone container. */
+export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | undefined {
+  if (Kind === 'node') {
+    const node = view.get(Kind, ID);
+    return node && summarizeNode(node);
+  }
+  if (Kind === 'service') {
+    const service = view.get(Kind, ID);
+    return service && summarizeService(view, service);
+  }
+  if (Kind === 'task') {
+    const task = view.get(Kind, ID);
+    return task === undefined || task.ServiceID === NO_SERVICE ? undefined : summarizeTask(view, task);
+  }
+  const object = view.get(Kind, ID);
+  if (object === undefined) return undefined;
+  const Stack = stackOf(object);
+  return { Kind, ID, Name: nameOf(Kind, object), ...(Stack && { Stack }), Version: object.Version.Index };
+}
+
+export function summarizeNode(node: Node): NodeSummary {
+  const { NanoCPUs = 0, MemoryBytes = 0 } = node.Description?.Resources ?? {};
+  return {
+    Kind: 'node',
+    ID: node.ID,
+    Name: nameOf('node', node),
+    Version: node.Version.Index,
+    Role: node.Internal.Role,
+    Availability: node.Spec.Availability ?? 'active',
+    State: node.Status.State,
+    Message: node.Status.Message ?? '',
+    Addr: node.Status.Addr ?? '',
+    Labels: node.Spec.Labels ?? {},
+    Resources: { NanoCPUs: Number(NanoCPUs), MemoryBytes: Number(MemoryBytes) },
+    DiskPressure: node.Description?.Internal?.DiskPressure !== undefined,
+    Conditions: conditionsOf(node).map(({ Type, Message }) => {
+      const { label, fix } = conditionTraits[Type];
+      return { Type, Label: label, Message, Fix: fix };
+    }),
+    ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
+  };
+}
+
+/** Summarizes a service. Its tasks are read only if it is global, is a job or has an unfinished rollout. */
+export function summarizeService(view: View, service: Service): ServiceSummary {
+  const { ID, Spec, UpdateStatus, Endpoint } = service;
+  const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
+  const Stack = stackOf(service);
+  const { Canary, Cron } = service.Internal;
+  const Rebalance = summarizeRebalance(view, service);
+  const UnreadyTasks = view.taskTotals(ID).unready;
+  const counts = serviceStatus(view, service);
+  const isSkipped = Cron === undefined && service.JobStatus?.IsSkipped === true;
+  const isCompleteJob =
+    Cron === undefined && serviceModeKind(Spec) === 'replicated-job' && counts.CompletedTasks >= desiredReplicas(Spec);
+  return {
+    Kind: 'service',
+    ID,
+    Name: Spec.Name ?? '',
+    ...(Stack && { Stack }),
+    Version: service.Version.Index,
+    Mode: serviceModeKind(Spec),
+    Image: Spec.TaskTemplate?.ContainerSpec?.Image ?? '',
+    ...counts,
+    // Docker's count for a job is its concurrency even after the run, which would look like a missing task.
+    ...((isSkipped || isCompleteJob) && { DesiredTasks: 0 }),
+    ...(UnreadyTasks > 0 && { UnreadyTasks }),
+    ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
+    Ports: (Endpoint?.Ports ?? []).map((port) => ({
+      Protocol: port.Protocol ?? 'tcp',
+      TargetPort: Number(port.TargetPort ?? 0),
+      PublishedPort: Number(port.PublishedPort ?? 0),
+      PublishMode: port.PublishMode ?? 'ingress',
+      ...(addressesOf(port).length > 0 && { Addresses: [...addressesOf(port)] }),
+    })),
+    ...(UpdateStatus && {
+      Rollout: {
+        State: UpdateStatus.State,
+        StartedAt: UpdateStatus.StartedAt,
+        ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
+        Message: UpdateStatus.Message,
+        ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
+        ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
+      },
+    }),
+    ...(Rebalance && { Rebalance }),
+    ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
+    ...(isSkipped && { Skipped: true }),
+    ...(isAutoscaled(Spec) && { Autoscaled: true }),
+  };
+}
+
+/** Returns the current or last rebalancing of a service, if it has had one. */
+export function summarizeRebalance(view: View, { ID, Spec, Internal }: Service): RebalanceStatus | undefined {
+  if (Internal.Rebalance === undefined) return undefined;
+  const { State, Planned, Moved, ChangedAt, Reason } = Internal.Rebalance;
+  return {
+    ServiceID: ID,
+    ServiceName: Spec.Name ?? '',
+    State,
+    Planned,
+    Moved,
+    ChangedAt: timestamp(ChangedAt + clockOffsetMs(view)),
+    ...(Reason !== undefined && { Reason }),
+  };
+}
+
+/** Counts the nodes that should run a global service. Swarm's count omits those on which the task has failed. */
+function countNodes(view: View, service: Service): number {
+  const nodes = new Set<string>();
+  for (const task of view.tasksOfService(service.ID)) {
+    const { NodeID = '', Status } = task;
+    const hasFailed = Status.State === 'failed' || Status.State === 'rejected';
+    if (isLive(task) || (hasFailed && mayRunGlobal(service, view.get('node', NodeID)))) nodes.add(NodeID);
+  }
+  return nodes.size;
+}
+
+function countUpdated(view: View, service: Service): number {
+  let count = 0;
+  for (const task of view.tasksOfService(service.ID))
+    if (task.DesiredState === 'running' && isKnownToRun(view, task) && !isOutdated(view, service, task)) count++;
+  return count;
+}
+
+export function summarizeTask(view: View, task: Task): TaskSummary {
+  const { ID, ServiceID, Slot, NodeID, Status, Internal } = task;
+  const template = view.template(ServiceID, Internal.SpecVersion);
+  const Stack = stackOfTask(view, task, template);
+  const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(template?.Spec ?? {});
+  const ExitCode = exitCodeOf(task);
+  const error = Status.Err || probeProblem(Status);
+  return {
+    Kind: 'task',
+    ID,
+    ServiceID,
+    Slot,
+    SpecVersion: Internal.SpecVersion,
+    State: Status.State,
+    DesiredState: task.DesiredState,
+    Message: Status.Message,
+    CreatedAt: task.CreatedAt,
+    Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)),
+    ...(NodeID && { NodeID }),
+    ...(Stack && { Stack }),
+    ...(error && { Error: error }),
+    ...(Status.Probes && { Probes: describeProbes(Status) }),
+    ...(Status.State === 'running' && failsReadiness(Status) && { Unready: true }),
+    ...(ExitCode !== undefined && { ExitCode }),
+    ...(NanoCPUs + MemoryBytes > 0 && { Reserved: { NanoCPUs, MemoryBytes } }),
+  };
+}
