@@ -34,7 +34,7 @@ export {
   tasksInNetwork,
   WAITING_MESSAGE,
 } from './allocator/index.ts';
-export { autoscaleJob, type TaskUsage, type UsageReader } from './autoscale/index.ts';
+export type { TaskUsage, UsageReader } from './autoscale/index.ts';
 export {
   type BackupIo,
   type BackupResult,
@@ -47,7 +47,6 @@ export {
   backupStateOf,
   backupSubjects,
   findRepository,
-  maintenanceJob,
   planBackup,
   planRestore,
   type RestoreIo,
@@ -56,7 +55,6 @@ export {
   requireRepository,
   restoreCancellation,
   restoreCreation,
-  restoreJob,
   restoreProgress,
 } from './backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
@@ -74,7 +72,6 @@ export {
   availableManagers,
   type CopyReport,
   clusterCredentials,
-  credentialRefreshJob,
   findUpload,
   type ImageUse,
   imagesOfStack,
@@ -88,12 +85,11 @@ export {
   uploadCreation,
   uploadExpiry,
 } from './image-catalog/index.ts';
-export { describeResolutionFailure, type ImageQuery, type ImageResolver, imageJobs } from './images/index.ts';
+export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './images/index.ts';
 export {
   type AcmeOrder,
   type CertificateIssuer,
   canPassChallenges,
-  certificateJobs,
   certificateRenewal,
   checkProxyPortsFree,
   type DesiredCertificate,
@@ -101,6 +97,7 @@ export {
   desiredCertificate,
   findRouteSecret,
 } from './ingress/index.ts';
+export { createLeaderJobs, type LeaderIo, type NotificationIo, type VolumeIo } from './leader-jobs.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   affectsMembership,
@@ -117,7 +114,6 @@ export {
   type MovePlan,
   moveCancellation,
   moveCreation,
-  moveJob,
   moveProgress,
   planMove,
   replicasWithDataOn,
@@ -166,7 +162,6 @@ export {
   decideRotation,
   decideSubmission,
   FAILURE_LOG_LINES,
-  failureLogJob,
   type LogTailReader,
   latestRecord,
   manualChanges,

@@ -115,7 +115,7 @@ async function start(
   const swarm = await SwarmNode.open({
     ...context,
     node,
-    jobs: [...volumes.jobs, ...notifier.jobs],
+    leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });

@@ -1,5 +1,5 @@
 import type { Stopwatch } from '../base/index.ts';
-import type { LeaderJob } from '../control/index.ts';
+import type { LeaderIo } from '../control/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
 
@@ -11,8 +11,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
     /** Shared memory in which the Raft thread records its fsync latency. */
     readonly syncs: { readonly memory: SharedArrayBuffer };
   };
-  /** The leader jobs that the daemon adds to those of `leader-jobs.ts`. */
-  readonly jobs?: readonly LeaderJob[];
+  /** The I/O for the leader's jobs that only a whole daemon has. */
+  readonly leaderIo?: Pick<LeaderIo, 'volumes' | 'notifications'>;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
-import { backupJob, type LeaderJob, maintenanceJob, moveJob, restoreJob } from '../control/index.ts';
+import type { VolumeIo } from '../control/index.ts';
 import {
   BackupRunner,
   moveRunner,
@@ -25,7 +25,7 @@ const MAX_CONCURRENT_LISTINGS = 2;
 /** A daemon's part in the operations on volume data: as the node that has volumes, as a manager and as the leader. */
 export interface NodeVolumes {
   readonly port: VolumesPort;
-  readonly jobs: readonly LeaderJob[];
+  readonly leaderIo: VolumeIo;
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
   attach(swarm: SwarmNode): void;
   close(): Promise<void>;
@@ -67,10 +67,6 @@ export async function openNodeVolumes(
   await restic.cleanUp();
   const options = { clock, manager, transport, restic, exportCluster: backupPort({ manager }, wall, random) };
   const [backups, restores] = [new BackupRunner(options), restoreRunner(options)];
-  const onceAttached = (job: LeaderJob): LeaderJob => ({
-    ...job,
-    perform: (input, signal) => attached.promise.then(() => job.perform(input, signal)),
-  });
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
@@ -81,9 +77,7 @@ export async function openNodeVolumes(
       listSnapshots: (access, signal) => listings.run(() => restic.list(access, signal), signal),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
-    jobs: [backupJob(backups), maintenanceJob(backups), restoreJob(restores), moveJob(moveRunner(options))].map(
-      onceAttached,
-    ),
+    leaderIo: { ready: attached.promise, backups, restores, moves: moveRunner(options) },
     attach(opened) {
       swarm = opened;
       attached.resolve();

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import type { ImageResolver, UsageReader } from '../../control/index.ts';
+import { createLeaderJobs, type ImageResolver, type UsageReader } from '../../control/index.ts';
 import { fetchExcerpt, History } from '../../history/index.ts';
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
@@ -13,7 +13,7 @@ import type { NodeIdentity } from '../identity/node-identity.ts';
 import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
 import type { MemberContext } from '../member-context.ts';
 import { openApiTunnel } from './api-tunnels.ts';
-import { createLeaderJobs, type TaskLogs, tailReader } from './leader-jobs.ts';
+import { createLeaderIo, type TaskLogs, tailReader } from './leader-io.ts';
 import type { Member } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
@@ -233,7 +233,7 @@ function openHistory(
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, metrics, version, jobs = [] }: MemberContext,
+  { clock, wall, random, log, fatal, metrics, version, leaderIo }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
   thread: RaftThread,
   history: History,
@@ -264,7 +264,7 @@ function openManager(
     ...snapshots,
     ...hooks,
     onApplied: (commit, view) => history.record(commit, view),
-    jobs: [...createLeaderJobs(wall, taskLogs, imageResolver, readTaskUsage), ...jobs],
+    jobs: createLeaderJobs({ ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage), ...leaderIo }),
   });
 }
 

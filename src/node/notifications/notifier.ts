@@ -1,10 +1,8 @@
 import { readFindings, type SwarmControl } from '../../api/index.ts';
 import type { Clock } from '../../base/index.ts';
-import { deliveryJob, type Findings, type LeaderJob, problemCheckJob, type SendDelivery } from '../../control/index.ts';
+import type { Findings, NotificationIo, SendDelivery } from '../../control/index.ts';
 
-export interface Notifier {
-  readonly jobs: readonly LeaderJob[];
-  readonly send: SendDelivery;
+export interface Notifier extends NotificationIo {
   /** Connects the jobs to the node that runs them. */
   attach(swarm: SwarmControl): void;
 }
@@ -12,7 +10,7 @@ export interface Notifier {
 /** The destinations are checked at the same time, so a reading of this age serves all of them. */
 const SHARED_READING_MS = 1_000;
 
-/** Creates the leader jobs for notifications with their real I/O. They do nothing until a destination exists. */
+/** Creates the I/O of the leader jobs for notifications. They do nothing until a destination exists. */
 export function createNotifier(clock: Clock): Notifier {
   const swarm = Promise.withResolvers<SwarmControl>();
   let reading: { readonly startedAt: number; readonly findings: Promise<Findings> } | undefined;
@@ -24,5 +22,5 @@ export function createNotifier(clock: Clock): Notifier {
   };
   const send: SendDelivery = async (delivery, signal) =>
     (await import('./webhook.ts')).sendWebhook(clock, delivery, signal);
-  return { jobs: [problemCheckJob(read), deliveryJob(send)], send, attach: swarm.resolve };
+  return { read, send, attach: swarm.resolve };
 }

@@ -1,12 +1,5 @@
 import { type Clock, type Random, sleep, wallTime, withTimeout } from '../../../src/base/index.ts';
-import {
-  autoscaleJob,
-  certificateJobs,
-  failureLogJob,
-  imageJobs,
-  type LeaderJob,
-  type TaskUsage,
-} from '../../../src/control/index.ts';
+import { createLeaderJobs, type LeaderIo, type LeaderJob, type TaskUsage } from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -22,39 +15,41 @@ const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
 
-/** The counterpart of `createLeaderJobs`. It creates the same jobs, and gives them I/O that uses `simulatedCall`. */
+/** Creates the leader's jobs with I/O that uses `simulatedCall`. */
 export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[] {
   const issued = (host: string, validityMs: number) => {
     const expiresAt = wallTime(environment.clock) + validityMs;
     return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
   };
   // Local cryptography takes no time, and it cannot fail.
-  const certificates = certificateJobs({
+  const certificates: LeaderIo['certificates'] = {
     createCa: async () => ({ certificate: `CA of ${environment.nodeId}`, privateKey: 'key' }),
     issue: async (_ca, host, validityMs) => issued(host, validityMs),
     createAccountKey: async () => ({ privateKey: 'key', thumbprint: `account of ${environment.nodeId}` }),
     order: ({ host }, signal) => simulatedCall(environment, signal, () => issued(host, CERTIFICATE_VALIDITY_MS)),
     readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
-  });
+  };
   const movedTag = () => {
     const Digest = `sha256:${Buffer.from(environment.random.bytes(32)).toString('hex')}`;
     return { Source: 'registry', Digest } as const;
   };
-  const images = imageJobs({
+  const images: LeaderIo['images'] = {
     resolve: ({ reference }, signal) =>
       withTimeout(
         environment.clock,
         { what: `resolving ${reference}`, timeoutMs: REGISTRY_TIMEOUT_MS, signal },
         (inner) => simulatedCall(environment, inner, movedTag),
       ),
+  };
+  return createLeaderJobs({
+    certificates,
+    images,
+    runCredentialHelper: (helper, _registry, signal) =>
+      simulatedCall(environment, signal, () => ({ RegistryAuth: helper })),
+    readLogTail: ({ ID }, _count, signal) => simulatedCall(environment, signal, () => [`log of ${ID}`]),
+    readUsage: (nodes, signal) =>
+      simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
   });
-  const failureLogs = failureLogJob(({ ID }, _count, signal) =>
-    simulatedCall(environment, signal, () => [`log of ${ID}`]),
-  );
-  const autoscale = autoscaleJob((nodes, signal) =>
-    simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
-  );
-  return [failureLogs, ...certificates, ...images, autoscale];
 }
 
 /** The memory limit of an autoscaled service. */

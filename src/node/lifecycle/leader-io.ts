@@ -1,15 +1,5 @@
 import type { Clock } from '../../base/index.ts';
-import {
-  autoscaleJob,
-  certificateJobs,
-  credentialRefreshJob,
-  failureLogJob,
-  type ImageResolver,
-  imageJobs,
-  type LeaderJob,
-  type LogTailReader,
-  type UsageReader,
-} from '../../control/index.ts';
+import type { ImageResolver, LeaderIo, LogTailReader, UsageReader } from '../../control/index.ts';
 import { runCredentialHelper } from '../../distribution/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { certificateIssuer } from '../../ingress/index.ts';
@@ -24,27 +14,21 @@ export type TaskLogs = (
   signal: AbortSignal,
 ) => AsyncIterable<ContainerLogBatch>;
 
-/**
- * Creates the leader's jobs with their real I/O. The simulator creates the same jobs with simulated I/O. See
- * docs/checklists/new-leader-job.md.
- */
-export function createLeaderJobs(
+/** Creates the I/O that every manager has for the leader's jobs. */
+export function createLeaderIo(
   wall: Pick<Clock, 'now'>,
   logs: TaskLogs,
   images: ImageResolver,
   usage: UsageReader,
-): readonly LeaderJob[] {
-  const refreshCredentials = credentialRefreshJob(async (helper, registry, signal) =>
-    registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),
-  );
-  const readFailureLogs = failureLogJob(tailReader(logs));
-  return [
-    ...certificateJobs(certificateIssuer(wall)),
-    ...imageJobs(images),
-    refreshCredentials,
-    readFailureLogs,
-    autoscaleJob(usage),
-  ];
+): LeaderIo {
+  return {
+    certificates: certificateIssuer(wall),
+    images,
+    runCredentialHelper: async (helper, registry, signal) =>
+      registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),
+    readLogTail: tailReader(logs),
+    readUsage: usage,
+  };
 }
 
 /** Returns a function that reads the last lines of a task's log. */

@@ -1,0 +1,55 @@
+import { autoscaleJob, type UsageReader } from './autoscale/index.ts';
+import { type BackupIo, backupJob, maintenanceJob, type RestoreIo, restoreJob } from './backups/index.ts';
+import { credentialRefreshJob } from './image-catalog/index.ts';
+import type { RunCredentialHelper } from './image-catalog/registry-logins.ts';
+import { type ImageResolver, imageJobs } from './images/index.ts';
+import { type CertificateIssuer, certificateJobs } from './ingress/index.ts';
+import { type MoveIo, moveJob } from './moves/index.ts';
+import type { ReadFindings } from './notifications/check-job.ts';
+import { deliveryJob, problemCheckJob, type SendDelivery } from './notifications/index.ts';
+import type { LeaderJob } from './runtime/leader-job.ts';
+import { failureLogJob, type LogTailReader } from './stack/index.ts';
+
+/** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
+export interface LeaderIo {
+  readonly certificates: CertificateIssuer;
+  readonly images: Pick<ImageResolver, 'resolve'>;
+  readonly runCredentialHelper: RunCredentialHelper;
+  readonly readLogTail: LogTailReader;
+  readonly readUsage: UsageReader;
+  /** A simulated node has neither of these. */
+  readonly volumes?: VolumeIo;
+  readonly notifications?: NotificationIo;
+}
+
+export interface VolumeIo {
+  /** A node can become the leader while it still opens, so the jobs wait for this. */
+  readonly ready: Promise<void>;
+  readonly backups: BackupIo;
+  readonly restores: RestoreIo;
+  readonly moves: MoveIo;
+}
+
+export interface NotificationIo {
+  readonly read: ReadFindings;
+  readonly send: SendDelivery;
+}
+
+/** Creates every job of the leader. See docs/checklists/new-leader-job.md. */
+export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
+  const { volumes, notifications } = io;
+  return [
+    failureLogJob(io.readLogTail),
+    ...certificateJobs(io.certificates),
+    ...imageJobs(io.images),
+    autoscaleJob(io.readUsage),
+    credentialRefreshJob(io.runCredentialHelper),
+    ...(volumes === undefined ? [] : volumeJobs(volumes)),
+    ...(notifications === undefined ? [] : [problemCheckJob(notifications.read), deliveryJob(notifications.send)]),
+  ];
+}
+
+function volumeJobs({ ready, backups, restores, moves }: VolumeIo): readonly LeaderJob[] {
+  const jobs: LeaderJob[] = [backupJob(backups), maintenanceJob(backups), restoreJob(restores), moveJob(moves)];
+  return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
+}
