@@ -23,7 +23,7 @@ import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
 import { imageWarnings } from './images.ts';
-import { ingressProblems } from './ingress.ts';
+import { type IngressEnvironment, ingressProblems } from './ingress.ts';
 import { describeNoLeader } from './no-leader.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
@@ -53,6 +53,7 @@ export interface StatusSource {
 export interface StatusOptions {
   /** The result of probing the other managers. It is set exactly if there is no quorum. */
   readonly probes: readonly ManagerProbe[] | undefined;
+  readonly environment: IngressEnvironment;
   readonly own: OwnHealth | undefined;
   /** The totals and the health consider only the services that these cover. */
   readonly permissions: Permissions | undefined;
@@ -63,7 +64,7 @@ export interface StatusOptions {
 /** Describes the cluster. It yields before each service, so that the caller can let other work run. */
 export function* assessCluster(
   manager: StatusSource,
-  { probes, own, permissions, accessWarnings }: StatusOptions,
+  { probes, own, permissions, accessWarnings, environment }: StatusOptions,
 ): Generator<undefined, ClusterStatus> {
   const Quorum = quorumStatus(manager, probes);
   const { Services, Rollouts } = yield* serviceStatuses(manager, permissions);
@@ -73,7 +74,7 @@ export function* assessCluster(
     (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
   );
   const brokenPaths = describeBrokenPaths(view);
-  const ingress = ingressProblems(view, visibleView(view, permissions));
+  const ingress = ingressProblems(view, visibleView(view, permissions), environment);
   const stacks = stackProblems(view, permissions);
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];

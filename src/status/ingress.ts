@@ -1,5 +1,4 @@
-import { hash } from 'node:crypto';
-import { formatList } from '../base/index.ts';
+import { formatList, type Instant } from '../base/index.ts';
 import type { IngressStatus } from '../contract/index.ts';
 import { addressUsage, canPassChallenges, ingressNetwork, missingIngressAddress, stackOf } from '../control/index.ts';
 import {
@@ -24,16 +23,23 @@ import { type CertificateContext, certificateStatus } from './ingress-certificat
 type NodeStatus = IngressStatus['Nodes'][number];
 type RouteStatus = IngressStatus['Routes'][number];
 
+export interface IngressEnvironment {
+  /** The time of day, by which certificates expire. */
+  readonly now: Instant;
+  /** Returns a hexadecimal digest. */
+  readonly sha256: (text: string) => string;
+}
+
 /** @param visible The part of `view` that the user may see. Only its routes are listed. */
-export function ingressStatus(view: View, visible: View): IngressStatus {
+export function ingressStatus(view: View, visible: View, environment: IngressEnvironment): IngressStatus {
   const spec = view.cluster()?.Spec ?? {};
   const settings = proxySettings(spec);
   const selector = labelValue(spec, 'ruche.ingress.node-label');
   const network = ingressNetwork(view);
-  const Nodes = settings === undefined ? [] : nodeStatuses(view, settings);
+  const Nodes = settings === undefined ? [] : nodeStatuses(view, settings, environment);
   const Problem = settings && clusterProblem(network, Nodes);
   const ca = view.get('ingressCa', INGRESS_CA_ID);
-  const certificateOf = certificateLookup(view);
+  const certificateOf = certificateLookup(view, environment.now);
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const Routes = [...visible.list('service')]
     .flatMap((service) => routeStatuses(view, service, certificateOf))
@@ -57,8 +63,8 @@ export function ingressStatus(view: View, visible: View): IngressStatus {
 }
 
 /** Returns what is wrong with the ingress, for `ruche status`. Missing tasks and nodes that are down are shown elsewhere. */
-export function ingressProblems(view: View, visible: View): ClusterProblem[] {
-  const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible);
+export function ingressProblems(view: View, visible: View, environment: IngressEnvironment): ClusterProblem[] {
+  const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible, environment);
   if (!Enabled)
     return Array.from(
       Map.groupBy(Routes, ({ Stack }) => Stack),
@@ -106,8 +112,8 @@ function networkStatus(view: View, network: Network): NonNullable<IngressStatus[
   };
 }
 
-function nodeStatuses(view: View, settings: ProxySettings): NodeStatus[] {
-  const settingsDigest = hash('sha256', proxySettingsKey(settings));
+function nodeStatuses(view: View, settings: ProxySettings, { sha256 }: IngressEnvironment): NodeStatus[] {
+  const settingsDigest = sha256(proxySettingsKey(settings));
   return [...view.list('node')]
     .filter((node) => isIngressNode(view.cluster()?.Spec, node))
     .map((node) => ({
@@ -128,9 +134,10 @@ function proxyState(view: View, node: Node, settingsDigest: string): Pick<NodeSt
   return { State: isCurrent ? 'running' : 'starting' };
 }
 
-function certificateContext(view: View): CertificateContext {
+/** @param now The time of day. */
+export function certificateContext(view: View, now: Instant): CertificateContext {
   const isEnabled = proxySettings(view.cluster()?.Spec) !== undefined;
-  return { now: Date.now(), rejections: certificateRejections(view), canOrder: isEnabled && canPassChallenges(view) };
+  return { now, rejections: certificateRejections(view), canOrder: isEnabled && canPassChallenges(view) };
 }
 
 /** Returns why an ingress node has rejected the certificate of a host name. */
@@ -149,8 +156,8 @@ function certificateRejections(view: View): ReadonlyMap<string, string> {
 type CertificateLookup = (host: string) => RouteStatus['Certificate'];
 
 /** The status of a certificate depends on all routes of its host name, so it is computed only once for all of them. */
-function certificateLookup(view: View): CertificateLookup {
-  const context = certificateContext(view);
+function certificateLookup(view: View, now: Instant): CertificateLookup {
+  const context = certificateContext(view, now);
   const known = new Map<string, RouteStatus['Certificate']>();
   return (host) => {
     if (!known.has(host)) known.set(host, certificateStatus(view, host, context));

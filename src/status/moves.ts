@@ -10,7 +10,7 @@ export function visibleMoves(view: View, permissions: Permissions | undefined): 
     .sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
 }
 
-export type Warnings = ClusterStatus['Warnings'];
+type Warnings = ClusterStatus['Warnings'];
 
 /** Returns the lines for `ruche status`. The problems make the cluster degraded. */
 export function moveWarnings(

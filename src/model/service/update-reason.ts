@@ -9,7 +9,9 @@ export interface UpdateReason {
 }
 
 /** Returns the reason for an update's message. If none is stored, it comes from the wording of Ruche 0.2 and 0.3. */
-export function updateReasonOf(status: { readonly Message: string; readonly Reason?: UpdateReason } | undefined): UpdateReason {
+export function updateReasonOf(
+  status: { readonly Message: string; readonly Reason?: UpdateReason } | undefined,
+): UpdateReason {
   if (status === undefined) return {};
   if (status.Reason !== undefined) return status.Reason;
   const taskId = /(?:termination of|because) task (\w+)/.exec(status.Message)?.[1];

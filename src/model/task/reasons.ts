@@ -46,7 +46,10 @@ export function reasonOf(status: { readonly Message: string; readonly Reason?: T
 }
 
 /** Returns the reason for an error, if there is one. It also works for the errors of older nodes and of a Docker Engine. */
-export function errorReasonOf(status: { readonly Err?: string; readonly ErrReason?: TaskErrorReason }): TaskErrorReason | undefined {
+export function errorReasonOf(status: {
+  readonly Err?: string;
+  readonly ErrReason?: TaskErrorReason;
+}): TaskErrorReason | undefined {
   if (!status.Err) return undefined;
   return status.ErrReason ?? classifyText(status.Err, knownErrors) ?? 'other';
 }

@@ -1,4 +1,4 @@
-import { type IncomingMessage, request } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { messageOf, RucheError, sanitizeText } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';

@@ -1,5 +1,5 @@
 import { addressWarning } from '../../../control/index.ts';
-import { type Cluster, present } from '../../../model/index.ts';
+import { present } from '../../../model/index.ts';
 import { evictionPauseWarnings } from '../../../status/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';

@@ -1,6 +1,12 @@
+import { hash } from 'node:crypto';
 import { certificateStatusSchema, ingressStatusSchema } from '../../../contract/index.ts';
 import { certificateRenewal, visibleView } from '../../../control/index.ts';
-import { certificateStatus, ingressStatus } from '../../../status/index.ts';
+import {
+  certificateContext,
+  certificateStatus,
+  type IngressEnvironment,
+  ingressStatus,
+} from '../../../status/index.ts';
 import { json } from '../../http/response.ts';
 import { route } from '../../http/route.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
@@ -14,7 +20,7 @@ export function ingressOperation({ swarm }: ApiPorts): Operation {
     response: ingressStatusSchema,
     route: route('GET /ruche/v1/ingress', 'cluster', 'read', async ({ signal, identity }) => {
       const view = await consistentView(swarm, signal);
-      return json(ingressStatus(view, visibleView(view, identity?.permissions)));
+      return json(ingressStatus(view, visibleView(view, identity?.permissions), ingressEnvironment()));
     }),
   };
 }
@@ -28,7 +34,11 @@ export function certificateRenewalOperation({ swarm }: ApiPorts): Operation {
       const host = exchange.param('id');
       await commit(swarm, exchange.signal, 'certificate', (view, now) => certificateRenewal(view, host, now));
       const view = await consistentView(swarm, exchange.signal);
-      return json(certificateStatus(view, host, certificateContext(view)));
+      return json(certificateStatus(view, host, certificateContext(view, Date.now())));
     }),
   };
+}
+
+export function ingressEnvironment(): IngressEnvironment {
+  return { now: Date.now(), sha256: (text) => hash('sha256', text) };
 }

@@ -8,6 +8,7 @@ import { route } from '../../http/route.ts';
 import { requireManager, tryCatchUp } from '../../manager/manager-access.ts';
 import type { ApiPorts, ManagerPort, SwarmControl } from '../../ports.ts';
 import { historyWarnings } from '../history/routes.ts';
+import { ingressEnvironment } from '../ingress/operations.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';
 
@@ -42,5 +43,6 @@ export async function clusterStatus(
 ): Promise<ClusterStatus> {
   const probes = hasQuorum ? undefined : await manager.probeManagers(signal);
   const accessWarnings = ignoredUploads(manager.view(), permissions);
-  return runInSlices(assessCluster(manager, { probes, own, permissions, accessWarnings }), signal);
+  const options = { probes, own, permissions, accessWarnings, environment: ingressEnvironment() };
+  return runInSlices(assessCluster(manager, options), signal);
 }

@@ -19,7 +19,7 @@ import {
   visibleView,
 } from '../../../control/index.ts';
 import { nameOf, newId, type VolumeMove } from '../../../model/index.ts';
-import { subjectName, visibleMoves, type Warnings } from '../../../status/index.ts';
+import { subjectName, visibleMoves } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorizeMove } from '../../access/backup-rules.ts';
 import { readRequest } from '../../access/requests.ts';
