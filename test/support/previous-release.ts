@@ -4,23 +4,29 @@ import { copyFile, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { succeed, succeedOnline } from './command.ts';
+import { skipUnless } from './skip.ts';
 
-/** The release from which the upgrade test starts. */
-export const PREVIOUS_RELEASE = { version: '0.2.0', commit: 'bc2acebdacbb982db6895acc07803cc2ac41bca9' };
+/** The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. */
+const commits = {
+  '0.2.0': 'bc2acebdacbb982db6895acc07803cc2ac41bca9',
+  '0.3.0': '49bfe8df066aa03d3bd46463d2d5b50a3589ba89',
+};
+type Version = keyof typeof commits;
 
 const BUILD_TIMEOUT_MS = 600_000;
 
-/** Reports whether the repository has the release's commit. A shallow clone or a source archive does not. */
-export function hasPreviousRelease(): boolean {
-  return spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE.commit}^{commit}`]).status === 0;
+/** Skips a test unless the repository has the release's commit. A shallow clone or a source archive does not. */
+export function withRelease(version: Version) {
+  const hasCommit = spawnSync('git', ['cat-file', '-e', `${commits[version]}^{commit}`]).status === 0;
+  return skipUnless(hasCommit, `the commit of version ${version} is not in this clone: run "git fetch --unshallow"`);
 }
 
 /**
- * Builds the previous release from the repository's history, with the dependencies of its own lock file. Returns the
+ * Builds an earlier release from the repository's history, with the dependencies of its own lock file. Returns the
  * path of its bundle, which is cached in `node_modules/.cache`.
  */
-export async function buildPreviousRelease(): Promise<string> {
-  const { commit } = PREVIOUS_RELEASE;
+export async function buildPreviousRelease(version: Version): Promise<string> {
+  const commit = commits[version];
   const program = resolve('node_modules/.cache/ruche-releases', commit, 'ruche.mjs');
   if (existsSync(program)) return program;
   const sources = await mkdtemp(join(tmpdir(), 'ruche-e2e-release-'));

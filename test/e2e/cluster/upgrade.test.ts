@@ -1,253 +1,140 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { engineVersion } from '../../../src/api/index.ts';
-import type { Node, Task } from '../../../src/model/index.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { run, succeed } from '../../support/command.ts';
-import { lab } from '../../support/lab.ts';
-import { LabSwarm } from '../../support/lab-swarm.ts';
+import { succeed } from '../../support/command.ts';
 import { bundleWithChanges, NEXT_VERSION, type SourceChange } from '../../support/next-version.ts';
-import { buildPreviousRelease, hasPreviousRelease, PREVIOUS_RELEASE } from '../../support/previous-release.ts';
-import { skipUnless } from '../../support/skip.ts';
-import { Traffic, waitForConvergence } from '../../support/traffic/traffic.ts';
+import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
+import { Traffic } from '../../support/traffic/traffic.ts';
+import { type Release, runningTaskIds, startOldCluster } from '../../support/upgrade-lab.ts';
 
-const REPLICAS = 4;
-const SERVICE_LABEL = 'ruche.test.policy';
-const CONTAINER_LABEL = 'ruche.container.privileged';
-
-/** A new service label. An entry in the registry is all that the new version gets for it. */
-const newLabels: SourceChange = {
+const NEW_LABEL = 'ruche.test.policy';
+const newLabel: SourceChange = {
   file: /\/labels\/registry\.ts$/,
   from: 'export const labelRegistry = {',
   to: `export const labelRegistry = {
-    '${SERVICE_LABEL}': { scope: 'service', type: booleanType, level: 2, privilege: 'none' },`,
+    '${NEW_LABEL}': { scope: 'service', type: booleanType, level: ${LEVEL_0_4}, privilege: 'none' },`,
 };
 
-interface Release {
-  readonly version: string;
-  readonly program: string;
-}
+/** Each start of the task appends a line to its volume, so the file shows both lost data and needless restarts. */
+const compose = (revision: string) => `name: shop
+services:
+  db:
+    image: busybox
+    pull_policy: never
+    command: sh -c 'echo ${revision} >> /data/starts; echo started ${revision}; exec sleep 86400'
+    stop_signal: KILL
+    volumes: [data:/data]
+    deploy: {update_config: {monitor: 1s}, placement: {constraints: [node.role == worker]}}
+volumes:
+  data:
+`;
 
 let directory: string;
 let oldRelease: Release;
 let newRelease: Release;
 
-/** A lab that starts with the previous release. It is removed when the test ends. */
-async function startOldCluster(managers: number, workers: number) {
-  const name = `upgrade${managers}-${process.pid}`;
-  const runLab = ({ program }: Release, ...args: string[]) =>
-    succeed(process.execPath, [program, 'lab', ...args, '--lab', name], { timeoutMs: 180_000 });
-  onTestFinished(async () => void (await lab(['down', '--lab', name])), 60_000);
-  await runLab(oldRelease, 'up', '--managers', String(managers), '--workers', String(workers), '--memory', '1g');
-  const swarm = await LabSwarm.attach(name);
-  const environment = (host: string) => ({ env: { DOCKER_HOST: `unix://${swarm.socketOf(host)}` } });
-  const ruche = (...args: string[]) => succeed(process.execPath, [newRelease.program, ...args], environment('node1'));
-
-  /** Returns the version of a host, as one manager knows it. */
-  const versionOf = async (host: string, manager: string) => {
-    const node = (await apiCallOk(swarm.socketOf(manager), 'GET', `/nodes/${host}`)) as Node;
-    return node.Status.State === 'ready' ? node.Description?.Engine?.EngineVersion : node.Status.State;
-  };
-  return {
-    swarm,
-    runLab,
-    ruche,
-    /** Runs the docker CLI, and returns its exit code and messages. The arguments are separated by spaces. */
-    docker: (host: string, line: string) => run('docker', line.split(' '), environment(host)),
-    dockerOk: (host: string, line: string) => succeed('docker', line.split(' '), environment(host)),
-    /** Restarts a host with a release, and waits until every manager serves requests and knows the new version. */
-    async install(release: Release, host: string): Promise<void> {
-      await runLab(release, 'restart', host);
-      for (const manager of swarm.managers)
-        await expect.poll(() => versionOf(host, manager), { timeout: 60_000 }).toBe(engineVersion(release.version));
-    },
-    /** Returns the feature level that node1 reports. It must run the new release. */
-    async featureLevel(): Promise<number> {
-      const status = await apiCallOk(swarm.socketOf('node1'), 'GET', '/ruche/v1/status');
-      return (status as { readonly FeatureLevel: number }).FeatureLevel;
-    },
-  };
-}
-
-async function runningTaskIds(swarm: LabSwarm): Promise<readonly string[]> {
-  const tasks = (await apiCallOk(swarm.socketOf('node1'), 'GET', '/tasks')) as readonly Task[];
-  return tasks
-    .filter(({ Status }) => Status.State === 'running')
-    .map(({ ID }) => ID)
-    .sort();
-}
-
-const withHistory = skipUnless(
-  hasPreviousRelease(),
-  `the commit of version ${PREVIOUS_RELEASE.version} is not in this clone: run "git fetch --unshallow"`,
-);
-
-describe(`an upgrade from the real version ${PREVIOUS_RELEASE.version}`, withHistory, () => {
+describe('an upgrade from the real version 0.3.0', withRelease('0.3.0'), () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
-    oldRelease = { version: PREVIOUS_RELEASE.version, program: await buildPreviousRelease() };
+    oldRelease = { version: '0.3.0', program: await buildPreviousRelease('0.3.0') };
     newRelease = { version: NEXT_VERSION, program: join(directory, 'ruche.mjs') };
-    await bundleWithChanges(newRelease.program, [newLabels]);
+    await bundleWithChanges(newRelease.program, [newLabel]);
   }, 700_000);
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  test('loses no request, refuses new features until it is complete, and can be undone', {
-    timeout: 600_000,
-  }, async () => {
-    const { swarm, runLab, ruche, docker, dockerOk, install, featureLevel } = await startOldCluster(3, 1);
-    const traffic = await Traffic.start(swarm, REPLICAS, 50);
+  test('loses no request, explains failures on mixed versions, and can be undone', { timeout: 600_000 }, async () => {
+    const { swarm, runLab, ruche, docker, dockerOk, install, featureLevel } = await startOldCluster(
+      oldRelease,
+      newRelease,
+      3,
+      1,
+    );
+    const traffic = await Traffic.start(swarm, 4, 50);
     let stopped: ReturnType<Traffic['stop']> | undefined;
     const stopTraffic = () => (stopped ??= traffic.stop());
     onTestFinished(async () => void (await stopTraffic()));
-    const oldLabels = `--container-label ${CONTAINER_LABEL}=true --container-label ruche.unknown=1`;
-    await dockerOk('node1', `service create -qd --no-resolve-image --name old ${oldLabels} traffic:1 sleep 86400`);
-    await waitForConvergence(swarm, 'old', 1);
     const initialTasks = await runningTaskIds(swarm);
 
-    /** Every manager must accept a write, and the leader must start and stop a task for it. */
-    const expectWorkingManagers = async () => {
-      for (const [position, manager] of swarm.managers.entries()) {
-        const replicas = [2, 3, 1][position] ?? 1;
-        await dockerOk(manager, `service scale -d old=${replicas}`);
-        await waitForConvergence(swarm, 'old', replicas, manager);
+    /** A task crashes on every node, and every manager must classify all of these failures. */
+    const expectExplainedCrashes = async () => {
+      await dockerOk(
+        'node1',
+        'service create -qd --no-resolve-image --name crash --mode global --restart-condition none --no-healthcheck traffic:1 sh -c false',
+      );
+      for (const manager of swarm.managers) {
+        const explain = () => apiCallOk(swarm.socketOf(manager), 'GET', '/ruche/v1/services/crash/explanation');
+        await expect
+          .poll(explain, { timeout: 60_000 })
+          .toMatchObject({ Problems: [{ Reason: 'crash', Count: swarm.hosts.length }] });
       }
-    };
-    const useServiceLabel = `service update -d --label-add ${SERVICE_LABEL}=true old`;
-    const useContainerLabel = `service create -qd --no-resolve-image --name new --container-label ${CONTAINER_LABEL}=true traffic:1 sleep 86400`;
-    const useRoute = 'service update -d --label-add ruche.http.host=a.test --label-add ruche.http.port=80 old';
-    const newCommands = ['ingress enable', 'user create alice --role operator --allow host:a.test --no-password'];
-    const expectRefusal = async (remedy: string) => {
-      const message = `uses Ruche 0.3 or later: ${remedy}`;
-      for (const line of [useServiceLabel, useContainerLabel, useRoute])
-        expect((await docker('node1', line)).stderr).toContain(message);
-      for (const line of newCommands) await expect(ruche(...line.split(' '))).rejects.toThrow(message);
+      await dockerOk('node1', 'service rm crash');
     };
 
-    for (const line of ['ingress enable', 'endpoint rotate-ca'])
-      await expect(ruche(...line.split(' '))).rejects.toThrow('this command needs Ruche 0.3 or later');
-    expect(await ruche('cluster', 'hold')).toContain('held at 1. Nodes can return to Ruche 0.2');
-    for (const [position, host] of swarm.hosts.entries()) {
-      await install(newRelease, host);
-      const outdated = swarm.hosts.slice(position + 1).map((each) => `${each} (${oldRelease.version})`);
-      await expectRefusal(outdated.length > 0 ? `upgrade ${outdated.join(', ')}, and then` : 'end the hold');
-      await expectWorkingManagers();
-    }
-    expect(await featureLevel()).toBe(1);
-    expect(await ruche('status')).toContain('the feature level is held');
-
+    expect(await ruche('cluster', 'hold')).toContain('Nodes can return to Ruche 0.3');
+    // The worker comes first, so that a new agent reports to old managers.
     for (const host of swarm.hosts.toReversed()) {
-      await install(oldRelease, host);
-      await expectWorkingManagers();
+      await install(newRelease, host);
+      await expectExplainedCrashes();
     }
+    expect(await featureLevel()).toBe(LEVEL_0_3);
+    for (const host of swarm.hosts) await install(oldRelease, host);
 
-    // The second upgrade has no hold, so the level rises with the last node.
     await ruche('cluster', 'release');
     for (const host of swarm.managers) await install(newRelease, host);
-    await expectRefusal(`upgrade node4 (${oldRelease.version})`);
+    await expectExplainedCrashes();
+    const useNewLabel = `service update -d --label-add ${NEW_LABEL}=true served`;
+    expect((await docker('node1', useNewLabel)).stderr).toContain('uses Ruche 0.4 or later: upgrade node4 (0.3.0)');
     await install(newRelease, 'node4');
-    await expect.poll(featureLevel).toBe(3);
-    await dockerOk('node1', useContainerLabel);
-    await waitForConvergence(swarm, 'new', 1);
-    const { stderr: warnings } = await docker('node1', useServiceLabel);
-    for (const label of [CONTAINER_LABEL, 'ruche.unknown'])
-      expect(warnings).toContain(`the container label ${label} has no effect`);
+    await expect.poll(featureLevel).toBe(LEVEL_0_4);
+    await dockerOk('node1', useNewLabel);
+    await expectExplainedCrashes();
 
-    // Scaling down may have stopped the first task of the old service. No other task was replaced.
-    const finalTasks = await runningTaskIds(swarm);
-    const servedTasks = (await dockerOk('node1', 'service ps -q --no-trunc served client')).split('\n');
-    expect(servedTasks).toHaveLength(REPLICAS + 1);
-    for (const tasks of [initialTasks, finalTasks]) expect(tasks).toEqual(expect.arrayContaining(servedTasks));
-
-    // The label that Ruche 0.2 stored has no effect even on a task that the new version starts.
-    await dockerOk('node1', 'service update -q --force --update-monitor 1s --stop-grace-period 0s old');
-    const isPrivileged = async (service: string) => {
-      const task = await dockerOk('node1', `service ps -q --no-trunc --filter desired-state=running ${service}`);
-      const container = await dockerOk('node1', `inspect -f {{.Status.ContainerStatus.ContainerID}} ${task}`);
-      return dockerOk('node1', `container inspect -f {{.HostConfig.Privileged}} ${container}`);
-    };
-    expect([await isPrivileged('old'), await isPrivileged('new')]).toEqual(['false', 'true']);
+    expect(await runningTaskIds(swarm)).toEqual(initialTasks);
     const calls = await stopTraffic();
     for (const { all, failures } of [calls.keepAlive, calls.new, calls.lookups]) {
       expect(failures).toEqual([]);
       expect(all.length).toBeGreaterThan(100);
     }
-
-    await dockerOk('node1', 'service rollback -d old');
-    await dockerOk('node1', 'service rm old');
     await expect(runLab(oldRelease, 'restart', 'node2')).rejects.toThrow(`install Ruche ${NEXT_VERSION} or later`);
   });
 
-  // This manager is the leader as soon as it starts, before it has reported its version.
-  test('can be undone on a single manager', { timeout: 180_000 }, async () => {
-    const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(1, 0);
-    await ruche('cluster', 'hold');
-    await install(newRelease, 'node1');
-    await dockerOk('node1', 'swarm update --task-history-limit 4');
-    expect(await featureLevel()).toBe(1);
-    await install(oldRelease, 'node1');
-    await dockerOk('node1', 'swarm update --task-history-limit 3');
-    await install(newRelease, 'node1');
-    expect(await readFile(swarm.logOf('node1'), 'utf8')).not.toContain('feature level was raised');
-    await ruche('cluster', 'release');
-    await expect.poll(featureLevel).toBe(3);
-  });
-
-  test('starts a history, which is incomplete only for those who ask for an earlier time', {
-    timeout: 180_000,
+  test('keeps the data and the logs of a stack, and moves a volume between versions', {
+    timeout: 400_000,
   }, async () => {
-    const { swarm, dockerOk, install } = await startOldCluster(1, 0);
-    // The new version derives entries from the Raft log, so only what a snapshot contains is missing.
-    await dockerOk('node1', 'swarm update --snapshot-interval 2');
-    // The Raft thread learns the interval a moment later, and only a write after that starts a snapshot.
-    let writes = 0;
-    const logAfterWrite = async () => {
-      writes += 1;
-      await dockerOk('node1', `node update --label-add n=${writes} node1`);
-      return readFile(swarm.logOf('node1'), 'utf8');
-    };
-    await expect.poll(logAfterWrite, { timeout: 30_000 }).toContain('snapshot written');
-    await install(newRelease, 'node1');
-    const history = (...args: string[]) =>
-      run(process.execPath, [newRelease.program, 'history', ...args, '--socket', swarm.socketOf('node1')]);
-    const stderr = expect.stringContaining('no current manager recorded that period');
-    await expect.poll(() => history(), { timeout: 60_000 }).toMatchObject({ status: 0, stderr });
-    expect(await history('--since', '1d')).toMatchObject({ status: 2, stderr });
-    expect(await history('misspelled')).toMatchObject({ status: 1 });
-  });
-
-  test('never gives a task the privileges of a label that the old version stored', { timeout: 240_000 }, async () => {
-    const { swarm, dockerOk, install, featureLevel } = await startOldCluster(1, 0);
+    const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 2);
     const socket = swarm.socketOf('node1');
     await importBusybox({ socket });
-    const label = 'ruche.container.privileged';
-    const ContainerSpec = {
-      Image: 'busybox:latest',
-      Args: ['sleep', '86400'],
-      StopGracePeriod: 1,
-      Labels: { [label]: 'true' },
-      // The old version must not store this field, with which the new one marks the labels that it has authorized.
-      EnabledLabels: [label],
+    const deploy = async ({ program }: Release, revision: string) => {
+      const file = join(directory, 'compose.yaml');
+      await writeFile(file, compose(revision));
+      await succeed(process.execPath, [program, 'deploy', '--yes', '-f', file, '--socket', socket], {
+        timeoutMs: 120_000,
+      });
     };
-    await apiCallOk(socket, 'POST', '/services/create', { Name: 'planted', TaskTemplate: { ContainerSpec } });
-    await waitForConvergence(swarm, 'planted', 1);
-    await install(newRelease, 'node1');
-    await expect.poll(featureLevel).toBe(3);
+    const currentHost = () => dockerOk('node1', 'service ps --filter desired-state=running --format {{.Node}} shop_db');
+    const starts = async () => {
+      const host = await currentHost();
+      const container = await dockerOk(host, 'ps -q --filter name=shop_db');
+      return (await dockerOk(host, `exec ${container} cat /data/starts`)).split('\n');
+    };
 
-    /** Runs a command that replaces the task, and returns whether the new container is privileged. */
-    const isPrivilegedAfter = async (command: string) => {
-      const running = () => dockerOk('node1', 'ps -q --filter name=planted');
-      const before = await running();
-      await dockerOk('node1', `service ${command} -d planted`);
-      await expect.poll(running, { timeout: 60_000 }).toMatch(new RegExp(`^(?!${before})\\w+$`));
-      return dockerOk('node1', `inspect --format {{.HostConfig.Privileged}} ${await running()}`);
-    };
-    expect(await isPrivilegedAfter('update --force')).toBe('false');
-    expect(await isPrivilegedAfter(`update --container-label-rm ${label}`)).toBe('false');
-    expect(await isPrivilegedAfter('rollback')).toBe('false');
-    expect(await isPrivilegedAfter(`update --container-label-rm ${label}`)).toBe('false');
-    expect(await isPrivilegedAfter(`update --container-label-add ${label}=true`)).toBe('true');
+    await deploy(oldRelease, 'first');
+    const source = await currentHost();
+    const target = source === 'node2' ? 'node3' : 'node2';
+    await install(newRelease, 'node1');
+    await install(newRelease, target);
+    await deploy(newRelease, 'mixed');
+    expect(await ruche('logs', 'shop_db')).toMatch(/started first.*started mixed/s);
+    await ruche('volume', 'move', '--yes', 'shop_db', target);
+    expect(await currentHost()).toBe(target);
+
+    await install(newRelease, source);
+    await expect.poll(featureLevel).toBe(LEVEL_0_4);
+    await deploy(newRelease, 'last');
+    expect(await starts()).toEqual(['first', 'mixed', 'mixed', 'last']);
   });
 });
