@@ -1,5 +1,6 @@
 /**
- * What the nodes remember outside Raft: the cluster's failures, deployments and node changes, and past usage (`usage/`).
+ * What the nodes remember outside Raft: the cluster's failures, deployments and node changes, the audit log,
+ * and past usage (`usage/`).
  */
 
 export { MAX_AGE_MS } from './archive.ts';
