@@ -319,7 +319,7 @@ describe('connections', () => {
     const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 5, oldest: 4 } };
     const newer = cluster.node('b', { versions });
     const message =
-      'the other daemon supports feature version 1 to 2, but this one supports 4 to 5: upgrade the other daemon to an intermediate version';
+      'the other daemon supports feature version 1 to 3, but this one supports 4 to 5: upgrade the other daemon to an intermediate version';
     await expect(newer.call(a, echo, x)).rejects.toThrow(message);
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
