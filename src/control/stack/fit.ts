@@ -16,6 +16,7 @@ import { serviceRemoval } from '../writes/index.ts';
 import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import { removedFirst } from './handover.ts';
 import { writeService } from './write-service.ts';
 
 type Write = NonNullable<Scenario['writes']>[number];
@@ -33,7 +34,7 @@ const NO_WRITE: Transaction = { preconditions: [], changes: [] };
 
 /**
  * Predicts whether the tasks of a deployment find nodes, including the extra tasks of `start-first` updates. The services
- * to remove keep their resources, because a deployment removes them last.
+ * to remove keep their resources, because a deployment removes them last, unless they hand over a volume.
  *
  * @throws {RucheError} If a write fails on the copy, for example because services exchange a port.
  */
@@ -60,7 +61,7 @@ export function* predictFit(
       },
     });
 
-  const serviceWrites: Write[] = [];
+  const serviceWrites = removedFirst(changes).map(({ name }) => removal(name));
   const services: string[] = [];
   for (const { name, action, startsTasks, desired } of changes) {
     if (desired === undefined) continue;

@@ -17,6 +17,7 @@ import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
 import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
+import { gainedVolumes, predecessorsOf } from './handover.ts';
 import {
   activeProgress,
   isOverdue,
@@ -131,7 +132,9 @@ export class RolloutStep {
     this.#readiness.set(Name, readiness);
     this.scanned += readiness.scanned;
     // The flag is stored, because the task that proves it may be deleted before the deployment fails.
-    const hasTouchedData = entry.HasTouchedData ?? mayHaveConvertedData(this.#view, live, this.#fallback.get(Name));
+    const hasTouchedData =
+      entry.HasTouchedData ??
+      this.#olderVersionsOf(Name).some((older) => mayHaveConvertedData(this.#view, live, older));
     const state = readiness.state === 'failed' ? 'failed' : readiness.state === 'ready' ? 'done' : entry.State;
     this.#set({
       ...withState(entry, state, readiness),
@@ -139,6 +142,13 @@ export class RolloutStep {
       Desired: readiness.desired,
       ...(hasTouchedData && { HasTouchedData: true }),
     });
+  }
+
+  /** Returns what a rollback would run in place of a service. A new service may be a removed one under another name. */
+  #olderVersionsOf(name: string): RevisionService[] {
+    const namesake = this.#fallback.get(name);
+    if (namesake !== undefined) return [namesake];
+    return [...this.#fallback].filter(([other]) => !this.#desired.has(other)).map(([, service]) => service);
   }
 
   /** Writes a waiting service if its turn has come. An unchanged service waits too, which makes dependencies transitive. */
@@ -158,6 +168,7 @@ export class RolloutStep {
       return;
     }
     if (this.#batch.isFull || this.#holdsFailedTask(Name, live)) return;
+    if (this.#awaitsPredecessors(entry)) return;
     if (Action === 'replace' && live !== undefined) {
       this.#remove(entry, live, 'waiting');
       return;
@@ -184,6 +195,31 @@ export class RolloutStep {
       const message = isForeignPort ? `a service outside this stack uses port ${error.params.port}` : reasonOf(error);
       this.#set(withState(entry, isConflict ? 'waiting' : 'failed', { message }));
     }
+  }
+
+  /** Removes the services whose volumes a waiting service takes over, and reports whether their tasks may still run. */
+  #awaitsPredecessors(entry: ServiceProgress): boolean {
+    const successor = this.#changeOf(entry);
+    if (gainedVolumes(successor).size === 0) return false;
+    const obsolete = this.#all().filter(({ Action, State }) => Action === 'remove' && State === 'waiting');
+    const predecessors = predecessorsOf(
+      successor,
+      obsolete.map((other) => this.#changeOf(other)),
+    );
+    for (const { progress, live } of predecessors)
+      if (live !== undefined && !this.#batch.isFull) this.#remove(progress, live, 'rolling');
+    const isStopping = ({ RemovedID }: ServiceProgress) =>
+      RemovedID !== undefined && !hasStopped(this.#view, RemovedID);
+    // A rollback can start while a service that the deployment has removed is still stopping.
+    if (predecessors.length === 0 && ![...this.#all(), ...this.#stack.Deployment.Services].some(isStopping))
+      return false;
+    this.#set(withState(entry, 'waiting', { message: 'waiting for the previous user of its volumes to stop' }));
+    return true;
+  }
+
+  #changeOf(progress: ServiceProgress) {
+    const { Name: name } = progress;
+    return { name, progress, live: this.#live.get(name), desired: this.#desired.get(name) };
   }
 
   /**

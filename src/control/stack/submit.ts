@@ -21,6 +21,7 @@ import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, servicesOfStack } from './find.ts';
+import { handoverWarnings, removedFirst } from './handover.ts';
 import { initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
@@ -262,7 +263,9 @@ function expiredRecords(records: readonly RevisionRecord[], running: number | un
 function rehearse(view: View, changes: readonly ServiceChange[], context: WriteContext) {
   const staged = new StagedView(view);
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
-  const warnings: string[] = [];
+  for (const { live } of removedFirst(changes))
+    if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
+  const warnings = handoverWarnings(changes);
   const canaries = new Map<string, number>();
   const write = ({ name, action, live, desired }: ServiceChange) => {
     if (desired === undefined) return;
