@@ -164,6 +164,8 @@ export interface ProbeRequest {
   /** Undefined if the engine reports no network namespace. */
   readonly sandbox: ContainerSandbox | undefined;
   readonly target: ProbeTarget;
+  /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
+  readonly namesListeners?: true;
   readonly timeoutMs: number;
 }
 

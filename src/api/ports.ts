@@ -7,6 +7,7 @@ import type { AuditLog, History } from '../history/index.ts';
 import type {
   Cluster,
   ManagerProbe,
+  NetworkId,
   Node,
   NodeId,
   NodeNetworkAttachment,
@@ -47,6 +48,11 @@ export interface ManagerPort extends Pick<StatusSource, 'stats'> {
   leader(): NodeId | undefined;
   /** Calls each of the other managers, and returns whether it responds and has a leader. */
   probeManagers(signal: AbortSignal): Promise<readonly ManagerProbe[]>;
+  /**
+   * Resolves when the nodes have applied the current records of a network, or after `timeoutMs`. On the ingress network,
+   * this includes the routes of the HTTP proxies.
+   */
+  waitForNetwork(id: NetworkId, timeoutMs: number): Promise<void>;
   /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
 }

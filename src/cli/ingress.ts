@@ -239,12 +239,12 @@ function isHealthy({ Enabled, Problem, Nodes, Routes }: IngressStatus): boolean 
   return (
     Problem === undefined &&
     Nodes.every(({ State }) => State === 'running') &&
-    Routes.every(({ Tasks, Certificate }) => Tasks > 0 && Certificate?.Problem === undefined)
+    Routes.every(({ Tasks, Withheld, Certificate }) => (Tasks > 0 || Withheld) && Certificate?.Problem === undefined)
   );
 }
 
-function routeProblem({ Tasks, Service, Certificate }: IngressStatus['Routes'][number]): string | undefined {
-  if (Tasks === 0) return `no task is ready: run "ruche explain ${Service}"`;
+function routeProblem({ Tasks, Service, Problem, Certificate }: IngressStatus['Routes'][number]): string | undefined {
+  if (Tasks === 0) return Problem ?? `no task is ready: run "ruche explain ${Service}"`;
   return Certificate?.State === 'valid' ? undefined : Certificate?.State;
 }
 

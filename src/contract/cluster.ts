@@ -365,6 +365,8 @@ export const ingressStatusSchema = named('IngressStatus', {
       Stack: stack,
       Port: integer('The port of the tasks.'),
       Tasks: integer('The number of tasks that receive requests.'),
+      Withheld: optional(flag('Another service gets the requests, because the route is moving between the two.')),
+      Problem: optional(text('Why the route has no working task, or why its requests go to another service.')),
       Certificate: optional(certificateStatusSchema),
     }),
     'One entry for each host name and path in the stacks that the user may see.',

@@ -94,6 +94,12 @@ export const deploymentStatusSchema = named('DeploymentStatus', {
   FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
   FailureLogError: optional(text('Why those lines could not be read.')),
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
+  URLProblems: optional(
+    list(
+      Type.Object({ URL: text(), Message: text(), Pending: flag('The certificate is being issued.') }),
+      'The URLs that a visitor cannot use, or not with the requested certificate.',
+    ),
+  ),
 });
 export type DeploymentStatus = Type.Static<typeof deploymentStatusSchema>;
 

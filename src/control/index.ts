@@ -91,11 +91,14 @@ export {
   type CertificateIssuer,
   canPassChallenges,
   certificateRenewal,
+  checkedPorts,
   checkProxyPortsFree,
   type DesiredCertificate,
   describeOverruled,
   desiredCertificate,
   findRouteSecret,
+  taskRouting,
+  workingTasks,
 } from './ingress/index.ts';
 export { createLeaderJobs, type LeaderIo, type NotificationIo, type VolumeIo } from './leader-jobs.ts';
 export { createLoops, serviceLoops } from './loops.ts';

@@ -18,7 +18,7 @@ import { runExpiryLoop } from './run/index.ts';
 import type { Loop } from './runtime/loop.ts';
 import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
-import { stackLoop } from './stack/index.ts';
+import { routeTransferLoop, stackLoop } from './stack/index.ts';
 import { updateLoop } from './update/index.ts';
 import { volumeLocationLoop } from './volumes/index.ts';
 
@@ -27,10 +27,17 @@ import { volumeLocationLoop } from './volumes/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Root CA rotation, the feature level, the
- * deployments of stacks and the expiry of one-off tasks have separate loops.
+ * deployments of stacks, the transfers of routes and the expiry of one-off tasks have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
-  return [pipeline('services', pipelineLoops), rootRotationLoop(), featureLevelLoop(), stackLoop(), runExpiryLoop()];
+  return [
+    pipeline('services', pipelineLoops),
+    rootRotationLoop(),
+    featureLevelLoop(),
+    stackLoop(),
+    routeTransferLoop(),
+    runExpiryLoop(),
+  ];
 }
 
 /** Creates the individual loops of the service pipeline, in order. */

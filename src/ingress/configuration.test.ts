@@ -3,10 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { IngressRecords, NODE_ID } from '../../test/support/ingress/records.ts';
+import { IngressRecords, NODE_ID, routeLabels } from '../../test/support/ingress/records.ts';
 import { skipUnless } from '../../test/support/skip.ts';
 import { assert } from '../base/index.ts';
-import type { HttpRoute } from '../model/index.ts';
+import { type HttpRoute, labelRegistry } from '../model/index.ts';
 import { exec } from '../os/index.ts';
 import { configurationId, paths, renderConfiguration } from './configuration.ts';
 import { type ProxyPlan, planProxy } from './plan.ts';
@@ -90,4 +90,30 @@ test.each<Partial<Record<keyof HttpRoute, unknown>>>([
   const result = plan(records);
   expect([result.skipped, [...result.routing.hosts.keys()]]).toEqual([['bad'], ['a.test']]);
   expect([...renderConfiguration(result, host).values()].join()).not.toContain('INJECTED');
+});
+
+test('every label of a route but the port, which belongs to the servers, changes the digest', () => {
+  const changes = {
+    host: 'b.test',
+    port: 81,
+    path: '/a',
+    tls: 'off',
+    protocol: 'h2c',
+    sticky: 'true',
+    timeout: '5s',
+    allow: '10.0.0.0/8',
+  };
+  const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
+  expect(Object.keys(routeLabels(changes)).sort()).toEqual(labels.sort());
+  const records = new IngressRecords();
+  const digestWith = (options: Record<string, string | number>) => {
+    records.putService('web', { host: 'a.test', port: 80, ...options });
+    const { routing } = planProxy(records.map, NODE_ID) ?? expect.unreachable('no plan');
+    return configurationId(routing, { hasIpv6: false, sourceAddress: '10.0.0.1', publishAddresses: [] }).digest;
+  };
+  const original = digestWith({});
+  records.putTask('t1', 'web', '10.0.0.2');
+  expect(digestWith({})).toBe(original);
+  for (const [name, value] of Object.entries(changes))
+    expect(digestWith({ [name]: value }) === original, name).toBe(name === 'port');
 });

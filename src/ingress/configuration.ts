@@ -1,6 +1,13 @@
 import { hash } from 'node:crypto';
 import { ACME_CHALLENGE_PATH, HEALTH_PATH, MAX_ROUTE_TIMEOUT_MS, type ProxySettings } from '../model/index.ts';
-import { type Backend, type ProxyPlan, parseRanges, type Routing, type Server } from './plan.ts';
+import {
+  type Backend,
+  type BackendServer,
+  type ProxyPlan,
+  parseRanges,
+  type Routing,
+  serversOfBackend,
+} from './plan.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -68,8 +75,10 @@ export interface ConfigurationId {
 
 export function configurationId(routing: Routing, host: HostOptions): ConfigurationId {
   const files = render({ routing, servers: new Map() }, host, 'none');
+  // A worker reports the ports of its servers, but not their protocols. See `WorkerServers.hasOutdatedPort`.
+  const withHttp2 = routing.backends.filter(({ route }) => route.Protocol === 'h2c').map(({ name }) => name);
   const { HttpPort, HttpsPort } = routing.settings;
-  return { digest: hash('sha256', [...files.values()].join('\0')), ports: [HttpPort, HttpsPort] };
+  return { digest: hash('sha256', [...files.values(), ...withHttp2].join('\0')), ports: [HttpPort, HttpsPort] };
 }
 
 /** Parses the description of a running HAProxy. */
@@ -104,7 +113,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
     section('backend no-route', [respond(404, 'No route matches this host name and path.')]),
     ...backends.map((backend) =>
-      section(`backend ${backend.name}`, backendLines(backend, servers.get(backend.serviceId) ?? [], settings, host)),
+      section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), settings, host)),
     ),
   ];
   return new Map([[paths.configuration, sections.join('\n')], ...renderMaps(routing)]);
@@ -335,7 +344,7 @@ function renderMaps({ hosts, backends }: Routing): ReadonlyArray<readonly [strin
 
 function backendLines(
   backend: Backend,
-  servers: readonly Server[],
+  servers: readonly BackendServer[],
   { HttpsPort }: ProxySettings,
   { sourceAddress }: HostOptions,
 ): readonly string[] {
@@ -363,10 +372,10 @@ function backendLines(
       `dynamic-cookie-key ${name}`,
     );
   }
-  return [...lines, ...servers.map((server) => `server ${server.name} ${serverOptions(backend, server)}`)];
+  return [...lines, ...servers.map((server) => `server ${server.name} ${serverOptions(server)}`)];
 }
 
 /** Returns what follows the name of a server, both in the configuration and in the command `add server`. */
-export function serverOptions({ route }: Backend, { address }: Server): string {
-  return `${address}:${route.Port}${route.Protocol === 'h2c' ? ' proto h2' : ''}`;
+export function serverOptions({ address, target }: BackendServer): string {
+  return `${address}:${target.Port}${target.Protocol === 'h2c' ? ' proto h2' : ''}`;
 }

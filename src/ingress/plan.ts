@@ -14,6 +14,7 @@ import {
   type ProxySettings,
   parseAddress,
   parsePrefix,
+  type RouteTarget,
   type ServiceId,
   type ServiceInNetwork,
   type TaskInNetwork,
@@ -34,6 +35,20 @@ export interface Server {
   readonly name: string;
   /** Its IPv4 address on the ingress network. */
   readonly address: string;
+  /** Absent if the task serves every route on the route's own port. */
+  readonly targets?: readonly RouteTarget[];
+}
+
+/** A task in one backend. During a release, the tasks of a backend can differ in their port and protocol. */
+export interface BackendServer extends Pick<Server, 'name' | 'address'> {
+  readonly target: RouteTarget;
+}
+
+export function serversOfBackend(servers: ProxyPlan['servers'], { serviceId, route }: Backend): BackendServer[] {
+  return (servers.get(serviceId) ?? []).flatMap(({ name, address, targets = [route] }) => {
+    const target = targets.find(({ Name }) => Name === route.Name);
+    return target === undefined ? [] : { name, address, target };
+  });
 }
 
 /** The part of a plan that HAProxy can change only with a reload. */
@@ -117,9 +132,10 @@ function serversByService(tasks: readonly TaskInNetwork[]): ProxyPlan['servers']
   return servers;
 }
 
-function parseServer({ ID, Addresses }: TaskInNetwork): Server | undefined {
+function parseServer({ ID, Addresses, Http }: TaskInNetwork): Server | undefined {
   const ipv4 = Addresses.map((cidr) => parseAddress(cidr.split('/')[0] ?? '')).find((parsed) => parsed?.family === 4);
-  return ipv4 !== undefined && SAFE_ID.test(ID) ? { name: ID, address: formatAddress(ipv4) } : undefined;
+  if (ipv4 === undefined || !SAFE_ID.test(ID)) return undefined;
+  return { name: ID, address: formatAddress(ipv4), ...(Http && { targets: Http.Targets }) };
 }
 
 /**

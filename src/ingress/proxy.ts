@@ -81,6 +81,8 @@ export class IngressProxy {
   /** Why the last start or reload failed. */
   #loadProblem: string | undefined;
   #nextLoadAt = Number.NEGATIVE_INFINITY;
+  /** Set while a reload waits for `#nextLoadAt`. */
+  #pendingReload: PromiseWithResolvers<void> | undefined;
   #failedPasses = 0;
   #report: ProxyReport | undefined;
   #isClosed = false;
@@ -115,11 +117,12 @@ export class IngressProxy {
   }
 
   /**
-   * Resolves when HAProxy sends no more requests to the tasks that earlier updates have removed, and their requests in
-   * progress have ended or timed out. A proxy that cannot start does not delay it.
+   * Resolves when HAProxy has the routes of earlier updates, sends no more requests to the tasks that they have removed,
+   * and their requests in progress have ended or timed out. A proxy that cannot start or reload does not delay it.
    */
   async applied(): Promise<void> {
     await this.#loop.applied();
+    await this.#pendingReload?.promise;
     await this.#drains.ended();
   }
 
@@ -140,6 +143,7 @@ export class IngressProxy {
   close(): void {
     this.#isClosed = true;
     this.#loop.close();
+    this.#endReloadWait();
     this.#drains.clear();
   }
 
@@ -171,6 +175,7 @@ export class IngressProxy {
   async #stop(): Promise<void> {
     if (this.#mayBeRunning) await this.#haproxy.stop();
     this.#certificates.onFilesRemoved();
+    this.#endReloadWait();
     this.#drains.clear();
     this.#mayBeRunning = false;
     this.#worker = undefined;
@@ -183,13 +188,17 @@ export class IngressProxy {
   async #reconcile(plan: ProxyPlan): Promise<void> {
     this.#mayBeRunning = true;
     const desired = this.#configurationOf(plan.routing);
-    // Servers are changed first and in every case, so that tasks never depend on a reload that is delayed or fails.
+    // Servers are changed first, so that new tasks never depend on a reload that is delayed or fails.
     let worker = await this.#applyServers(plan);
-    if (worker?.configuration.digest === desired.digest) this.#loadProblem = undefined;
+    if (worker !== undefined && this.#isCurrent(worker, plan)) this.#loadProblem = undefined;
     else if (this.#options.clock.now() >= this.#nextLoadAt && !this.#isClosed) {
+      const spared = worker?.servers.surplus(plan) ?? [];
       await this.#load(plan, desired, worker);
+      for (const { backend, server } of spared) this.#drains.add(backend, server);
       worker = await this.#applyServers(plan);
     }
+    if (worker !== undefined && this.#awaitsReload(worker, plan)) this.#pendingReload ??= Promise.withResolvers();
+    else this.#endReloadWait();
     if (worker?.configuration.digest === desired.digest)
       this.#settingsDigest = hash('sha256', proxySettingsKey(plan.sources.settings));
     let hasMoreCertificates = false;
@@ -201,7 +210,7 @@ export class IngressProxy {
     }
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
-    const isBusy = hasMoreCertificates || !this.#drains.isEmpty;
+    const isBusy = hasMoreCertificates || !this.#drains.isEmpty || this.#pendingReload !== undefined;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
   }
 
@@ -218,8 +227,31 @@ export class IngressProxy {
       const configuration = parseConfigurationId(infoField(info, 'description'));
       this.#worker = { pid, configuration, servers: await WorkerServers.read(this.#haproxy) };
     }
-    await this.#worker.servers.apply(plan, (backend, server) => this.#drains.add(backend, server));
-    return this.#worker;
+    const worker = this.#worker;
+    // Additions come first, so that a backend is never empty in between.
+    await worker.servers.enable(plan);
+    const awaitsReload = this.#awaitsReload(worker, plan);
+    for (const surplus of worker.servers.surplus(plan)) {
+      // The reload may give the requests of this backend to another one. Its tasks run until `applied` resolves.
+      if (surplus.emptiesBackend && awaitsReload) continue;
+      await worker.servers.disable(surplus);
+      this.#drains.add(surplus.backend, surplus.server);
+    }
+    return worker;
+  }
+
+  #isCurrent({ configuration, servers }: Worker, plan: ProxyPlan): boolean {
+    return configuration.digest === this.#configurationOf(plan.routing).digest && !servers.hasOutdatedPort(plan);
+  }
+
+  /** Nothing waits for a reload after the last one has failed. */
+  #awaitsReload(worker: Worker, plan: ProxyPlan): boolean {
+    return this.#loadProblem === undefined && !this.#isClosed && !this.#isCurrent(worker, plan);
+  }
+
+  #endReloadWait(): void {
+    this.#pendingReload?.resolve();
+    this.#pendingReload = undefined;
   }
 
   /** Starts or reloads HAProxy. After a failure, a running worker keeps its configuration. Never rejects. */

@@ -62,17 +62,24 @@ export function infoField(response: string, name: 'Pid' | 'description'): string
   return new RegExp(`^${name}: (.*)$`, 'm').exec(response)?.[1] ?? '';
 }
 
+/** The position of `srv_port` in the response to `show servers state`. */
+const PORT_COLUMN = 18;
+
 /** Parses the response to `show servers state`. */
-export function parseServerStates(
-  response: string,
-): ReadonlyArray<{ readonly backend: string; readonly server: string; readonly isEnabled: boolean }> {
+export function parseServerStates(response: string): ReadonlyArray<{
+  readonly backend: string;
+  readonly server: string;
+  readonly port: number;
+  readonly isEnabled: boolean;
+}> {
   // The first two lines are the version of the format and the column names.
   return response
     .split('\n')
     .slice(2)
     .map((line) => {
-      const [, backend = '', , server = '', , , administrativeState] = line.split(' ');
-      return { backend, server, isEnabled: administrativeState === '0' };
+      const columns = line.split(' ');
+      const [, backend = '', , server = '', , , administrativeState] = columns;
+      return { backend, server, port: Number(columns[PORT_COLUMN]), isEnabled: administrativeState === '0' };
     });
 }
 

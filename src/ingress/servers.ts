@@ -2,7 +2,7 @@ import type { Clock, Instant } from '../base/index.ts';
 import { serverOptions } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
-import type { Backend, ProxyPlan, Server } from './plan.ts';
+import { type Backend, type BackendServer, type ProxyPlan, serversOfBackend } from './plan.ts';
 import { parseBusyServers, parseServerStates } from './runtime-api.ts';
 
 /**
@@ -11,13 +11,26 @@ import { parseBusyServers, parseServerStates } from './runtime-api.ts';
  */
 const REQUEST_DRAIN_MS = 4_000;
 
+interface ServerState {
+  readonly port: number;
+  /** Whether the server receives requests. */
+  isEnabled: boolean;
+}
+
+interface SurplusServer {
+  readonly backend: string;
+  readonly server: string;
+  /** Whether all other enabled servers of the backend are surplus too. */
+  readonly emptiesBackend: boolean;
+}
+
 /** The servers of one HAProxy worker, which are changed through the runtime API. */
 export class WorkerServers {
   readonly #haproxy: Haproxy;
-  /** Whether each server receives requests, by backend and server. */
-  readonly #backends: ReadonlyMap<string, Map<string, boolean>>;
+  /** The state of each server, by backend and server. */
+  readonly #backends: ReadonlyMap<string, Map<string, ServerState>>;
 
-  private constructor(haproxy: Haproxy, backends: ReadonlyMap<string, Map<string, boolean>>) {
+  private constructor(haproxy: Haproxy, backends: ReadonlyMap<string, Map<string, ServerState>>) {
     this.#haproxy = haproxy;
     this.#backends = backends;
   }
@@ -26,46 +39,64 @@ export class WorkerServers {
   static async read(haproxy: Haproxy): Promise<WorkerServers> {
     // Only the backends of routes have a dot in their names.
     const names = (await haproxy.command('show backend')).split('\n').filter((name) => name.includes('.'));
-    const backends = new Map(names.map((name) => [name, new Map<string, boolean>()]));
-    for (const { backend, server, isEnabled } of parseServerStates(await haproxy.command('show servers state')))
-      backends.get(backend)?.set(server, isEnabled);
+    const backends = new Map(names.map((name) => [name, new Map<string, ServerState>()]));
+    for (const { backend, server, ...state } of parseServerStates(await haproxy.command('show servers state')))
+      backends.get(backend)?.set(server, state);
     return new WorkerServers(haproxy, backends);
   }
 
-  /**
-   * Adds the plan's servers to the backends that the worker has, and disables all others. After an error, the state of
-   * the worker is unknown and must be read again.
-   *
-   * @param onDisabled Called for each server that will get no further requests.
-   */
-  async apply({ routing, servers }: ProxyPlan, onDisabled: (backend: string, server: string) => void): Promise<void> {
-    // Additions come first, so that a backend is never empty in between.
+  /** Reports whether a server has another port than in the plan. Only a reload also ends its idle connections. */
+  hasOutdatedPort({ routing, servers }: ProxyPlan): boolean {
+    return routing.backends.some((backend) =>
+      serversOfBackend(servers, backend).some(({ name, target }) => {
+        const current = this.#backends.get(backend.name)?.get(name);
+        // A record of version 0.3 has no targets. The running server then knows best which port its task has.
+        return current !== undefined && target !== backend.route && current.port !== target.Port;
+      }),
+    );
+  }
+
+  /** Adds the plan's servers to the backends that the worker has. After an error, the worker must be read again. */
+  async enable({ routing, servers }: ProxyPlan): Promise<void> {
     for (const backend of routing.backends) {
       const current = this.#backends.get(backend.name);
       if (current === undefined) continue;
-      for (const server of servers.get(backend.serviceId) ?? []) {
-        if (current.get(server.name) === true) continue;
-        if (!current.has(server.name)) await this.#add(backend, server);
+      for (const server of serversOfBackend(servers, backend)) {
+        const state = current.get(server.name);
+        if (state?.isEnabled) continue;
+        if (state === undefined) await this.#add(backend, server);
         await this.#change(`set server ${backend.name}/${server.name} state ready`);
-        current.set(server.name, true);
+        current.set(server.name, { port: state?.port ?? server.target.Port, isEnabled: true });
       }
     }
-    // This also covers the backends that the next reload will remove.
-    const serving = new Set([...servers.values()].flat().map(({ name }) => name));
-    for (const [backend, current] of this.#backends)
-      for (const [server, isEnabled] of current) {
-        if (!isEnabled || serving.has(server)) continue;
-        // Unlike `drain`, this state also redirects the clients that have a cookie for the server.
-        await this.#change(`set server ${backend}/${server} state maint`);
-        current.set(server, false);
-        onDisabled(backend, server);
-      }
+  }
+
+  /** Returns the enabled servers that the plan does not have. */
+  surplus({ routing, servers }: ProxyPlan): SurplusServer[] {
+    const namesOf = (list: ReadonlyArray<{ readonly name: string }>) => new Set(list.map(({ name }) => name));
+    const planned = new Map(routing.backends.map((each) => [each.name, namesOf(serversOfBackend(servers, each))]));
+    // A backend that the next reload will remove keeps the tasks that still serve.
+    const serving = namesOf([...servers.values()].flat());
+    return [...this.#backends].flatMap(([backend, current]) => {
+      const wanted = planned.get(backend) ?? serving;
+      const enabled = [...current].flatMap(([server, { isEnabled }]) => (isEnabled ? server : []));
+      const unwanted = enabled.filter((server) => !wanted.has(server));
+      return unwanted.map((server) => ({ backend, server, emptiesBackend: unwanted.length === enabled.length }));
+    });
+  }
+
+  /** Stops the requests to a server. After an error, the worker must be read again. */
+  async disable({ backend, server }: SurplusServer): Promise<void> {
+    // Unlike `drain`, this state also redirects the clients that have a cookie for the server.
+    await this.#change(`set server ${backend}/${server} state maint`);
+    const state = this.#backends.get(backend)?.get(server);
+    if (state !== undefined) state.isEnabled = false;
   }
 
   /** Deletes the disabled servers. HAProxy refuses that while a server has connections, so call this repeatedly. */
   async deleteDisabled(): Promise<void> {
     for (const [backend, current] of this.#backends)
-      for (const [server, isEnabled] of current) {
+      for (const [server, { isEnabled }] of current) {
         if (isEnabled) continue;
         const response = await this.#haproxy.command(`del server ${backend}/${server}`);
         if (!response.includes('Server deleted')) continue;
@@ -74,8 +105,8 @@ export class WorkerServers {
       }
   }
 
-  async #add(backend: Backend, server: Server): Promise<void> {
-    const command = `add server ${backend.name}/${server.name} ${serverOptions(backend, server)}`;
+  async #add(backend: Backend, server: BackendServer): Promise<void> {
+    const command = `add server ${backend.name}/${server.name} ${serverOptions(server)}`;
     await this.#change(command, 'New server registered.');
     // This command computes the cookie of the new server.
     if (backend.route.Sticky) await this.#change(`enable dynamic-cookie backend ${backend.name}`);

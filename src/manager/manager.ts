@@ -26,6 +26,7 @@ import {
   kindNames,
   kinds,
   type ManagerProbe,
+  type NetworkId,
   type Node,
   type NodeId,
   type NodeState,
@@ -220,6 +221,7 @@ export class Manager {
   /** Logs the nodes whose joins, sessions or messages were rejected. */
   readonly rejections: Admission['rejections'];
   readonly #dispatcher: Dispatcher;
+  readonly #clock: Clock;
   readonly #unownedNodes: UnownedNodes;
   /** Renews the certificates of existing nodes. */
   readonly certificates: CertificateIssuer;
@@ -244,6 +246,7 @@ export class Manager {
     this.#machine = machine;
     this.#storeClock = storeClock;
     storeClock.onApplied(false);
+    this.#clock = clock;
     this.#uptime = new UptimeClock(clock);
     const uptimeNow = () => this.#uptime.now();
     const storeNow = () => this.storeNow();
@@ -402,6 +405,15 @@ export class Manager {
   /** Calls the listener after each leadership change, until canceled. */
   onLeadership(listener: (leadership: Leadership) => void): Cancel {
     return this.#raftLog.onLeadership(listener);
+  }
+
+  /** Resolves when the nodes have applied the current records of a network, or after `timeoutMs`. */
+  async waitForNetwork(id: NetworkId, timeoutMs: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancelTimer = this.#clock.after(timeoutMs, resolve);
+    this.#dispatcher.drainer.drainNetworks(new Set([id]), resolve);
+    await promise;
+    cancelTimer();
   }
 
   /** Probes the other managers. Unlike their stored status, the result needs no leader. */

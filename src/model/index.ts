@@ -165,9 +165,23 @@ export {
   hostClaims,
   httpRoutes,
   isValidRoute,
+  MAX_ROUTES_PER_SERVICE,
   routeSecretNames,
   routesOfHost,
 } from './ingress/routes.ts';
+export {
+  claimedRoutes,
+  filterRouteAddresses,
+  hasRouteAddress,
+  matchRoute,
+  type RouteAddress,
+  type RouteTarget,
+  type RouteTransfer,
+  routeAddresses,
+  routeAddressKey,
+  routeTarget,
+  servedRoutes,
+} from './ingress/serving.ts';
 export {
   ACME_CHALLENGE_PATH,
   HEALTH_PATH,
@@ -455,6 +469,7 @@ export {
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
+  configuredDeadlineMs,
   desiredReplicas,
   drainPolicy,
   forwardsPackets,
@@ -548,6 +563,7 @@ export {
   stackId,
 } from './stack/stack.ts';
 export {
+  closedPortProblem,
   describeProbes,
   failsReadiness,
   isReady,
@@ -579,6 +595,7 @@ export {
   NODE_ID_LABEL,
   newVolumeNotice,
   observedAt,
+  type PortCheckStatus,
   type ProbeKind,
   type ProbeStatus,
   type ProbeStatuses,

@@ -11,7 +11,7 @@ export { visibleJobs } from './cron.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
 export { findingsOf } from './findings.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';
-export { certificateContext, type IngressEnvironment, ingressStatus } from './ingress.ts';
+export { certificateContext, type IngressEnvironment, ingressStatus, urlStatuses } from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';
 export { subjectName, visibleMoves } from './moves.ts';
 export { describeNoLeader } from './no-leader.ts';

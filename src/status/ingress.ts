@@ -1,13 +1,22 @@
 import { formatList, type Instant } from '../base/index.ts';
-import type { IngressStatus } from '../contract/index.ts';
-import { addressUsage, canPassChallenges, ingressNetwork, missingIngressAddress, stackOf } from '../control/index.ts';
+import type { DeploymentStatus, IngressStatus } from '../contract/index.ts';
+import {
+  addressUsage,
+  canPassChallenges,
+  ingressNetwork,
+  missingIngressAddress,
+  stackOf,
+  workingTasks,
+} from '../control/index.ts';
 import {
   type ClusterProblem,
-  httpRoutes,
+  claimedRoutes,
+  closedPortProblem,
+  desiredReplicas,
+  type HttpRoute,
   INGRESS,
   INGRESS_CA_ID,
   isIngressNode,
-  isReady,
   labelValue,
   type Network,
   type Node,
@@ -15,7 +24,9 @@ import {
   type ProxySettings,
   proxySettings,
   proxySettingsKey,
+  routeAddressKey,
   type Service,
+  serviceModeKind,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
@@ -62,7 +73,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   };
 }
 
-/** Returns what is wrong with the ingress, for `ruche status`. Missing tasks and nodes that are down are shown elsewhere. */
+/** Returns what is wrong with the ingress, for `ruche status`. Nodes that are down are shown elsewhere. */
 export function ingressProblems(view: View, visible: View, environment: IngressEnvironment): ClusterProblem[] {
   const { Enabled, Problem, Nodes, Routes } = ingressStatus(view, visible, environment);
   if (!Enabled)
@@ -81,6 +92,7 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
       Key: 'ingress/proxy',
       Message: `the HTTP proxy is failing on ${formatList(nodes.map(({ Name }) => Name))}: ${problem}`,
     });
+  warnings.push(...deadRouteProblems(Routes));
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();
   for (const { Host, Stack, Certificate } of onePerHost)
@@ -166,28 +178,81 @@ function certificateLookup(view: View, now: Instant): CertificateLookup {
 }
 
 function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
-  const routes = httpRoutes(service.Spec.Labels);
-  if (routes.length === 0) return [];
   const Stack = stackOf(service);
-  const common = {
-    ServiceID: service.ID,
-    Service: service.Spec.Name ?? '',
-    ...(Stack && { Stack }),
-    Tasks: countServingTasks(view, service),
-  };
-  return routes.flatMap(({ Hosts, Path, Port, Tls }) =>
-    Hosts.map((Host) => {
+  const common = { ServiceID: service.ID, Service: service.Spec.Name ?? '', ...(Stack && { Stack }) };
+  const withheld = new Set(service.Internal.RouteTransfer?.Withheld.map(routeAddressKey));
+  return claimedRoutes(service).flatMap((route) => {
+    const { Hosts, Path, Port, Tls } = route;
+    const Tasks = workingTasks(view, service, route).length;
+    const served = { Tasks, ...(Tasks === 0 && { Problem: describeDeadRoute(view, service, route) }) };
+    return Hosts.map((Host) => {
       const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
-      return { Host, Path, Port, ...common, ...(Certificate && { Certificate }) };
-    }),
+      const state = withheld.has(routeAddressKey({ Host, Path })) ? WITHHELD : served;
+      return { Host, Path, Port, ...common, ...state, ...(Certificate && { Certificate }) };
+    });
+  });
+}
+
+/** The other service is not named, because a wildcard can belong to another stack. */
+const WITHHELD = { Tasks: 0, Withheld: true, Problem: 'its requests go to another service' } as const;
+
+function describeDeadRoute(view: View, { ID, Spec }: Service, { Port }: HttpRoute): string {
+  if (serviceModeKind(Spec) === 'replicated' && desiredReplicas(Spec) === 0)
+    return 'the service is scaled to 0 replicas';
+  const refusing = [...view.tasksOfService(ID)].find(
+    ({ DesiredState, Status }) => DesiredState === 'running' && Status.Probes?.Ports?.Closed.includes(Port),
+  );
+  return (refusing && closedPortProblem(refusing.Status)) ?? `no task is ready: run "ruche explain ${Spec.Name}"`;
+}
+
+/** Returns one problem for each service that has a route without a working task. */
+function deadRouteProblems(routes: readonly RouteStatus[]): ClusterProblem[] {
+  const dead = routes.filter(({ Tasks, Withheld }) => Tasks === 0 && !Withheld);
+  return Array.from(
+    Map.groupBy(dead, ({ ServiceID }) => ServiceID),
+    ([id, ofService]) => {
+      const { Service, Stack, Problem } = ofService[0] ?? {};
+      const addresses = formatList(ofService.map(({ Host, Path }) => Host + Path));
+      return {
+        Key: `route/${id}`,
+        Message: `no task of ${Service} serves ${addresses}: ${Problem}`,
+        ...(Stack && { Stack }),
+      };
+    },
   );
 }
 
-/** A task from before the service's first route is not on the ingress network, so it gets no requests. */
-function countServingTasks(view: View, service: Service): number {
-  const ingress = ingressNetwork(view)?.ID;
-  return [...view.tasksOfService(service.ID)].filter(
-    ({ Status, DesiredState, NetworksAttachments = [] }) =>
-      isReady(Status) && DesiredState === 'running' && NetworksAttachments.some(({ Network }) => Network === ingress),
-  ).length;
+/** Returns the URLs of some services' routes, and what keeps a visitor from using them. */
+export function urlStatuses(
+  view: View,
+  services: Iterable<Service>,
+  environment: IngressEnvironment,
+): Pick<DeploymentStatus, 'URLs' | 'URLProblems'> {
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined) return { URLs: [] };
+  const certificateOf = certificateLookup(view, environment.now);
+  const routes = [...services].flatMap((service) => routeStatuses(view, service, certificateOf));
+  const nodes = nodeStatuses(view, settings, environment);
+  const failing = nodes.find(({ State }) => State === 'failing');
+  const proxyProblem =
+    clusterProblem(ingressNetwork(view), nodes) ??
+    (failing && `the HTTP proxy is failing on ${failing.Name}: ${failing.Problem}`);
+  const URLProblems = routes.flatMap((route) => {
+    const URL = urlOf(route, settings);
+    const { State, Problem: reason } = route.Certificate ?? {};
+    const Message = proxyProblem ?? route.Problem;
+    if (Message !== undefined) return { URL, Message, Pending: false };
+    if (reason === undefined) return [];
+    return {
+      URL,
+      Message: `certificate ${State === 'issuing' ? 'pending' : 'problem'}: ${reason}`,
+      Pending: State === 'issuing',
+    };
+  });
+  return { URLs: routes.map((route) => urlOf(route, settings)), ...(URLProblems.length > 0 && { URLProblems }) };
+}
+
+function urlOf({ Host, Path, Certificate }: RouteStatus, { HttpPort, HttpsPort }: ProxySettings): string {
+  const [scheme, port, defaultPort] = Certificate === undefined ? ['http', HttpPort, 80] : ['https', HttpsPort, 443];
+  return `${scheme}://${Host}${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
 }

@@ -13,9 +13,15 @@ const UNREACHABLE_HOLD_MS = 60_000;
 export function statusProblems(status: Omit<ClusterStatus, 'ClusterID' | 'Health'>): ObservedProblem[] {
   const { Services, Rollouts, Warnings } = status;
   const paused = Rollouts.filter(({ Rollout }) => Rollout?.State.endsWith('paused'));
+  // The routes of a service that is still starting get as much time as the service.
+  const holds = new Map(Services.Unconverged.map((each) => [`route/${each.Service.ID}`, serviceProblem(each).holdMs]));
   return [
     ...nodeProblems(status),
-    ...Warnings.flatMap(({ Key, ...warning }) => (Key === undefined ? [] : { Key, ...warning })),
+    ...Warnings.flatMap(({ Key, ...warning }) => {
+      if (Key === undefined) return [];
+      const holdMs = holds.get(Key);
+      return { Key, ...warning, ...(holdMs && { holdMs }) };
+    }),
     ...paused.map(({ ID, Name, Stack, Rollout }) => ({
       Key: `rollout/${ID}`,
       Message: `service ${Name}: ${Rollout?.Message}`,

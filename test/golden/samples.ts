@@ -135,6 +135,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
       Canary: { Slots: [1], IsWaiting: true },
+      RouteTransfer: { Withheld: [{ Host: 'shop.test', Path: '/api' }], Retained: [] },
       Run: {
         Origin: { ID: 'service0' as ServiceId, Name: 'db', Labels: { a: 'b' }, Slot: 1 },
         ExpiresAt: NOW,

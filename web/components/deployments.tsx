@@ -82,7 +82,8 @@ function Progress({ name, status }: { name: string; status: DeploymentStatus }) 
   );
 }
 
-function Outcome({ status: { Revision, URLs, FailureLog, FailureLogError } }: { status: DeploymentStatus }) {
+function Outcome({ status }: { status: DeploymentStatus }) {
+  const { Revision, URLs, URLProblems = [], FailureLog, FailureLogError } = status;
   const { Number: number, State, Origin, RollbackTo, Notes } = Revision;
   const notes = State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`, ...Notes] : Notes;
   return (
@@ -99,6 +100,11 @@ function Outcome({ status: { Revision, URLs, FailureLog, FailureLogError } }: { 
           </span>
         </Notice>
       )}
+      {URLProblems.filter(({ Pending }) => !Pending).map(({ URL, Message }) => (
+        <Notice key={URL} tone="bad">
+          {URL}: {Message}
+        </Notice>
+      ))}
       {Revision.Failure && (
         <Notice tone="bad">
           Revision {number} failed: {describeFailure(Revision)}

@@ -114,7 +114,10 @@ function Details({ status }: { status: IngressStatus }) {
               return service ? <ServiceLink service={service} /> : Service;
             },
             Port: ({ Port }) => Port,
-            Tasks: ({ Tasks }) => (Tasks > 0 ? Tasks : <Badge tone="bad" label="None ready" />),
+            Tasks: ({ Tasks, Withheld }) => {
+              if (Withheld) return 'Served by another service';
+              return Tasks > 0 ? Tasks : <Badge tone="bad" label="None ready" />;
+            },
             Certificate: ({ Certificate }) =>
               Certificate ? (
                 <Badge tone={certificateTones[Certificate.State]} label={sentence(Certificate.State)} />

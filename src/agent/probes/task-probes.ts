@@ -2,15 +2,18 @@ import type { Cancel, Clock, Random } from '../../base/index.ts';
 import {
   type ContainerId,
   isTerminal,
+  type PortCheckStatus,
   type Probe,
   type ProbeKind,
   type ProbeStatus,
+  type ProbeStatuses,
   type TaskId,
 } from '../../model/index.ts';
 import type { ProbeResult, Prober } from '../dependencies.ts';
 import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskMachine } from '../task/events.ts';
 import { shouldRun } from '../task/observe.ts';
+import { PORT_TIMEOUT_MS, type PortCheck, PortTracker } from './port-tracker.ts';
 import { ProbeTracker } from './tracker.ts';
 
 /** The number of probes that have run on a node, by kind and outcome. */
@@ -27,12 +30,13 @@ export interface TaskProbesOptions {
 /** Probes start at multiples of this time, in milliseconds. A batch of probes costs much less than separate ones. */
 const TICK_MS = 100;
 
-type OnStatus = (kind: ProbeKind, status: ProbeStatus) => void;
+type OnStatus = (kind: keyof ProbeStatuses, status: ProbeStatus) => void;
 
-/** Runs the probes of the node's tasks. Each probe has at most one request in flight. */
+/** Runs the probes and port checks of the node's tasks. Each probe has at most one request in flight. */
 export class TaskProbes {
   readonly #options: TaskProbesOptions;
   readonly #running = new Map<TaskId, readonly Cancel[]>();
+  readonly #portChecks = new Map<TaskId, { readonly check: PortCheck; readonly cancel: Cancel }>();
   readonly #counts = {
     Readiness: { success: 0, failure: 0, error: 0 },
     Liveness: { success: 0, failure: 0, error: 0 },
@@ -49,26 +53,77 @@ export class TaskProbes {
   /** Starts or stops the probes of a task to match its state. `onStatus` is never called synchronously. */
   sync(taskId: TaskId, machine: TaskMachine, onStatus: OnStatus): void {
     const { policy, container, status, stopCause, probes: statuses } = machine;
-    if (policy.probes === undefined) return;
     const isActive = shouldRun(machine) && stopCause === undefined && !isTerminal(status.State);
     if (!isActive || container?.phase !== 'running') {
       this.stop(taskId);
-    } else if (!this.#running.has(taskId)) {
+      return;
+    }
+    if (policy.probes !== undefined && !this.#running.has(taskId)) {
       const start = (probe: Probe) => this.#start(taskId, container, probe, statuses?.[probe.kind], onStatus);
       this.#running.set(taskId, policy.probes.map(start));
     }
+    const check = statuses?.Ports && policy.portCheck;
+    const current = this.#portChecks.get(taskId);
+    if (check === current?.check) return;
+    current?.cancel();
+    this.#portChecks.delete(taskId);
+    if (check === undefined || statuses?.Ports === undefined) this.#releaseIfIdle();
+    else
+      this.#portChecks.set(taskId, {
+        check,
+        cancel: this.#checkPorts(taskId, container, check, statuses.Ports, onStatus),
+      });
   }
 
   stop(taskId: TaskId): void {
-    const cancels = this.#running.get(taskId);
-    if (cancels === undefined) return;
-    for (const cancel of cancels) cancel();
+    if (!this.#running.has(taskId) && !this.#portChecks.has(taskId)) return;
+    for (const cancel of this.#running.get(taskId) ?? []) cancel();
+    this.#portChecks.get(taskId)?.cancel();
     this.#running.delete(taskId);
-    if (this.#running.size === 0) this.#options.prober.release();
+    this.#portChecks.delete(taskId);
+    this.#releaseIfIdle();
   }
 
   stopAll(): void {
-    for (const taskId of [...this.#running.keys()]) this.stop(taskId);
+    for (const taskId of [...this.#running.keys(), ...this.#portChecks.keys()]) this.stop(taskId);
+  }
+
+  #releaseIfIdle(): void {
+    if (this.#running.size === 0 && this.#portChecks.size === 0) this.#options.prober.release();
+  }
+
+  #schedule(delayMs: number, run: () => Promise<void>): Cancel {
+    const { clock } = this.#options;
+    const dueAt = Math.round((clock.now() + delayMs) / TICK_MS) * TICK_MS;
+    return clock.after(Math.max(0, dueAt - clock.now()), () => void run());
+  }
+
+  #checkPorts(
+    taskId: TaskId,
+    container: ContainerInfo,
+    check: PortCheck,
+    status: PortCheckStatus,
+    onStatus: OnStatus,
+  ): Cancel {
+    const { clock, random, prober } = this.#options;
+    const sandbox = container.sandbox && { ...container.sandbox, address: check.address };
+    const request = { taskId, sandbox, timeoutMs: PORT_TIMEOUT_MS, namesListeners: true } as const;
+    const connect = async (port: number) =>
+      [port, await prober.probe({ ...request, target: { protocol: 'tcp', port } })] as const;
+    const tracker = new PortTracker(check, clock.now(), status);
+    let isStopped = false;
+    const run = async () => {
+      const results = new Map(await Promise.all(check.ports.map(connect)));
+      if (isStopped) return;
+      const changed = tracker.record(results, clock.now());
+      cancelTimer = this.#schedule(tracker.delayMs(clock.now()), run);
+      if (changed !== undefined) onStatus('Ports', changed);
+    };
+    let cancelTimer = this.#schedule(random.below(tracker.delayMs(clock.now())), run);
+    return () => {
+      isStopped = true;
+      cancelTimer();
+    };
   }
 
   #start(
@@ -83,10 +138,6 @@ export class TaskProbes {
     const tracker = new ProbeTracker(probe, clock.now(), status);
     let isStopped = false;
     let wasPaused = false;
-    const schedule = (delayMs: number): Cancel => {
-      const dueAt = Math.round((clock.now() + delayMs) / TICK_MS) * TICK_MS;
-      return clock.after(Math.max(0, dueAt - clock.now()), () => void run());
-    };
     const run = async () => {
       const result = await prober.probe({ taskId, sandbox, target, timeoutMs });
       // A paused container cannot respond, but it is alive. The first probe after a pause may have started during it.
@@ -96,11 +147,11 @@ export class TaskProbes {
       if (isStopped) return;
       this.#counts[kind][result.outcome]++;
       const changed = isExcused ? undefined : tracker.record(result, clock.now());
-      cancelTimer = schedule(tracker.delayMs);
+      cancelTimer = this.#schedule(tracker.delayMs, run);
       if (changed !== undefined) onStatus(kind, changed);
     };
     // The random delay spreads the probes of all tasks over their interval when the daemon restarts.
-    let cancelTimer = schedule(random.below(Math.ceil(tracker.delayMs)));
+    let cancelTimer = this.#schedule(random.below(Math.ceil(tracker.delayMs)), run);
     return () => {
       isStopped = true;
       cancelTimer();

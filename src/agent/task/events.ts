@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { DesiredState, Probe, ProbeStatuses, TaskErrorReason, TaskStatus } from '../../model/index.ts';
+import type { PortCheck } from '../probes/port-tracker.ts';
 import type { ContainerInfo } from './container-info.ts';
 
 /** An engine operation. Only one runs per task at a time. `inspect` determines what a failed step left behind. */
@@ -37,6 +38,8 @@ export type TaskEvent =
   | { readonly kind: 'engineLost'; readonly text: string }
   /** These probes have a new status. */
   | { readonly kind: 'probed'; readonly statuses: ProbeStatuses }
+  /** The ports of the task's routes have changed. */
+  | { readonly kind: 'routed'; readonly portCheck: PortCheck | undefined }
   /** The endpoint is drained: no node sends new connections to the task. */
   | { readonly kind: 'drained' }
   /** The agent has a session with a manager and can report statuses. */
@@ -69,6 +72,8 @@ export interface TaskPolicy {
   readonly reportsImage?: true;
   /** Absent if the task has no probes. */
   readonly probes?: readonly Probe[];
+  /** Absent if the task has no routes. It comes from the task's endpoint record, and it can change while the task runs. */
+  readonly portCheck?: PortCheck | undefined;
 }
 
 /** The state of one task on this node. It is immutable: each event produces a new value. */

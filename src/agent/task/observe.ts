@@ -15,12 +15,14 @@ import {
   type Timestamp,
   timestamp,
 } from '../../model/index.ts';
+import { UNCHECKED_PORTS } from '../probes/port-tracker.ts';
 import { type ContainerInfo, containerStatus } from './container-info.ts';
 import type { TaskError, TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
 const HOST_RESTARTED = interruptionMessages.reboot;
 const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
+const PORTS_PENDING = 'starting: the port of a route does not accept connections yet';
 const STARTED_AGAIN = 'started again after the host restarted';
 
 const unhealthy = (text = UNHEALTHY): TaskError => ({ reason: 'unhealthy', text });
@@ -125,15 +127,15 @@ function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant
       if (hasRun(machine)) return transition(machine, 'running', { message: 'started', at: now });
       return observeExit(machine, now);
     case 'running':
-      if (container?.phase === 'running') return observeRunning(machine, container, now);
+      if (container?.phase === 'running') return syncPortCheck(machine) ?? observeRunning(machine, container, now);
       return observeExit(machine, now);
     default:
       return undefined;
   }
 }
 
-function hasRun({ container, killedByReboot, stopCause, probes }: TaskMachine): boolean {
-  if (probes?.Readiness !== undefined) return false;
+function hasRun({ container, killedByReboot, stopCause, probes, policy }: TaskMachine): boolean {
+  if (probes?.Readiness !== undefined || policy.portCheck !== undefined) return false;
   if (container === undefined || container.phase !== 'exited' || container.health !== 'none') return false;
   return container.startedAt !== undefined && stopCause === undefined && !killedByReboot;
 }
@@ -147,7 +149,7 @@ export function isAwaitingHealth(machine: TaskMachine): boolean {
 
 /**
  * Keeps the task in `starting` until the engine reports a health result or the health deadline passes, and then until
- * its readiness probe passes.
+ * its readiness probe and its port check pass.
  */
 function observeHealth(
   machine: TaskMachine,
@@ -173,9 +175,24 @@ function observeHealth(
 function observeReadiness(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   if (machine.healthDeadline !== undefined) return { ...machine, healthDeadline: undefined };
   const isWaiting = machine.probes !== undefined && failsReadiness({ Probes: machine.probes });
-  if (!isWaiting) return transition(machine, 'running', { message: 'started', at: now });
+  if (!isWaiting) return syncPortCheck(machine) ?? observePorts(machine, now);
   if (machine.status.Message === READINESS_PENDING) return undefined;
   return transition(machine, 'starting', { message: READINESS_PENDING, at: now });
+}
+
+function observePorts(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  const { needsAll, decidesReadiness } = machine.policy.portCheck ?? {};
+  const isWaiting = (needsAll || decidesReadiness) && machine.probes?.Ports?.State !== 'passing';
+  if (!isWaiting) return transition(machine, 'running', { message: 'started', at: now });
+  if (machine.status.Message === PORTS_PENDING) return undefined;
+  return transition(machine, 'starting', { message: PORTS_PENDING, at: now });
+}
+
+/** Adds the status of the port check, which starts the check, or removes it if the task no longer has routes. */
+function syncPortCheck(machine: TaskMachine): TaskMachine | undefined {
+  const { Ports, ...others } = machine.probes ?? {};
+  if (machine.policy.portCheck === undefined) return Ports && { ...machine, probes: others };
+  return Ports === undefined ? { ...machine, probes: { ...others, Ports: UNCHECKED_PORTS } } : undefined;
 }
 
 function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {

@@ -158,6 +158,8 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, blockedReason: { reason: 'other', text: truncateError(event.text) } };
     case 'probed':
       return { ...machine, probes: { ...machine.probes, ...event.statuses } };
+    case 'routed':
+      return { ...machine, policy: { ...machine.policy, portCheck: event.portCheck } };
     case 'drained':
       return { ...machine, drain: 'complete' };
     case 'leaseRenewed':

@@ -31,6 +31,7 @@ import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { PullObserver } from '../images/image-puller.ts';
 import { isResolving, ResolutionWaiters } from '../images/resolution-waiters.ts';
+import { portCheckOf } from '../probes/port-tracker.ts';
 import type { TaskProbes } from '../probes/task-probes.ts';
 import { AssignmentCache } from '../session/assignment-cache.ts';
 import type { PayloadCache } from '../session/payload-cache.ts';
@@ -254,6 +255,7 @@ export class TaskManager {
     this.#updateDataPlane();
     for (const task of assignments.tasks) this.#assignTask(task, assignments.kind === 'complete');
     for (const id of decision.removed) this.#unassign(id);
+    for (const record of assignments.records ?? []) if (record.Kind === 'task') this.#updatePortCheck(record.ID);
     if (assignments.templates.length > 0) this.#resolutions.recheck();
     if (assignments.kind === 'complete' && decision.isLast) {
       for (const id of [...this.#entries.keys()]) if (!this.#assignments.tasks.has(id)) this.#unassign(id);
@@ -349,6 +351,14 @@ export class TaskManager {
     else if (isComplete && !entry.machine.isRemoved) this.#reconcileProbes(entry, task.Status);
   }
 
+  #updatePortCheck(id: TaskId): void {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return;
+    const { policy } = entry.machine;
+    const portCheck = portCheckOf(entry.task, this.#assignments.endpointRecords, policy.probes);
+    if (!equalCanonical(portCheck, policy.portCheck)) this.#dispatch(entry, { kind: 'routed', portCheck });
+  }
+
   /** Resolves a difference from the managers' probe statuses. The previous process may have reported more than it saved. */
   #reconcileProbes(entry: TaskEntry, stored: TaskStatus): void {
     const { status } = entry.machine;
@@ -365,7 +375,11 @@ export class TaskManager {
 
   #addTask(task: AssignedTask, isRestored = false): void {
     const template = this.#assignments.templateOf(task);
-    const policy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
+    const fixedPolicy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
+    const policy = {
+      ...fixedPolicy,
+      portCheck: portCheckOf(task, this.#assignments.endpointRecords, fixedPolicy.probes),
+    };
     const hasLease = isExclusive(template?.ServiceLabels) && !isTerminal(task.Status.State);
     const leaseUntil = hasLease ? this.#options.clock.now() + TASK_LEASE_MS : undefined;
     const machine = newTask({ desired: task.DesiredState, status: task.Status, policy, leaseUntil });

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatMs, RucheError } from '../../base/index.ts';
+import { formatList, formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import { type DeploymentStatus, describeFailure } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
@@ -12,6 +12,8 @@ import { type ProgressDisplay, progressDisplay, type Screen } from './progress.t
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
 const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
+/** How long after a deployment the command waits for certificates, in milliseconds. An ACME order takes a few seconds. */
+const CERTIFICATE_WAIT_MS = 20_000;
 
 export const stackPath = (name: string): string => `/ruche/v1/stacks/${encodeURIComponent(name)}`;
 
@@ -63,8 +65,9 @@ export async function followDeployment(
       const status = await fetchStatus(daemon, name, query, display);
       if (status === undefined) return undefined;
       display.update(status);
-      if (!isInProgress(status.Revision.State)) return status;
       query.set('revision', String(status.Revision.Number));
+      if (!isInProgress(status.Revision.State))
+        return await waitForCertificates(status, () => fetchStatus(daemon, name, query, display), display);
       query.set('after', String(status.Index));
     }
   } finally {
@@ -72,6 +75,25 @@ export async function followDeployment(
     restoreNotices();
     display.close();
   }
+}
+
+/** Returns the status of a deployment that has ended, once no certificate is being issued or the wait is over. */
+async function waitForCertificates(
+  ended: DeploymentStatus,
+  fetchAgain: () => Promise<DeploymentStatus | undefined>,
+  display: ProgressDisplay,
+): Promise<DeploymentStatus> {
+  const pendingUrls = ({ URLProblems = [] }: DeploymentStatus) =>
+    URLProblems.flatMap(({ URL, Pending }) => (Pending ? URL : []));
+  if (pendingUrls(ended).length === 0) return ended;
+  display.announce(printable(`Waiting for the certificate of ${formatList(pendingUrls(ended))}.`));
+  const giveUpAt = performance.now() + CERTIFICATE_WAIT_MS;
+  let status = ended;
+  while (pendingUrls(status).length > 0 && performance.now() < giveUpAt) {
+    await delay(RETRY_DELAY_MS);
+    status = (await fetchAgain()) ?? status;
+  }
+  return status;
 }
 
 async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearchParams, display: ProgressDisplay) {
@@ -92,14 +114,14 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: URLSearch
 }
 
 export function describeResult(name: string, status: DeploymentStatus): string[] {
-  const { Revision: revision, URLs } = status;
+  const { Revision: revision } = status;
   const { Number: number, Origin, State, RollbackTo, Notes, Failure, CreatedAt, EndedAt = CreatedAt } = revision;
   const notes = Notes.map(printable);
   if (State === 'succeeded' && Origin === 'removal') return [paint('green', `The stack ${name} is removed.`), ...notes];
   if (State === 'succeeded') {
     const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
-    return [result, ...URLs.map((url) => `  ${printable(url)}`), ...notes];
+    return [result, ...describeUrls(status), ...notes];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
@@ -109,6 +131,11 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
     ...notes,
     ...(remains ? [printable(`To investigate, run: ruche explain ${Failure.Service}`)] : []),
   ];
+}
+
+function describeUrls({ URLs, URLProblems = [] }: DeploymentStatus): string[] {
+  const problems = new Map(URLProblems.map(({ URL, Message }) => [URL, `  ${paint('yellow', printable(Message))}`]));
+  return URLs.map((url) => `  ${printable(url)}${problems.get(url) ?? ''}`);
 }
 
 /** The prefix keeps a container's line from passing for one of this command, or for a command of a CI system. */

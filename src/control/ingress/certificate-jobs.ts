@@ -6,6 +6,7 @@ import {
   type CertificateSource,
   certificateFailureId,
   certificateId,
+  claimedRoutes,
   clockOffsetMs,
   equalCanonical,
   hostClaims,
@@ -142,7 +143,9 @@ function* allHosts(view: View): Iterable<string> {
 
 function affectedHosts(changed: Changed, view: View): Iterable<string> {
   const hostsOf = (services: Iterable<Service | undefined>) =>
-    [...services].flatMap((service) => hostClaims(service?.Spec ?? {}).map(({ host }) => host));
+    [...services]
+      .flatMap((service) => (service === undefined ? [] : claimedRoutes(service)))
+      .flatMap(({ Hosts }) => Hosts);
   switch (changed.table) {
     case 'ingressCa':
     case 'acmeAccount':
@@ -154,8 +157,12 @@ function affectedHosts(changed: Changed, view: View): Iterable<string> {
       return [(changed.after ?? changed.before)?.Spec.Host ?? ''];
     case 'secret':
       return hostsOf(view.find('service', 'routeSecret', (changed.after ?? changed.before)?.Spec.Name ?? ''));
-    case 'service':
-      return changed.before?.Spec === changed.after?.Spec ? [] : hostsOf([changed.before, changed.after]);
+    case 'service': {
+      const { before, after } = changed;
+      const hasSameRoutes =
+        before?.Spec === after?.Spec && before?.Internal.RouteTransfer === after?.Internal.RouteTransfer;
+      return hasSameRoutes ? [] : hostsOf([before, after]);
+    }
     default:
       return [];
   }

@@ -40,8 +40,10 @@ export interface DesiredCertificate {
 
 /** Returns `undefined` if no route of the host name uses TLS. */
 export function desiredCertificate(view: View, host: string): DesiredCertificate | undefined {
-  const specs = Array.from(view.find('service', 'host', host), ({ Spec }) => Spec);
-  const routes = tlsRoutes(specs, host);
+  const routes = [...view.find('service', 'host', host)].flatMap(({ Spec, Internal }) => {
+    const retained = Internal.RouteTransfer?.Retained.filter(({ Hosts, Tls }) => Tls !== 'off' && Hosts.includes(host));
+    return [...tlsRoutes([Spec], host), ...(retained ?? [])];
+  });
   if (routes.length === 0) return undefined;
   const [source = defaultSource(view, host), ...overruled] = namedSources(routes);
   const origin = originOf(view, source);

@@ -1,4 +1,11 @@
-import { desiredReplicas, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
+import {
+  desiredReplicas,
+  hasHttpRoutes,
+  localVolumeMounts,
+  type Service,
+  type ServiceId,
+  type TaskId,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
@@ -29,8 +36,12 @@ export interface Plan {
 function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): Generator<undefined, Plan> {
   const obsolete = yield* index.refresh(reader, service);
   const missing = desiredReplicas(service.Spec) - index.occupied.size;
+  // Readiness must not decide which replica's data stays.
+  const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
   const surplus =
-    missing < 0 ? yield* surplusSlots(reader, index.occupied, -missing, service.Internal.Canary?.Slots) : [];
+    missing < 0
+      ? yield* surplusSlots(reader, index.occupied, -missing, service.Internal.Canary?.Slots, keepsServing)
+      : [];
   return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
 }
 

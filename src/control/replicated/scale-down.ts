@@ -16,12 +16,15 @@ interface Replica {
  * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
  * Within a node, tasks that are not ready go first, then the highest slot numbers. This keeps one replica per node
  * for as long as possible. The slots of a canary go last.
+ *
+ * @param keepsServing Spares one slot with a ready task, which that order can remove in favor of a starting one.
  */
 export function* surplusSlots(
   reader: SlotReader,
   occupied: OffsetSet,
   surplus: number,
   canarySlots: readonly number[] = [],
+  keepsServing = false,
 ): Generator<undefined, number[]> {
   const running: Replica[] = [];
   const others: Replica[] = [];
@@ -51,5 +54,10 @@ export function* surplusSlots(
   const selected: number[] = [];
   for (const rank of [unassigned, ...ranks.reverse(), canaries])
     while (rank.length > 0 && selected.length < surplus) selected.push(rank.pop() ?? 0);
+  const removed = new Set(selected);
+  const unready = others.findLast(({ slot }) => !removed.has(slot));
+  const [ready] = running;
+  if (keepsServing && ready !== undefined && unready !== undefined && running.every(({ slot }) => removed.has(slot)))
+    selected[selected.indexOf(ready.slot)] = unready.slot;
   return selected.reverse();
 }

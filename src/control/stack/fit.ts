@@ -10,6 +10,7 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Forecast, Prediction, Scenario } from '../forecast/index.ts';
+import type { RouteOwners } from '../ingress/index.ts';
 import { isAssigned, isLive } from '../tasks/index.ts';
 import { hasFallenBack, isPaused } from '../update/index.ts';
 import { serviceRemoval } from '../writes/index.ts';
@@ -17,6 +18,7 @@ import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
+import { plannedRouteOwners } from './route-order.ts';
 import { writeService } from './write-service.ts';
 
 type Write = NonNullable<Scenario['writes']>[number];
@@ -44,6 +46,10 @@ export function* predictFit(
   changes: readonly ServiceChange[],
 ): Generator<undefined, Fit> {
   const volumes = forecast.view.get('stack', stackId(stack))?.Volumes ?? [];
+  const routeOwners = plannedRouteOwners(
+    forecast.view,
+    changes.flatMap(({ desired }) => desired ?? []),
+  );
   const prepared = preparations.map((transaction) => () => transaction);
   const unplaced = new Map<string, string>();
   const stopsFirst: string[] = [];
@@ -68,10 +74,10 @@ export function* predictFit(
     if (!isJob(desired.Spec)) {
       services.push(name);
       if (action === 'replace') serviceWrites.push(removal(name));
-      if (action !== 'none') serviceWrites.push(write(desired, action === 'restart', volumes));
+      if (action !== 'none') serviceWrites.push(write(desired, action === 'restart', volumes, routeOwners));
     } else if (startsTasks) {
       // A job frees its resources when it ends, so it must fit only beside the services that come before it.
-      const standIn = write({ ...desired, Spec: asService(desired.Spec) }, false, volumes);
+      const standIn = write({ ...desired, Spec: asService(desired.Spec) }, false, volumes, routeOwners);
       yield* predict([...serviceWrites, removal(name), standIn], [name]);
     }
   }
@@ -80,10 +86,15 @@ export function* predictFit(
 }
 
 /** The write is that of a rollback, which does not stop at a canary. */
-function write(desired: RevisionService, restarts: boolean, volumes: readonly StackVolumeSite[]): Write {
+function write(
+  desired: RevisionService,
+  restarts: boolean,
+  volumes: readonly StackVolumeSite[],
+  routeOwners: RouteOwners | undefined,
+): Write {
   return (view, context) => {
     const [live] = view.byName('service', nameOfSpec(desired.Spec));
-    return writeService(view, { live, desired, restarts, isRollback: true, volumes }, context).transaction;
+    return writeService(view, { live, desired, restarts, isRollback: true, routeOwners, volumes }, context).transaction;
   };
 }
 

@@ -6,6 +6,7 @@
  * - `effects.ts` and `fit.ts` tell a plan what the changes mean for tasks and data, and whether the tasks find nodes.
  * - `submit.ts` stores the revision and starts its deployment. The caller must authorize it first.
  * - `loop.ts` advances the deployment through `rollout.ts` and `finish.ts`. `failure.ts` decides whether it rolls back.
+ * - `route-order.ts` and `route-transfer.ts` move host names and paths between services without a gap.
  * - `rotation.ts` rotates a secret or config, and `../rotated` applies past rotations to the revisions.
  */
 export {
@@ -24,5 +25,6 @@ export { predictFit } from './fit.ts';
 export { stackLoop } from './loop.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
+export { routeTransferLoop } from './route-transfer.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';

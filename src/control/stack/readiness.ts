@@ -2,6 +2,8 @@ import type { Instant } from '../../base/index.ts';
 import {
   desiredReplicas,
   endedOnItsOwn,
+  hasHttpRoutes,
+  httpRoutes,
   isHealthReason,
   isJob,
   probeProblem,
@@ -17,6 +19,7 @@ import {
   updateReasonOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { hasOpenRoutePorts } from '../ingress/index.ts';
 import { finalTask, mayRunGlobal } from '../restart/index.ts';
 import {
   describeLostTask,
@@ -35,9 +38,13 @@ import { isPaused, isRolling } from '../update/index.ts';
  */
 export const MAX_ATTEMPTS = 3;
 
+/** How long the nodes get to check the new port of a route on the tasks that already run, in milliseconds. */
+const CLOSED_PORT_WAIT_MS = 5_000;
+
 /**
  * The stages of a replica, in order. It has `started` when its container runs, and it is `running` when it also
- * passes its health check and its readiness probe. It is `ready` when it has run for the monitor period, or has completed.
+ * passes its health check, its readiness probe and its port check. It is `ready` when it has run for the monitor period,
+ * or has completed.
  */
 const stages = ['pending', 'started', 'running', 'ready'] as const;
 type Stage = (typeof stages)[number];
@@ -91,12 +98,17 @@ export function assessService(view: View, service: Service, since: Instant, now:
   if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
   const failed = updated.find(({ stage }) => stage === 'failed');
   if (failed?.task !== undefined) return { ...counts, state: 'failed', ...describeFailedTask(view, failed.task) };
+  const refusing =
+    ready === 0 ? updated.find(({ task }) => keepsPortClosed(service, task, since, now))?.task : undefined;
+  if (refusing !== undefined) return { ...counts, state: 'failed', ...describeTask(refusing) };
   if (Canary?.IsWaiting)
     return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };
   if (Canary !== undefined) return { ...counts, state: 'pending', message: 'starting the canary' };
   const stage = stages.findLast((candidate) => countAt(candidate) >= desired) ?? 'pending';
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);
+  if (nodes?.size === 0 && hasHttpRoutes(service.Spec.Labels))
+    return { ...counts, state: 'pending', message: 'no node is eligible, so its routes have no task' };
   if (stage === 'ready' && !isChanging) return { ...counts, state: 'ready' };
   if (hasReached(stage, 'running') && !isJob(service.Spec))
     return { ...counts, state: 'running', message: 'checking that the tasks keep running' };
@@ -123,6 +135,13 @@ export function describeFailedUpdate(view: View, service: Service): Pick<Readine
   return newest === undefined ? { message } : describeTask(newest);
 }
 
+/** A task that ran before the deployment is not about to open a port. Requests fail meanwhile, so the wait is short. */
+function keepsPortClosed({ Spec }: Service, task: Task | undefined, since: Instant, now: Instant): boolean {
+  if (task?.Status.State !== 'running' || task.Internal.AppliedAt >= since) return false;
+  const closed = task.Status.Probes?.Ports?.Closed ?? [];
+  return now >= since + CLOSED_PORT_WAIT_MS && httpRoutes(Spec.Labels).some(({ Port }) => closed.includes(Port));
+}
+
 function hasReached(state: Readiness['state'], minimum: Stage): boolean {
   return state !== 'failed' && stages.indexOf(state) >= stages.indexOf(minimum);
 }
@@ -142,7 +161,7 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
     return { stage: final.Status.State === 'complete' ? 'ready' : 'failed', task: final };
 
   const live = current.filter(isLive);
-  const running = live.find((task) => isKnownReady(view, task));
+  const running = live.find((task) => isKnownReady(view, task) && hasOpenRoutePorts(view, service, task));
   const hasOldTask = tasks.some((task) => isLive(task) && !current.includes(task));
   const readyAt = running && readySince(running);
   const isMonitored = readyAt !== undefined && now - readyAt >= updatePolicy(service.Spec).monitorMs;

@@ -1,5 +1,6 @@
 import { assert, formatList, formatMs, RucheError } from '../../base/index.ts';
 import {
+  configuredDeadlineMs,
   type DeploymentFailure,
   isJob,
   localVolumeMounts,
@@ -7,7 +8,6 @@ import {
   type Service,
   type ServiceProgress,
   type StoredStack,
-  updateDeadlineMs,
   updatePolicy,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -28,6 +28,8 @@ import {
 } from './progress.ts';
 import { assessService, describeFailedUpdate, meetsCondition, type Readiness } from './readiness.ts';
 import { reasonOf } from './request.ts';
+import { RouteOrder } from './route-order.ts';
+import { advanceTransfer } from './route-transfer.ts';
 import { mayHaveConvertedData } from './volumes.ts';
 import { hasStopped, writeService } from './write-service.ts';
 
@@ -54,6 +56,7 @@ export class RolloutStep {
   /** The services of the revision that a failure would return to. */
   readonly #fallback: ReadonlyMap<string, RevisionService>;
   readonly #entries: Map<string, ServiceProgress>;
+  readonly #routeOrder: RouteOrder;
   readonly #readiness = new Map<string, Readiness>();
   /** The services that cannot be written, because another one has their port or route. */
   readonly #blocked = new Set<string>();
@@ -62,7 +65,9 @@ export class RolloutStep {
     const { State, Number: latest, RollbackTo } = latestRecord(stack);
     const servicesOf = (revision: number | undefined) => {
       const services = revision === undefined ? [] : contentOf(view, stack, revision).Services;
-      return new Map(services.map((service) => [nameOfSpec(service.Spec), service]));
+      // A rollback restores all services together, because each moment counts and the old versions have run together.
+      const ordered = State === 'rolling-back' ? services.map((service) => ({ ...service, DependsOn: [] })) : services;
+      return new Map(ordered.map((service) => [nameOfSpec(service.Spec), service]));
     };
     this.#view = view;
     this.#stack = stack;
@@ -73,6 +78,8 @@ export class RolloutStep {
     this.#desired = servicesOf(this.#isRollback ? RollbackTo : latest);
     this.#fallback = servicesOf(this.#isRollback ? undefined : RollbackTo);
     this.#entries = new Map(activeProgress(stack).map((entry) => [entry.Name, entry]));
+    const unwritten = this.#all().filter((entry) => entry.State === 'waiting' && entry.Action !== 'none');
+    this.#routeOrder = new RouteOrder(view, this.#live, this.#desired, new Set(unwritten.map(({ Name }) => Name)));
   }
 
   /** Adds the step's writes to the batch, and returns the stack as it is after them. */
@@ -103,6 +110,7 @@ export class RolloutStep {
     const failures = this.#all().filter(({ State }) => State === 'failed');
     // A write that was rejected in this step is handled by the next one.
     if (failures.some(({ Name }) => !this.#isOptional(Name))) return stack;
+    if ([...this.#live.keys()].some((name) => this.#isTransferDue(name))) return stack;
     const notes = failures.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
   }
@@ -155,7 +163,7 @@ export class RolloutStep {
   #start(entry: ServiceProgress): void {
     const { Name, Action, RemovedID } = entry;
     const { now } = this.#context;
-    const WaitsFor = this.#unmetDependencies(Name);
+    const WaitsFor = [...new Set([...this.#unmetDependencies(Name), ...this.#unreadySuccessors(Name)])];
     if (WaitsFor.length > 0) {
       this.#set({ ...withState(entry, 'waiting', { message: `waiting for ${formatList(WaitsFor)}` }), WaitsFor });
       return;
@@ -179,6 +187,7 @@ export class RolloutStep {
       live,
       desired: this.#desiredOf(Name),
       restarts: Action === 'restart',
+      routeOwners: this.#routeOrder.owners,
       isRollback: this.#isRollback || latestRecord(this.#stack).Origin === 'rollback',
       volumes: this.#stack.Volumes,
     };
@@ -253,15 +262,34 @@ export class RolloutStep {
     this.#set({ ...rest, RemovedID: live.ID });
   }
 
-  /** A rollback restores all services together, because each moment counts and the old versions have run together. */
   #unmetDependencies(name: string): string[] {
-    if (this.#isRollback) return [];
     const unmet = this.#desiredOf(name).DependsOn.filter(({ Service, Condition }) => {
       if (this.#entries.get(Service)?.State === 'failed') return !this.#isOptional(Service);
-      const readiness = this.#readiness.get(Service);
+      const readiness = this.#readiness.get(Service) ?? this.#readinessBeforeWrite(Service);
       return readiness === undefined || !meetsCondition(readiness, Condition);
     });
     return unmet.map(({ Service }) => Service);
+  }
+
+  /** Lets a service start although it depends on the one that waits to give it its routes. */
+  #readinessBeforeWrite(name: string): Readiness | undefined {
+    const live = this.#live.get(name);
+    if (live === undefined || !this.#routeOrder.isUpToDate(name)) return undefined;
+    const { now } = this.#context;
+    return this.#unmetDependencies(name).length > 0 ? undefined : assessService(this.#view, live, now, now);
+  }
+
+  /** Returns the services that have yet to take requests over from this one. A rollback has no entry for an untouched one. */
+  #unreadySuccessors(name: string): string[] {
+    return this.#routeOrder.successorsOf(name).filter((successor) => {
+      const entry = this.#entries.get(successor);
+      return (entry !== undefined && this.#isUnfinished(entry)) || this.#isTransferDue(successor);
+    });
+  }
+
+  #isTransferDue(name: string): boolean {
+    const live = this.#live.get(name);
+    return live !== undefined && advanceTransfer(this.#view, live, this.#context.now) !== undefined;
   }
 
   /** Reports whether a service is a job that has been started, and that others wait for only with `required: false`. */
@@ -281,7 +309,7 @@ export class RolloutStep {
     const ownWaits = unfinished.map(({ Name }) => {
       const { Spec } = this.#desiredOf(Name);
       const { delayMs, monitorMs } = updatePolicy(Spec);
-      const longerDeadlineMs = Math.max(0, (updateDeadlineMs(Spec) ?? 0) - stack.Deployment.TimeoutMs);
+      const longerDeadlineMs = Math.max(0, (configuredDeadlineMs(Spec) ?? 0) - stack.Deployment.TimeoutMs);
       return delayMs + monitorMs + longerDeadlineMs;
     });
     return isOverdue(stack.Deployment, this.#context.now, Math.max(...ownWaits));

@@ -26,6 +26,7 @@ import { initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
+import { checkDistinctRoutes, plannedRouteOwners, routeGapWarnings } from './route-order.ts';
 import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
 import { writeService } from './write-service.ts';
 
@@ -89,6 +90,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
+  checkDistinctRoutes(content.Services);
   const rehearsal = rehearse(view, changes, options);
   const canaries = origin === 'rollback' ? new Map<string, number>() : rehearsal.canaries;
   // A rollback runs no job, not even one that loses its schedule.
@@ -265,14 +267,18 @@ function rehearse(view: View, changes: readonly ServiceChange[], context: WriteC
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   for (const { live } of removedFirst(changes))
     if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
-  const warnings = handoverWarnings(changes);
+  const warnings = [...handoverWarnings(changes), ...routeGapWarnings(view, changes)];
+  const routeOwners = plannedRouteOwners(
+    view,
+    changes.flatMap(({ desired }) => desired ?? []),
+  );
   const canaries = new Map<string, number>();
   const write = ({ name, action, live, desired }: ServiceChange) => {
     if (desired === undefined) return;
     const isReplaced = action === 'replace' && live !== undefined;
     if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
     const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback: false, volumes: [] };
-    const written = about(`service ${name}`, () => writeService(staged, request, context));
+    const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
     const { Canary } = written.service.Internal;
     if (Canary !== undefined) canaries.set(name, Canary.Slots.length);
     // A rule can name a service that is written later.

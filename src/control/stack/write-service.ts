@@ -9,6 +9,7 @@ import {
   type StackVolumeSite,
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
+import type { RouteOwners } from '../ingress/index.ts';
 import { isFinished } from '../tasks/index.ts';
 import { withRolledBackImage } from '../update/index.ts';
 import { serviceCreation, serviceUpdate, type Write, type WriteContext } from '../writes/index.ts';
@@ -23,6 +24,7 @@ export interface ServiceWrite {
   readonly restarts: boolean;
   /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
   readonly isRollback: boolean;
+  readonly routeOwners?: RouteOwners | undefined;
   readonly volumes: readonly StackVolumeSite[];
 }
 
@@ -33,7 +35,7 @@ export interface ServiceWrite {
  */
 export function writeService(
   view: View,
-  { live, desired, restarts, isRollback, volumes }: ServiceWrite,
+  { live, desired, restarts, isRollback, routeOwners, volumes }: ServiceWrite,
   context: WriteContext,
 ): Write & { readonly service: Service } {
   const request = {
@@ -44,6 +46,7 @@ export function writeService(
     permissions: undefined,
     isAccepted: true,
     skipsCanary: isRollback,
+    routeOwners,
   } as const;
   const write =
     live === undefined

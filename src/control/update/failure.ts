@@ -102,7 +102,8 @@ export function handleOverdueTasks(
 ): Transaction | undefined {
   const deadline = formatDuration(msToNanos(updateDeadlineMs(service.Spec) ?? 0));
   return handleFailures(view, service, overdue, context, (task) => {
-    const isStarted = view.get('task', task)?.Status.Probes?.Readiness !== undefined;
+    const { Readiness, Ports } = view.get('task', task)?.Status.Probes ?? {};
+    const isStarted = (Readiness ?? Ports) !== undefined;
     return `because task ${task} did not ${isStarted ? 'become ready' : 'start'} within ${deadline}`;
   });
 }
@@ -149,7 +150,7 @@ export function handleFailures(
   const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
   const noConflict = [
     ...proxyPortPreconditions(view, previous, service.Spec),
-    ...hostPreconditions(previous, service.ID),
+    ...hostPreconditions(view, previous, service.ID),
   ];
   return { ...rollback, preconditions: [...rollback.preconditions, ...exist, ...noConflict] };
 }

@@ -84,7 +84,7 @@ export function updateSpec(view: View, service: Service, requested: SpecUpdate, 
  *
  * @param previousSpec The result of `specToRestore`, after the caller has checked that it can still be used.
  */
-export function rollBackSpec(view: View, service: Service, previousSpec: ServiceSpec, now: Timestamp): Change {
+export function rollBackSpec(view: View, service: Service, previousSpec: ServiceSpec, now: Timestamp): ServiceChange {
   const { Credentials, PreviousCredentials, Image, PreviousImage } = service.Internal;
   const swapped = withSpecs(
     service,

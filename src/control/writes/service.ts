@@ -34,8 +34,10 @@ import {
   findProxyPortConflict,
   hostPreconditions,
   proxyPortPreconditions,
+  type RouteOwners,
   routeSecretPreconditions,
   routeWarnings,
+  startTransfer,
 } from '../ingress/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
@@ -66,6 +68,8 @@ export interface ServiceRequest extends KnownImage {
    * that were ignored when it was authorized.
    */
   readonly isAccepted?: true;
+  /** Set by a deployment, which may move routes between the services of its stack. */
+  readonly routeOwners?: RouteOwners | undefined;
 }
 
 export const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
@@ -87,7 +91,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ? request.spec
     : acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor));
   if (isTaken(name)) throw controlError('service-name-taken', { name });
-  const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request.findNetwork);
+  const resolved = resolveSpec(view, markVolumeClaims(accepted, request.permissions), undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
   const image = chooseImage(view, undefined, spec, request, context.random);
@@ -102,7 +106,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
       ...(image && { Image: image }),
     },
   };
-  const object = withNextJobIteration(service, undefined, service.CreatedAt);
+  const object = withNextJobIteration(startTransfer(view, service), undefined, service.CreatedAt);
   const transaction: Transaction = {
     preconditions: [
       { kind: 'absent', table: 'service', id },
@@ -135,7 +139,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const accepted = request.isAccepted
     ? validated
     : acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
-  const resolved = resolveSpec(view, accepted, service.ID, request.findNetwork);
+  const resolved = resolveSpec(view, accepted, service.ID, request);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
   const now = timeOfDay(view, context.now);
@@ -146,7 +150,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
   warnings.push(...(scaling?.warnings ?? []));
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
-  const transaction = specTransaction(view, service, spec, change);
+  const transaction = specTransaction(view, service, spec, change, request.routeOwners);
   const { PreviousSpec: stable, Internal } = change.object;
   if (Internal.Canary === undefined || stable === undefined)
     return { id: service.ID, name: service.Spec.Name ?? '', transaction, warnings };
@@ -185,7 +189,7 @@ function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): 
 export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
   const previous = specToRestore(view, service);
   if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
-  const spec = resolveSpec(view, previous, service.ID, findNetwork);
+  const spec = resolveSpec(view, previous, service.ID, findNetwork ? { findNetwork } : {});
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
   const warnings = changeWarnings(view, service, spec, 'rollback');
   if (previous !== service.PreviousSpec) warnings.push(ROTATION_KEPT_WARNING);
@@ -212,7 +216,15 @@ export function serviceRemoval(view: View, service: Service, now: Instant): Tran
   };
 }
 
-function specTransaction(view: View, service: Service, spec: ServiceSpec, change: Change): Transaction {
+type ServicePut = Extract<Change, { kind: 'put'; table: 'service' }>;
+
+function specTransaction(
+  view: View,
+  service: Service,
+  spec: ServiceSpec,
+  change: ServicePut,
+  owners?: RouteOwners,
+): Transaction {
   return {
     preconditions: [
       // The version comes first, so that the caller can tell another spec from a mere change of the status.
@@ -220,7 +232,7 @@ function specTransaction(view: View, service: Service, spec: ServiceSpec, change
       unchanged('service', service),
       ...specPreconditions(view, spec, service),
     ],
-    changes: [change],
+    changes: [{ ...change, object: startTransfer(view, change.object, owners) }],
   };
 }
 
@@ -248,13 +260,14 @@ function resolveSpec(
   view: View,
   requested: ServiceSpec,
   serviceId: ServiceId | undefined,
-  findNetwork: NetworkLookup = findNetworkExact,
+  { findNetwork = findNetworkExact, routeOwners }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners'>,
 ): ServiceSpec {
   const spec = withNetworkIds(view, requested, findNetwork);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
-  const ingressConflict = findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId);
+  const ingressConflict =
+    findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
   if (ingressConflict !== undefined) throw ingressConflict;
   const field = findUnsupportedField(spec);
   if (field !== undefined) throw baseError('not-implemented', { what: field });
@@ -269,7 +282,7 @@ function specPreconditions(view: View, spec: ServiceSpec, service?: Service): re
   return [
     ...networkPreconditions(spec, service?.ID),
     ...proxyPortPreconditions(view, spec, service?.Spec),
-    ...hostPreconditions(spec, service?.ID),
+    ...hostPreconditions(view, spec, service?.ID),
     ...routeSecretPreconditions(view, spec),
     ...exist,
   ];

@@ -15,7 +15,7 @@ import {
 import { routeProtocols } from './labels.ts';
 import { ACME_CHALLENGE_PATH } from './settings.ts';
 
-const MAX_ROUTES_PER_SERVICE = 20;
+export const MAX_ROUTES_PER_SERVICE = 20;
 
 /** The parsed `ruche.http` labels of one group. */
 export interface HttpRoute {

@@ -1,5 +1,6 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { HttpRoute } from '../ingress/routes.ts';
+import type { RouteTarget } from '../ingress/serving.ts';
 import type { ProxySettings } from '../ingress/settings.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import type { NetworkSettings, TunnelKey } from './network.ts';
@@ -86,7 +87,9 @@ export interface TaskInNetwork extends BaseRecord {
   readonly Slot: number;
   /** Whether the task receives connections for its service. */
   readonly IsServing: boolean;
-  /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy`. */
+  /** Set in the ingress network for a task of a routed service. Without it, the task serves each route on the route's port. */
+  readonly Http?: TaskHttpRecord;
+  /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy` or its port check. */
   readonly IsPublishedEarly?: true;
   /** Set if the task has the NET_ADMIN capability, with which it manages its own routes. */
   readonly HasNetAdmin?: true;
@@ -107,6 +110,15 @@ export interface TaskInNetwork extends BaseRecord {
   readonly MacAddress?: string;
   /** Set by the node itself for a standalone container. The lowest rank provides the default route. Defaults to `Interface`. */
   readonly RouteRank?: number;
+}
+
+export interface TaskHttpRecord {
+  /** The task gets no requests of the routes that are not listed. */
+  readonly Targets: readonly RouteTarget[];
+  /** The ports that the task's node checks. */
+  readonly Ports: readonly number[];
+  /** Set if the task may start only when all these ports accept connections. */
+  readonly NeedsAllPorts?: true;
 }
 
 export interface ServiceInNetwork extends BaseRecord {

@@ -1,6 +1,7 @@
 import { STACK_LABEL } from '../access/grant.ts';
 import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
-import { httpRoutes, routeSecretNames } from '../ingress/routes.ts';
+import { routeSecretNames } from '../ingress/routes.ts';
+import { claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
 import { NEWEST_MINOR } from '../json/canonical.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
@@ -53,6 +54,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
       ? []
       : [{ name: 'the reason for an update status', level: LEVEL_0_4 } as const]),
     ...(service.Internal.Canary === undefined ? [] : [{ name: 'a canary', level: LEVEL_0_3 } as const]),
+    ...(service.Internal.RouteTransfer === undefined ? [] : [{ name: 'moving a route', level: LEVEL_0_4 } as const]),
     ...(service.Internal.Run === undefined ? [] : [{ name: 'a one-off task', level: LEVEL_0_3 } as const]),
     ...(service.Internal.Rebalance === undefined ? [] : [{ name: 'rebalancing', level: LEVEL_0_3 } as const]),
   ],
@@ -74,7 +76,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
     ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),
     // The host names of the HTTP routes.
-    host: (service) => distinctKeys(httpRoutes(service.Spec.Labels).flatMap(({ Hosts }) => Hosts)),
+    host: (service) => distinctKeys(claimedRoutes(service).flatMap(({ Hosts }) => Hosts)),
     // The names that the affinity rules may refer to, by `nameKey`.
     affinityTarget: ({ Spec }) =>
       distinctKeys(affinityRules(Spec).flatMap((rule) => affinityTargetNames(Spec, rule).map(nameKey))),
@@ -93,6 +95,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
         Internal.Run && 'run',
+        Internal.RouteTransfer && 'routeTransfer',
         Spec.Labels?.['ruche.backup.schedule'] && 'backup',
         Internal.Cron && 'schedule',
         isAutoscaled(Spec) ? 'autoscale' : undefined,

@@ -1,4 +1,5 @@
 import { msToNanos, nanosToMs } from '../duration.ts';
+import { hasHttpRoutes } from '../ingress/routes.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
@@ -110,11 +111,21 @@ export function unreachableTimeoutMs(spec: ServiceSpec): number {
   return labelValue(spec, 'ruche.unreachable.timeout');
 }
 
+/** The same as the default start period of a readiness probe, in milliseconds. */
+const ROUTED_DEADLINE_MS = 600_000;
+
 /**
  * Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. A
- * readiness probe brings a limit, because nothing else ends the wait for a task that never becomes ready.
+ * readiness probe or a route brings a limit, because nothing else ends the wait for a task that never becomes ready.
  */
 export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
+  const configuredMs = configuredDeadlineMs(spec);
+  if (configuredMs !== undefined || !hasHttpRoutes(spec.Labels)) return configuredMs;
+  return ROUTED_DEADLINE_MS + nanosToMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0);
+}
+
+/** Like `updateDeadlineMs`, but without the default for a service with routes. */
+export function configuredDeadlineMs(spec: ServiceSpec): number | undefined {
   const readiness = probesOf(spec.TaskTemplate?.ContainerSpec).find(({ kind }) => kind === 'Readiness');
   return labelValue(spec, 'ruche.update.deadline') ?? readiness?.startPeriodMs;
 }

@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
+import type { RouteTransfer } from '../ingress/serving.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
 import { type ImagePin, imageReferenceOf, type PullCredentials, pinOf, type ServiceImage } from './image.ts';
@@ -60,6 +61,8 @@ export interface ServiceInternal extends InternalMeta {
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;
   readonly Canary?: Canary;
+  /** Present while a host name or a path moves to or from this service. */
+  readonly RouteTransfer?: RouteTransfer;
   readonly Run?: Run;
   /** Present exactly if the spec has a schedule. */
   readonly Cron?: CronState;

@@ -41,8 +41,9 @@ export function probesOf(container: ContainerSpec | undefined): readonly Probe[]
   });
 }
 
-/** Reports whether the task has a readiness probe that does not pass. */
+/** Reports whether the task has a readiness probe that does not pass, or has closed the ports of all its routes. */
 export function failsReadiness({ Probes }: Pick<TaskStatus, 'Probes'>): boolean {
+  if (Probes?.Ports?.State === 'failing') return true;
   return Probes?.Readiness !== undefined && Probes.Readiness.State !== 'passing';
 }
 
@@ -76,7 +77,18 @@ function describeProbe(kind: ProbeKind, { State, Message, CannotRun }: ProbeStat
 
 /** Describes all probes of a task. */
 export function describeProbes({ Probes }: TaskStatus): string[] {
-  return probeKinds.flatMap((kind) => (Probes?.[kind] === undefined ? [] : describeProbe(kind, Probes[kind])));
+  const probes = probeKinds.flatMap((kind) => (Probes?.[kind] === undefined ? [] : describeProbe(kind, Probes[kind])));
+  return Probes?.Ports === undefined ? probes : [...probes, describePortCheck(Probes.Ports)];
+}
+
+function describePortCheck({ Message, CannotRun }: ProbeStatus): string {
+  return `port check${CannotRun ? ' cannot run' : ''}: ${Message}`;
+}
+
+/** Describes a port of the task's routes that accepts no connections, if there is one. */
+export function closedPortProblem({ Probes }: TaskStatus): string | undefined {
+  const check = Probes?.Ports;
+  return check === undefined || check.Closed.length === 0 ? undefined : `the proxy cannot connect: ${check.Message}`;
 }
 
 /**
@@ -90,5 +102,7 @@ export function probeProblem(status: TaskStatus): string | undefined {
     const probe = Probes[kind];
     if (probe?.CannotRun) return describeProbe(kind, probe);
   }
-  return failsReadiness(status) ? `not ready: ${Probes.Readiness?.Message}` : undefined;
+  const { Readiness, Ports } = Probes;
+  if (Readiness !== undefined && Readiness.State !== 'passing') return `not ready: ${Readiness.Message}`;
+  return Ports?.CannotRun ? describePortCheck(Ports) : closedPortProblem(status);
 }

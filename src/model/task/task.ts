@@ -32,7 +32,20 @@ export interface ProbeStatus {
   readonly CannotRun?: true;
 }
 
-export type ProbeStatuses = Readonly<Partial<Record<ProbeKind, ProbeStatus>>>;
+/**
+ * Whether the ports of a task's HTTP routes accept connections at its address on the ingress network. The check begins
+ * once the health check and the readiness probe have passed. A running task is unready only in the state `failing`.
+ */
+export interface PortCheckStatus extends ProbeStatus {
+  /** A port without a result is in neither list. */
+  readonly Open: readonly number[];
+  readonly Closed: readonly number[];
+}
+
+export interface ProbeStatuses extends Readonly<Partial<Record<ProbeKind, ProbeStatus>>> {
+  /** Managers request this check from `LEVEL_0_4` on. */
+  readonly Ports?: PortCheckStatus;
+}
 
 export interface TaskStatus {
   /** When the state was observed, by the clock of the node that observed it. */

@@ -15,6 +15,7 @@ import {
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
   MAX_REPORTED_DEVICES,
+  MAX_ROUTES_PER_SERVICE,
   MAX_UNREACHABLE_PEERS,
   meshModes,
   type NetworkId,
@@ -111,10 +112,13 @@ const portStatus = modelObject<PortConfig>(
 
 export const imageDigest = matching('a SHA-256 digest', /^sha256:[0-9a-f]{64}$/);
 
-const probeStatus = object(
-  { State: oneOf('pending', 'passing', 'failing'), Message: { ...displayLine, maxLength: MAX_PROBE_MESSAGE } },
-  { CannotRun: oneOf(true) },
-);
+const probeResult = {
+  State: oneOf('pending', 'passing', 'failing'),
+  Message: { ...displayLine, maxLength: MAX_PROBE_MESSAGE },
+};
+const probeStatus = object(probeResult, { CannotRun: oneOf(true) });
+const routePorts = list(port, MAX_ROUTES_PER_SERVICE);
+const portCheckStatus = object({ ...probeResult, Open: routePorts, Closed: routePorts }, { CannotRun: oneOf(true) });
 
 export const taskStatus = typed<TaskStatus>(
   object(
@@ -129,7 +133,7 @@ export const taskStatus = typed<TaskStatus>(
       ),
       PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),
-      Probes: object({}, { Readiness: probeStatus, Liveness: probeStatus }),
+      Probes: object({}, { Readiness: probeStatus, Liveness: probeStatus, Ports: portCheckStatus }),
     },
   ),
 );
@@ -238,6 +242,8 @@ const httpRoute = object({
   Allow: list(text),
 });
 
+const routeTarget = object({ Name: text, Port: port, Protocol: string<HttpRoute['Protocol']>() });
+
 const nodeDriver = object(
   { Name: text },
   {
@@ -295,6 +301,7 @@ export const endpointRecord = typed<EndpointRecord>(
         IsServing: bool,
       },
       {
+        Http: object({ Targets: list(routeTarget), Ports: routePorts }, { NeedsAllPorts: oneOf(true) }),
         IsPublishedEarly: oneOf(true),
         HasNetAdmin: oneOf(true),
         IsForwarding: oneOf(true),

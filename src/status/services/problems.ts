@@ -4,6 +4,7 @@ import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
 import { isDirty, isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/tasks/index.ts';
 import {
   clockOffsetMs,
+  closedPortProblem,
   describeConditions,
   endedOnItsOwn,
   errorReasonOf,
@@ -208,9 +209,12 @@ function probeCauseOf({ Status, Internal }: Task, now: Instant): Cause | undefin
   if (Message === undefined) return undefined;
   if (Object.values(Status.Probes ?? {}).some(({ CannotRun }) => CannotRun))
     return { Reason: 'probe', Message, Hint: 'Probes need Perl on the node, and a daemon that runs as root.' };
+  const isStarting = Status.State !== 'running' && now - Internal.AppliedAt < SLOW_START_MS;
+  if (isStarting) return { Reason: 'waiting', Message };
+  if (closedPortProblem(Status) !== undefined)
+    return { Reason: 'probe', Message, Hint: 'The server must listen on 0.0.0.0, on the port in ruche.http.port.' };
   if (Status.State === 'running')
     return { Reason: 'probe', Message, Hint: 'The task gets no new connections until its readiness probe passes.' };
-  if (now - Internal.AppliedAt < SLOW_START_MS) return { Reason: 'waiting', Message };
   const Hint = 'Check the port and the path in ruche.probe.readiness. The server must not listen only on localhost.';
   return { Reason: 'probe', Message, Hint };
 }

@@ -57,6 +57,11 @@ export class MemoryManager implements ManagerPort {
     return [];
   }
 
+  /** This manager has no nodes to wait for. */
+  waitForNetwork(): Promise<void> {
+    return Promise.resolve();
+  }
+
   storeNow(): number {
     return this.#clock.now();
   }

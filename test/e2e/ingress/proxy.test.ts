@@ -578,3 +578,32 @@ test('responds to ACME challenges of any host name, and reflects nothing but a t
   expect(await (await challenge('a-B_1')).text()).toBe(`a-B_1.${AcmeThumbprint}`);
   for (const token of ['', 'a/b', '%3Cscript%3E']) expect((await challenge(token)).status).toBe(404);
 });
+
+test('changes the port of a task only when its record says so, and before it confirms the change', async () => {
+  await startTask('web', 1);
+  const other = await listen(createApp('other port'), 0, '127.0.1.1');
+  onTestFinished(() => void other.close().closeAllConnections());
+  records.putService('web', { host: 'web.test', port, tls: 'off' });
+  await apply();
+  expect(await serverOf(plain('web.test'))).toBe('t1');
+  const Port = (other.address() as AddressInfo).port;
+  records.putService('web', { host: 'web.test', port: Port, tls: 'off' });
+  await apply();
+  expect(await serverOf(plain('web.test'))).toBe('t1');
+  records.putTask('t1', 'web', '127.0.1.1', true, [{ Name: '', Port, Protocol: 'http' }]);
+  await apply();
+  expect(await serverOf(plain('web.test'))).toBe('other port');
+});
+
+test('loses no request if a host name moves and its old task stops while the reload is delayed', async () => {
+  const stopOld = await startTask('old', 1);
+  await startTask('new', 2);
+  records.putService('old', { host: 'web.test', port, tls: 'off' });
+  await apply();
+  const load = startLoad([plain('web.test')], 0);
+  records.putService('old', {});
+  records.putService('new', { host: 'web.test', port, tls: 'off' });
+  await stopOld();
+  const next = await serverOf(plain('web.test'));
+  expect([next, (await load.stop()).failures]).toEqual(['t2', []]);
+});

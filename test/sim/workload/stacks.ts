@@ -144,12 +144,24 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
     const isAfterJob = members.some((other) => other.key === after && other.params.mode.endsWith('-job'));
     const Condition = isAfterJob ? 'completed' : 'healthy';
     return {
-      Spec: { ...spec, Labels: { ...spec.Labels, ...Labels }, TaskTemplate },
+      Spec: { ...spec, Labels: { ...spec.Labels, ...Labels, ...routeLabels(stack, key, members) }, TaskTemplate },
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
     };
   });
   const secret = members.find(({ params }) => params.secret !== undefined)?.params.secret;
   return { Services, Secrets: secret ? [{ Name: SecretName, Labels, Data: btoa(secretContent(secret)) }] : [] };
+}
+
+/** The path `/api` moves between the web service and the worker, as the worker comes and goes. */
+function routeLabels(stack: string, key: string, members: readonly StackMember[]): Record<string, string> {
+  const route = (name: string, path: string) => ({
+    [`ruche.http.${name}.host`]: `${stack}.test`,
+    [`ruche.http.${name}.path`]: path,
+    [`ruche.http.${name}.port`]: '80',
+    [`ruche.http.${name}.tls`]: 'off',
+  });
+  const apiOwner = members.some((member) => member.key === 'worker') ? 'worker' : 'web';
+  return { ...(key === 'web' && route('site', '/')), ...(key === apiOwner && route('api', '/api')) };
 }
 
 function findStack(view: View, name: string): StoredStack {

@@ -1,9 +1,14 @@
 import type { Cancel } from '../../../src/base/index.ts';
+import { checkedPorts } from '../../../src/control/index.ts';
 import {
+  equalCanonical,
+  hasHttpRoutes,
   type NodeId,
   observedAt,
+  type PortCheckStatus,
   type ProbeStatus,
   reportedAt,
+  type ServiceId,
   type Task,
   type TaskId,
   type TaskState,
@@ -26,6 +31,8 @@ export interface ImageBehavior {
   /** The container exits after running for this long. With 0, it exits without reaching the running state. */
   readonly exitsAfterMs?: number;
   readonly exitCode?: number;
+  /** The ports on which the container listens. By default, it listens on all. */
+  readonly ports?: readonly number[];
 }
 
 /**
@@ -58,6 +65,10 @@ export class FakeAgents {
 
   observe(commit: Commit): void {
     for (const changed of commit.changes) {
+      if (changed.table === 'service' && changed.after && hasHttpRoutes(changed.after.Spec.Labels)) {
+        const { ID } = changed.after;
+        this.#world.clock.after(100, () => this.#checkPortsAgain(ID));
+      }
       if (changed.table !== 'task') continue;
       if (changed.after === undefined) this.#cancelStep(changed.id as TaskId);
       else this.#scheduleStep(changed.after);
@@ -84,6 +95,36 @@ export class FakeAgents {
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
 
+  listensOn(task: Task, port: number): boolean {
+    return this.#behaviorOf(task).ports?.includes(port) ?? true;
+  }
+
+  #behaviorOf({ ServiceID, Internal }: Task): ImageBehavior {
+    const image = this.#world.view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
+    return this.#behaviors.get(image) ?? {};
+  }
+
+  #checkPorts(task: Task): PortCheckStatus | undefined {
+    const service = this.#world.view.get('service', task.ServiceID);
+    const ports = service === undefined ? [] : checkedPorts(this.#world.view, service, task);
+    if (ports.length === 0) return undefined;
+    const Open = ports.filter((port) => this.listensOn(task, port));
+    const Closed = ports.filter((port) => !Open.includes(port));
+    const result = { Message: `closed ports: ${Closed}`, Open, Closed };
+    if (task.Status.State === 'running') return { ...result, State: Open.length > 0 ? 'passing' : 'failing' };
+    return { ...result, State: Closed.length > 0 ? 'pending' : 'passing' };
+  }
+
+  #checkPortsAgain(id: ServiceId): void {
+    for (const task of this.#world.tasks(id)) {
+      const Ports = task.Status.Probes?.Ports && this.#checkPorts(task);
+      if (Ports === undefined || equalCanonical(Ports, task.Status.Probes?.Ports)) continue;
+      const Status = { ...task.Status, Probes: { ...task.Status.Probes, Ports } };
+      const object = { ...task, Status, Internal: reportedAt(task, Status, this.#world.clock.now()) };
+      this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
+    }
+  }
+
   #cancelStep(id: TaskId): void {
     this.#next.get(id)?.cancel();
     this.#next.delete(id);
@@ -106,8 +147,7 @@ export class FakeAgents {
     const { State } = task.Status;
     if (taskStateOrder[State] < taskStateOrder.assigned || taskStateOrder[State] > taskStateOrder.running)
       return undefined;
-    const image = this.#world.view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
-    const behavior = this.#behaviors.get(image) ?? {};
+    const behavior = this.#behaviorOf(task);
     if (task.DesiredState === 'shutdown' || task.DesiredState === 'remove')
       return { state: 'shutdown', afterMs: State === 'running' ? (behavior.stopMs ?? 1000) : 0 };
     const exitState: TaskState = (behavior.exitCode ?? 0) === 0 ? 'complete' : 'failed';
@@ -117,6 +157,7 @@ export class FakeAgents {
       case 'ready':
         return task.DesiredState === 'ready' ? undefined : { state: 'starting', afterMs: 0 };
       case 'starting':
+        if (task.Status.Probes?.Ports?.State === 'pending') return undefined;
         return { state: behavior.exitsAfterMs === 0 ? exitState : 'running', afterMs: behavior.startMs ?? 500 };
       case 'running':
         return behavior.exitsAfterMs === undefined ? undefined : { state: exitState, afterMs: behavior.exitsAfterMs };
@@ -129,10 +170,12 @@ export class FakeAgents {
     const task = this.#world.view.get('task', id);
     if (task === undefined || taskStateOrder[state] <= taskStateOrder[task.Status.State]) return;
     const now = this.#world.clock.now();
+    const Ports = state === 'running' ? this.#checkPorts(task) : undefined;
+    const State = Ports?.State === 'pending' ? 'starting' : state;
     const object: Task = {
       ...task,
-      Status: { Timestamp: timestamp(now), State: state, Message: state },
-      Internal: observedAt(task, state, now),
+      Status: { Timestamp: timestamp(now), State, Message: State, ...(Ports && { Probes: { Ports } }) },
+      Internal: observedAt(task, State, now),
     };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }

@@ -61,8 +61,8 @@ export function job(key: string, image: string, options: ServiceOptions = {}): R
  * `job:2` complete, `job:bad` and `crash:1` exit with 1, `missing:1` cannot be pulled, and `slow:1` takes a minute to start.
  */
 export class StackWorld extends World {
-  constructor() {
-    super();
+  constructor(seed?: number) {
+    super(seed);
     this.addNodes(3);
     const cluster = this.view.cluster() ?? expect.unreachable('no cluster');
     const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_3 } };

@@ -6,6 +6,7 @@ import {
   type NetworkId,
   type NodeId,
   type ProxySettings,
+  type RouteTarget,
   type ServiceId,
   type TaskId,
 } from '../../../src/model/index.ts';
@@ -49,9 +50,19 @@ export class IngressRecords {
     this.#put({ Kind: 'service', Network, ID: id as ServiceId, ...fields, Stack, Routes });
   }
 
-  putTask(id: string, service: string, address: string, IsServing = true): void {
+  putTask(id: string, service: string, address: string, IsServing = true, Targets?: readonly RouteTarget[]): void {
+    const http = Targets && { Http: { Targets, Ports: [] } };
     const ids = { ID: id as TaskId, NodeID: NODE_ID, ServiceID: service as ServiceId };
-    this.#put({ Kind: 'task', Network, ...ids, Addresses: [`${address}/8`], Interface: 0, Slot: 1, IsServing });
+    this.#put({
+      Kind: 'task',
+      Network,
+      ...ids,
+      Addresses: [`${address}/8`],
+      Interface: 0,
+      Slot: 1,
+      IsServing,
+      ...http,
+    });
   }
 
   #put(record: EndpointRecord): void {

@@ -9,18 +9,18 @@ import type {
 import { contentOf, latestRecord, matchesRevision, servicesOfStack, stackOf } from '../../../control/index.ts';
 import {
   type Deployment,
-  httpRoutes,
   isJob,
   isTerminal,
   pinDigest,
   presentServiceSpec,
-  proxySettings,
   type RevisionRecord,
   type ServiceProgress,
   type StoredStack,
   stackId,
 } from '../../../model/index.ts';
+import { urlStatuses } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
+import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
 
 /** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
@@ -101,7 +101,9 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
     ...describeFailureLog(deployment),
-    URLs: deployment !== undefined && record.State === 'succeeded' ? urlsOf(view, stack.Spec.Name) : [],
+    ...(deployment !== undefined && record.State === 'succeeded'
+      ? urlStatuses(view, servicesOfStack(view, stack.Spec.Name).values(), ingressEnvironment())
+      : { URLs: [] }),
   };
 }
 
@@ -112,18 +114,6 @@ function describeFailureLog(
   if (log?.State === 'read') return { FailureLog: [...log.Lines] };
   if (log?.State === 'unavailable') return { FailureLogError: log.Reason };
   return log !== undefined && deployment?.Phase === 'ended' ? { FailureLogError: 'it was not read in time' } : {};
-}
-
-function urlsOf(view: View, stack: string): string[] {
-  const settings = proxySettings(view.cluster()?.Spec);
-  if (settings === undefined) return [];
-  const routes = [...servicesOfStack(view, stack).values()].flatMap(({ Spec }) => httpRoutes(Spec.Labels));
-  return routes.flatMap(({ Hosts, Path, Tls }) => {
-    const [scheme, port, defaultPort] =
-      Tls === 'off' ? ['http', settings.HttpPort, 80] : ['https', settings.HttpsPort, 443];
-    const suffix = `${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
-    return Hosts.map((host) => `${scheme}://${host}${suffix}`);
-  });
 }
 
 function describeRecord({ Notes = [], ...record }: RevisionRecord): RevisionInfo {

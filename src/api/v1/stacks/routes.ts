@@ -1,4 +1,5 @@
 import {
+  type DeploymentStatus,
   deploymentStatusSchema,
   list,
   planSchema,
@@ -15,14 +16,17 @@ import {
   candidateOfRevision,
   contentOf,
   controlError,
+  ingressNetwork,
   latestRecord,
   removalCandidate,
   rollbackTarget,
 } from '../../../control/index.ts';
 import {
+  clockOffsetMs,
   encodeJson,
   isInProgress,
   LEVEL_0_3,
+  proxySettings,
   type RevisionRecord,
   STACK_NAME,
   type StoredStack,
@@ -227,16 +231,32 @@ async function remove(submit: Submit, exchange: Exchange) {
   });
 }
 
+/** A proxy reloads at most once per second. A node that takes longer than this, in milliseconds, delays no client. */
+const PROXY_WAIT_MS = 5_000;
+
 async function watchDeployment(ports: ApiPorts, exchange: Exchange) {
   const describe = (view: View) => {
     const stack = findStack(view, exchange);
     const revision = exchange.query.get('revision');
     return describeDeployment(view, stack, revision === null ? latestRecord(stack) : findRecord(stack, revision));
   };
-  const status = describe(await consistentView(ports.swarm, exchange.signal));
-  if (exchange.query.get('after') !== String(status.Index) || !isInProgress(status.Revision.State)) return status;
-  await nextChange(ports, stackId(exchange.param('name')), exchange.signal);
-  return describe(requireManager(ports.swarm).view());
+  let status = describe(await consistentView(ports.swarm, exchange.signal));
+  if (exchange.query.get('after') === String(status.Index) && isInProgress(status.Revision.State)) {
+    await nextChange(ports, stackId(exchange.param('name')), exchange.signal);
+    status = describe(requireManager(ports.swarm).view());
+  }
+  await waitForProxies(ports, status);
+  return status;
+}
+
+/** Delays the response that a deployment has just ended until the proxies serve its routes. */
+async function waitForProxies({ swarm }: ApiPorts, { Revision: { EndedAt } }: DeploymentStatus): Promise<void> {
+  const manager = requireManager(swarm);
+  const view = manager.view();
+  const network = proxySettings(view.cluster()?.Spec) && ingressNetwork(view);
+  if (network === undefined || EndedAt === undefined) return;
+  const ageMs = manager.storeNow() + clockOffsetMs(view) - Date.parse(EndedAt);
+  if (ageMs < PROXY_WAIT_MS) await manager.waitForNetwork(network.ID, PROXY_WAIT_MS);
 }
 
 /** Resolves when an object changes, when `MAX_WAIT_MS` have passed, or when the signal aborts. */

@@ -1,4 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
+import { checkedPorts, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
   balancingAlgorithmOf,
@@ -11,7 +12,6 @@ import {
   failsReadiness,
   forwardsPackets,
   hasNetAdmin,
-  httpRoutes,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -37,6 +37,7 @@ import {
   requestedVxlanIds,
   type Service,
   type ServiceSpec,
+  servedRoutes,
   type Task,
   type TaskInNetwork,
   taskNetworks,
@@ -157,6 +158,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const Hostname = hasNames ? hostnameOf(view, task, NodeID) : undefined;
   const NameServers = nameServersOf(view, task);
   const privileges = privilegesOf(view, task);
+  const Http = httpOf(view, task);
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
@@ -167,6 +169,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     Interface,
     Slot,
     IsServing,
+    ...(Http !== undefined && Network === findIngressId(view) && { Http }),
     ...privileges,
     ...(isEarly && { IsPublishedEarly: true }),
     ...(Container !== undefined && { Container }),
@@ -174,6 +177,19 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     ...(Names !== undefined && { Names }),
     ...(NameServers !== undefined && { NameServers }),
   }));
+}
+
+function httpOf(view: View, task: Task): TaskInNetwork['Http'] {
+  const service = view.get('service', task.ServiceID);
+  const routing = service && taskRouting(view, service, task);
+  if (service === undefined || routing === undefined) return undefined;
+  // A new version must not break any route. A restart or a rollback must bring back the routes that did work.
+  const isNewVersion = task.Internal.ByUpdate === true && service.Internal.SpecRestoredAt === undefined;
+  return {
+    Targets: routing.targets,
+    Ports: checkedPorts(view, service, task),
+    ...(isNewVersion && { NeedsAllPorts: true }),
+  };
 }
 
 function privilegesOf(view: View, { ServiceID, Internal }: Task): Pick<TaskInNetwork, 'HasNetAdmin' | 'IsForwarding'> {
@@ -185,6 +201,9 @@ function privilegesOf(view: View, { ServiceID, Internal }: Task): Pick<TaskInNet
 function isPublishedEarly(view: View, { ServiceID, Status, DesiredState }: Task): boolean {
   const isUnready = Status.State === 'running' && Status.IsFailing !== true && failsReadiness(Status);
   if (!(Status.State === 'starting' || isUnready) || DesiredState !== 'running') return false;
+  // The members of a clustered application may have to resolve each other before they open their ports.
+  const { Ports, Readiness } = Status.Probes ?? {};
+  if (Ports !== undefined && (Readiness === undefined || Readiness.State === 'passing')) return true;
   const service = view.get('service', ServiceID);
   return service !== undefined && publishesUnhealthyTasks(service.Spec);
 }
@@ -221,10 +240,8 @@ function nameServersOf(
 }
 
 /** Returns one record for each network on which the service has a VIP or routes, or that its spec references. */
-export function serviceRecords(
-  { ID, Spec, Endpoint }: Service,
-  ingress: NetworkId | undefined,
-): readonly EndpointRecord[] {
+export function serviceRecords(service: Service, ingress: NetworkId | undefined): readonly EndpointRecord[] {
+  const { ID, Spec, Endpoint } = service;
   const addresses = new Map<NetworkId, string[]>();
   const aliases = new Map<string, readonly string[]>();
   for (const { Target = '', Aliases = [] } of taskNetworks(Spec)) {
@@ -235,7 +252,7 @@ export function serviceRecords(
   }
   for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
     if (Addr !== '') addresses.set(NetworkID, [...(addresses.get(NetworkID) ?? []), Addr]);
-  const Routes = httpRoutes(Spec.Labels);
+  const Routes = servedRoutes(service);
   if (Routes.length > 0 && ingress !== undefined && !addresses.has(ingress)) addresses.set(ingress, []);
   const Balance = balancingAlgorithmOf(Spec);
   const Stack = Spec.Labels?.[STACK_LABEL];

@@ -8,6 +8,7 @@ import {
   type Node,
   publishesUnhealthyTasks,
   type Service,
+  servedRoutes,
   type TaskInNetwork,
 } from '../../../model/index.ts';
 import { digestRecords, type RecordDigest } from '../../../rpc/index.ts';
@@ -52,6 +53,7 @@ export class EndpointUpdates {
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkIngressUse();
     if (changed.table === 'cluster') this.#checkProxyLabels(changed.before, changed.after);
+    if (changed.table === 'cluster') this.#checkFeatureLevel(changed.before, changed.after);
     if (changed.table === 'acmeAccount') this.#putIngressRecord();
     if (changed.table === 'node') this.#checkSmallestMtu();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
@@ -97,8 +99,21 @@ export class EndpointUpdates {
   #checkTaskLabels(before: Service | undefined, after: Service | undefined): void {
     if (before === undefined) return;
     const policies = [publishesUnhealthyTasks, forwardsPackets];
-    if (policies.every((applies) => applies(before.Spec) === (after !== undefined && applies(after.Spec)))) return;
-    for (const task of this.#view.tasksOfService(before.ID))
+    const hasSamePolicies = policies.every(
+      (applies) => applies(before.Spec) === (after !== undefined && applies(after.Spec)),
+    );
+    if (!hasSamePolicies || !equalCanonical(routingInputs(before), routingInputs(after))) this.#putTaskRecords(before);
+  }
+
+  /** Resends the records of all routed tasks, which depend on the feature level. This scans all services. */
+  #checkFeatureLevel(before: Cluster | undefined, after: Cluster | undefined): void {
+    if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
+    for (const service of this.#view.list('service'))
+      if (servedRoutes(service).length > 0) this.#putTaskRecords(service);
+  }
+
+  #putTaskRecords({ ID }: Service): void {
+    for (const task of this.#view.tasksOfService(ID))
       for (const record of taskRecords(this.#view, task)) this.#put(record);
   }
 
@@ -278,6 +293,13 @@ export class EndpointUpdates {
         return [[], []];
     }
   }
+}
+
+/** Returns the parts of a routed service on which the field `Http` of its tasks' records depends. */
+function routingInputs(service: Service | undefined) {
+  if (service === undefined || servedRoutes(service).length === 0) return undefined;
+  const { SpecVersion, PreviousSpecVersion, SpecRestoredAt, RouteTransfer } = service.Internal;
+  return { Labels: service.Spec.Labels, SpecVersion, PreviousSpecVersion, SpecRestoredAt, RouteTransfer };
 }
 
 function beforeAndAfter<T>(

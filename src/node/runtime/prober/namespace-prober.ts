@@ -11,6 +11,7 @@ import {
   TOOL_ENVIRONMENT,
   waitForExit,
 } from '../../../os/index.ts';
+import { describeListeners } from './listeners.ts';
 import { PROBER_SCRIPT } from './script.ts';
 
 /** The number of the setns system call on each architecture that Ruche supports. */
@@ -58,7 +59,8 @@ export class NamespaceProber implements Prober {
     // The timeout applies to the connection, and again to the response.
     const cancelTimer = this.#clock.after(2 * timeoutMs + HANG_MARGIN_MS, () => this.#fail('it does not respond'));
     this.#pending.set(id, { request, resolve, cancelTimer });
-    const path = target.protocol === 'http' ? target.path : '-';
+    const tcpMode = request.namesListeners ? '+' : '-';
+    const path = target.protocol === 'http' ? target.path : tcpMode;
     const { stdin } = this.#helper;
     // The probes of one turn of the event loop share a write.
     if (stdin?.writableCorked === 0) {
@@ -133,8 +135,11 @@ function toResult({ target: { port }, timeoutMs }: ProbeRequest, kind: string, d
       return failure(`port ${port} closed the connection without an HTTP response`);
     case 'timeout':
       return failure(`no response from port ${port} within ${formatMs(timeoutMs)}`);
-    case 'errno':
-      return failure(`${getSystemErrorMessage(-Number(detail))} on port ${port}`);
+    case 'errno': {
+      const [errno, marker, ...listeners] = detail.split(' ');
+      const reason = `${getSystemErrorMessage(-Number(errno))} on port ${port}`;
+      return failure(marker === undefined ? reason : `${reason}; ${describeListeners(listeners, port)}`);
+    }
     default:
       return error(detail);
   }

@@ -5,7 +5,9 @@
  * Its argument is the number of the setns system call. It reads one line for each probe, runs all probes concurrently,
  * and exits at the end of its input:
  *
- *     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH      (HTTP_PATH is `-` for a TCP probe)
+ *     ID TIMEOUT_MS ADDRESS PORT HTTP_PATH NAMESPACE_PATH
+ *
+ * HTTP_PATH is `-` for a TCP probe. With `+`, an errno is also followed by the addresses of the listening sockets.
  *
  * It writes one line for each probe. No text from the container reaches the daemon.
  *
@@ -16,7 +18,7 @@ use strict;
 use Fcntl qw(F_SETFL O_NONBLOCK);
 use POSIX ();
 use Socket qw(AF_INET SOCK_STREAM SOL_SOCKET SO_ERROR INADDR_LOOPBACK inet_aton pack_sockaddr_in);
-use constant { CLONE_NEWNET => 0x40000000, SO_ATTACH_FILTER => 26 };
+use constant { CLONE_NEWNET => 0x40000000, SO_ATTACH_FILTER => 26, MAX_LISTENERS => 256 };
 use constant { MAX_HEAD_BYTES => 16384, MAX_RESPONSE_BYTES => 65536, BODY_WAIT_SECONDS => 1, BATCH_SECONDS => 0.01 };
 
 my $setns = 0 + shift;
@@ -44,8 +46,28 @@ sub answer {
   $output .= "$probe->{id} $text\n" unless $probe->{is_answered}++;
 }
 
+# Returns the word "listeners" and their local addresses, or nothing if the namespace is gone.
+sub listeners_in {
+  open(my $namespace, '<', shift) or return;
+  syscall($setns, fileno $namespace, CLONE_NEWNET) == 0 or return;
+  my %addresses;
+  for my $name ('tcp', 'tcp6') {
+    open(my $table, '<', "/proc/self/net/$name") or next;
+    readline $table;
+    # The kernel lists the listening sockets, whose state is 0A, before all others.
+    for (1 .. MAX_LISTENERS) {
+      my (undef, $address, undef, $state) = split ' ', readline($table) // '';
+      last if $state ne '0A';
+      $addresses{$address} = 1;
+    }
+  }
+  syscall($setns, fileno $home, CLONE_NEWNET) == 0 or exit 1;
+  return ('listeners', sort keys %addresses);
+}
+
 sub finish {
   my ($probe, $text) = @_;
+  $text = join ' ', $text, listeners_in($probe->{listeners_in}) if $probe->{listeners_in} and $text =~ /^errno/;
   answer($probe, $text);
   delete $probes{ fileno $probe->{socket} };
   close $probe->{socket};
@@ -70,7 +92,8 @@ sub start {
   my $probe = { id => $id, timeout => $timeout_ms / 1000, head => '', received => 0 };
   $probe->{request} =
     "GET $path HTTP/1.1\r\nHost: localhost:$port\r\nUser-Agent: ruche-probe\r\nAccept: */*\r\nConnection: close\r\n\r\n"
-    if $path ne '-';
+    if $path =~ m{^/};
+  $probe->{listeners_in} = $namespace if $path eq '+';
   my $socket = $probe->{socket} = eval { socket_in($namespace) };
   return answer($probe, 'error ' . ($@ =~ s/\n//gr)) unless $socket;
   $probe->{deadline} = now() + $probe->{timeout};

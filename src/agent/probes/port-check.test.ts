@@ -1,0 +1,97 @@
+import { expect, test } from 'vitest';
+import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
+import {
+  isReady,
+  type NetworkId,
+  type NodeId,
+  probeProblem,
+  type TaskInNetwork,
+  type TaskStatus,
+} from '../../model/index.ts';
+import type { ProbeRequest, ProbeResult } from '../dependencies.ts';
+
+const attachment = { Network: 'ingress' as NetworkId, Addresses: ['10.0.0.5/24'] };
+const READINESS = { 'ruche.probe.readiness': 'http://:9000/' };
+
+type Request = Omit<NonNullable<TaskInNetwork['Http']>, 'Targets'>;
+
+/** Starts one task, which listens on the ports in `app.open`. Without a request, it is like a task of version 0.3. */
+async function start(request: Request | undefined, open: number[], Labels: Record<string, string> = {}) {
+  const app = { open, isProberBroken: false };
+  const probe = async ({ target: { port } }: ProbeRequest): Promise<ProbeResult> => {
+    if (app.isProberBroken) return { outcome: 'error', message: 'no helper' };
+    return app.open.includes(port)
+      ? { outcome: 'success', message: 'ok' }
+      : { outcome: 'failure', message: `${port} is closed` };
+  };
+  const world = new AgentWorld({ agent: { prober: { probe, release: () => undefined } } });
+  const assigned = { ...task('t1'), NetworksAttachments: [attachment] };
+  const ids = { ID: assigned.ID, ServiceID: assigned.ServiceID, NodeID: 'node1' as NodeId };
+  const record = { Kind: 'task', ...attachment, ...ids, Interface: 0, Slot: 1, IsServing: false } as const;
+  const templates = [template({ Labels, EnabledLabels: Object.keys(Labels) })];
+  let index = 0;
+  const route = (next: Request | undefined) => {
+    const records = [{ ...record, ...(next && { Http: { ...next, Targets: [] } }) }];
+    world.manager.assign({ ...complete(++index, [assigned], templates), records });
+  };
+  /** Returns whether the task is ready after some time, and its problem. */
+  const after = async (ms: number) => {
+    await world.advance(ms);
+    const status = world.manager.statusOf('t1') as TaskStatus;
+    return [isReady(status), probeProblem(status)];
+  };
+  route(request);
+  await world.start();
+  await world.advance(5_000);
+  return { world, app, route, after };
+}
+
+const closed = (port: number) => `the proxy cannot connect: ${port} is closed`;
+
+test('a task is ready only while the port of its route is open', async () => {
+  const { app, after } = await start({ Ports: [80] }, []);
+  expect(await after(60_000)).toEqual([false, closed(80)]);
+  app.open = [80];
+  expect(await after(1_200)).toEqual([true, undefined]);
+  app.open = [];
+  expect(await after(7_000)).toEqual([false, closed(80)]);
+});
+
+test('a new port applies at once, however often it changes', async () => {
+  const { world, route, after } = await start({ Ports: [81] }, [80]);
+  for (let round = 0; round < 5; round++) {
+    route({ Ports: [80] });
+    expect(await after(500)).toEqual([true, undefined]);
+    route({ Ports: [81] });
+    expect(await after(500)).toEqual([false, closed(81)]);
+  }
+  route(undefined);
+  expect(await after(500)).toEqual([true, undefined]);
+  expect(world.count('stop')).toBe(0);
+});
+
+test.each([[[]], [[80]], [[80, 81]]])('an upgrade and a restart keep a task ready that listens on %j', async (open) => {
+  const { world, route, after } = await start(undefined, open);
+  const reported = world.manager.statuses.length;
+  route({ Ports: [80, 81], NeedsAllPorts: true });
+  await after(60_000);
+  await world.restart();
+  expect(await after(60_000)).toEqual([true, [closed(80), closed(81), undefined][open.length]]);
+  expect(world.manager.statuses.slice(reported).filter(({ status }) => !isReady(status))).toEqual([]);
+});
+
+test.each([
+  {},
+  READINESS,
+])('only a new version waits for a second port that never opens, with the labels %j', async (labels) => {
+  const restarted = await start({ Ports: [80, 81] }, [80, 9000], labels);
+  expect(await restarted.after(35_000)).toEqual([true, closed(81)]);
+  const updated = await start({ Ports: [80, 81], NeedsAllPorts: true }, [80, 9000], labels);
+  expect(await updated.after(120_000)).toEqual([false, closed(81)]);
+});
+
+test('a node that cannot check ports starts the task, and says so', async () => {
+  const { app, after } = await start({ Ports: [80] }, []);
+  app.isProberBroken = true;
+  expect(await after(15_000)).toEqual([true, 'port check cannot run: no helper']);
+});

@@ -1,0 +1,207 @@
+import { describe, expect, test } from 'vitest';
+import { RouteWorld, routed } from '../../../test/support/control/route-world.ts';
+import { job, type RequestedService } from '../../../test/support/control/stack-world.ts';
+import { serviceCreation } from '../writes/index.ts';
+
+const [A, API, B] = ['a.test/', 'a.test/api', 'b.test/'];
+const TWO_REPLICAS = { Mode: { Replicated: { Replicas: 2 } } };
+const isFailure = (response: string) => response === '503' || response === '404';
+
+function running(...services: RequestedService[]): RouteWorld {
+  const world = new RouteWorld();
+  expect(world.deploy(services).State).toBe('succeeded');
+  world.watch(A, API, B);
+  return world;
+}
+
+function expectNoTransfer(world: RouteWorld): void {
+  expect([...world.view.find('service', 'has', 'routeTransfer')]).toEqual([]);
+  expect(world.quarantined).toEqual([]);
+}
+
+describe('the port of a route', () => {
+  test('stays with the old tasks while a release moves to a new one', () => {
+    const world = running(routed('web', 'only:80', [A], TWO_REPLICAS));
+    expect(world.deploy([routed('web', 'only:81', [`${A}:81`], TWO_REPLICAS)]).State).toBe('succeeded');
+    expect(world.responses(A)).toEqual(['web only:80', 'web only:80+only:81', 'web only:81']);
+  });
+
+  test('applies to a task that has outlived a change of the placement, and stays with it in the next release', () => {
+    const world = new RouteWorld();
+    const TaskTemplate = { Placement: { Constraints: ['node.labels.x!=y'] } };
+    expect(world.deploy([routed('web', 'only:81', [A])], { TimeoutSeconds: 20 }).State).toBe('failed');
+    const tasks = world.taskIds('web');
+    expect(world.deploy([routed('web', 'only:81', [`${A}:81`], { TaskTemplate })]).State).toBe('succeeded');
+    expect(world.taskIds('web')).toEqual(tasks);
+    world.watch(A);
+    world.deploy([routed('web', 'only:80', [A], { TaskTemplate })]);
+    expect(world.responses(A).filter(isFailure)).toEqual([]);
+  });
+
+  test('fails a release whose tasks do not open it, while the old ones serve', () => {
+    const world = running(routed('web', 'only:80', [A]));
+    const { State, Failure } = world.deploy([routed('web', 'only:81', [A])], { TimeoutSeconds: 30 });
+    expect([State, Failure?.Message]).toEqual(['rolled-back', expect.stringContaining('closed ports: 80')]);
+    expect(world.responses(A)).toEqual(['web only:80']);
+  });
+
+  test('is restored within seconds, on the same tasks, if only the port changes and it is wrong', () => {
+    const world = running(routed('web', 'only:80', [A]));
+    const tasks = world.taskIds('web');
+    world.start([routed('web', 'only:80', [`${A}:81`])]);
+    world.run(12);
+    expect(world.responses(A)).toEqual(['web only:80', '503', 'web only:80']);
+    expect([world.finish().State, world.taskIds('web')]).toEqual(['rolled-back', tasks]);
+  });
+
+  test('fails a release that adds a dead route, without affecting the other one', () => {
+    const world = running(routed('web', 'only:80', [A]));
+    expect(world.deploy([routed('web', 'only:80', [A, `${B}:81`])]).State).toBe('rolled-back');
+    expect(world.responses(A)).toEqual(['web only:80']);
+  });
+});
+
+test('the rollback of a release with more replicas keeps the only ready task', () => {
+  const world = running(routed('web', 'app:1', [A]));
+  expect(world.deploy([routed('web', 'only:81', [A], TWO_REPLICAS)], { TimeoutSeconds: 20 }).State).toBe('rolled-back');
+  expect(world.responses(A)).toEqual(['web app:1']);
+});
+
+describe('a host name or a path', () => {
+  test('follows a renamed service and its rollback, through changes of the leader', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    world.start([routed('site', 'slow:1', [A])]);
+    expect(world.finish(() => world.changeLeader()).State).toBe('succeeded');
+    expect(world.rollBack().State).toBe('succeeded');
+    expect(world.responses(A)).toEqual(['web app:1', 'site slow:1', 'web app:1']);
+    expectNoTransfer(world);
+  });
+
+  test('never goes to a service that crashes', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    expect(world.deploy([routed('site', 'crash:1', [A])]).State).toBe('rolled-back');
+    expect(world.responses(A)).toEqual(['web app:1']);
+    expectNoTransfer(world);
+  });
+
+  test('returns to its service if the deployment is canceled after the move', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    world.start([routed('site', 'app:2', [A]), routed('worker', 'slow:1', [])]);
+    world.run(20);
+    world.cancel();
+    expect(world.finish().State).toBe('rolled-back');
+    expect(world.responses(A)).toEqual(['web app:1', 'site app:2', 'web app:1']);
+    expectNoTransfer(world);
+  });
+
+  test('stays with the old version of its service until the next service is ready', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    world.deploy([routed('web', 'app:2', [A]), routed('api', 'slow:1', [API])]);
+    expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
+  });
+
+  test('goes to a new proxy that depends on its service', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    const proxy = routed('proxy', 'slow:1', [A], { after: { web: 'healthy' } });
+    expect(world.deploy([routed('web', 'app:1', []), proxy]).State).toBe('succeeded');
+    expect(world.responses(A)).toEqual(['web app:1', 'proxy slow:1']);
+  });
+
+  test('gets a warning if its service must be updated first and cannot keep it', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    const { warnings } = world.start([
+      routed('web', 'app:2', []),
+      routed('proxy', 'slow:1', [A], { after: { web: 'healthy' } }),
+    ]);
+    expect(warnings.join()).toContain('requests for a.test/ can fail until shop_proxy is ready');
+    expect([world.finish().State, world.get(A)]).toEqual(['succeeded', 'proxy slow:1']);
+  });
+
+  test('is exchanged between two services, of which one changes its port', () => {
+    const world = running(routed('x', 'app:1', [A]), routed('y', 'only:80', [B]));
+    expect(world.deploy([routed('y', 'only:81', [`${A}:81`]), routed('x', 'slow:1', [B])]).State).toBe('succeeded');
+    expect([A, B].flatMap((url) => world.responses(url)).filter(isFailure)).toEqual([]);
+    expect([world.get(A), world.get(B)]).toEqual(['y only:81', 'x slow:1']);
+  });
+
+  test('does not keep a service running beside the one that takes over its volume', () => {
+    const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data' }] } as const;
+    const world = running(routed('web', 'app:1', [A], { container }));
+    world.start([routed('site', 'app:1', [A], { container })]);
+    const writers = () => [...world.view.list('task')].filter(({ Status }) => Status.State === 'running');
+    expect(world.finish(() => expect(writers().length).toBeLessThan(2)).State).toBe('succeeded');
+    expect(world.get(A)).toBe('site app:1');
+  });
+
+  test('waits for a service that is created without a deployment', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    const pin = { Source: 'registry', Digest: `sha256:${'a'.repeat(64)}` } as const;
+    const create = (route: string) => {
+      const request = {
+        spec: routed('api', 'slow:1', [route]).Spec ?? {},
+        pin,
+        credentials: undefined,
+        permissions: undefined,
+      };
+      world.apply([serviceCreation(world.view, request, { now: world.clock.now(), random: world.random }).transaction]);
+    };
+    expect(() => create(A)).toThrow('shop_web already has a route');
+    create(API);
+    world.run(70);
+    expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
+  });
+
+  test('cannot belong to two services of a revision', () => {
+    const world = running(routed('web', 'app:1', [A]));
+    expect(() => world.start([routed('web', 'app:1', [A]), routed('site', 'app:1', [A])])).toThrow(
+      'already has a route',
+    );
+  });
+});
+
+/** Returns a stack with random services, versions, ports, dependencies and owners of the routes. */
+function randomStack({ random }: RouteWorld): RequestedService[] {
+  const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T;
+  const keys = pick([['x'], ['y'], ['x', 'y'], ['y', 'x'], ['z', 'x'], ['x', 'y', 'z']]);
+  const addresses = [A, '*.c.test/', ...[API, B, 'www.c.test/'].filter(() => pick([true, false]))];
+  const routesOf = Map.groupBy(addresses, () => pick(keys));
+  return keys.map((key, index) => {
+    const image = pick(['only:80', 'only:81', 'app:1', 'late:1']);
+    const routes = (routesOf.get(key) ?? []).map((address) => `${address}:${image === 'only:81' ? 81 : 80}`);
+    const after = index > 0 && pick([true, false]) ? { [pick(keys.slice(0, index))]: 'healthy' as const } : {};
+    return routed(key, image, routes, { after, ...pick([{}, TWO_REPLICAS]) });
+  });
+}
+
+const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? 4) }, (_, index) => index + 1);
+
+test.each(
+  SEEDS,
+)('random releases fail no request without a warning, and end like a first deployment (seed %i)', (seed) => {
+  const urls = [A, API, B, 'www.c.test/', 'other.c.test/'];
+  const world = new RouteWorld(seed);
+  world.agents.setBehavior('late:1', { startMs: 12_000 });
+  let current = randomStack(world);
+  world.deploy(current);
+  for (let release = 0; release < 5; release++) {
+    const next = randomStack(world);
+    const fails = world.random.below(3) === 0;
+    world.agents.setBehavior('job:bad', { exitsAfterMs: 1 + world.random.below(30_000), exitCode: 1 });
+    const first = running(...next);
+    const kept = urls.filter((url) => !isFailure(world.get(url)) && !isFailure(first.get(url)));
+    world.watch(...kept);
+    const { warnings } = world.start(fails ? [...next, job('check', 'job:bad')] : next);
+    const context = JSON.stringify({ release, fails, current, next });
+    expect(world.finish().State, context).toBe(fails ? 'rolled-back' : 'succeeded');
+    if (!warnings.some((warning) => warning.includes('can fail until')))
+      for (const url of kept)
+        expect(world.responses(url).filter(isFailure), `${url} ${world.responses(url)} ${context}`).toEqual([]);
+    if (!fails) current = next;
+    const expected = fails ? running(...current) : first;
+    expect(
+      urls.map((url) => world.get(url)),
+      context,
+    ).toEqual(urls.map((url) => expected.get(url)));
+    expectNoTransfer(world);
+  }
+});
