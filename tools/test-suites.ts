@@ -31,6 +31,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-automation', `--plan automation --seeds ${repetitions(20)}`],
   ['sim-single-writer', `--plan single-writer --seeds ${repetitions(20)}`],
   ['sim-stacks', `--plan stacks --seeds ${repetitions(20)}`],
+  ['sim-data', `--plan data --seeds ${repetitions(40)}`],
   ['sim-join-storm', `--plan join-storm --seeds ${repetitions(3)}`],
   ['sim-retained-tasks', `--plan retained-tasks --seeds ${repetitions(3)}`],
 ]);

@@ -22,6 +22,7 @@ import {
   type AgentLog,
   type AgentNetwork,
   type AgentStateStorage,
+  type CheckVolume,
   noNetwork,
   noProber,
   type Prober,
@@ -67,6 +68,7 @@ export interface AgentOptions {
   /** Returns fields that the engine does not know, such as TLSInfo. They override the engine's node description. */
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly addDevices?: AddDevices;
+  readonly checkVolume?: CheckVolume | undefined;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
@@ -188,6 +190,7 @@ class NodeAgent implements Agent {
       network: network.tasks,
       describe: async (signal) => this.#description ?? this.#describe(signal),
       addDevices: options.addDevices,
+      checkVolume: options.checkVolume,
       hostPathExists: options.hostPathExists,
     });
     // If the engine does not respond, the result of the probe counts.

@@ -10,6 +10,8 @@ import type {
   TaskId,
   TunnelKey,
   UnreachablePeers,
+  VolumeBinding,
+  VolumeCheck,
 } from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
 import type { DnsMode } from './container/dns-config.ts';
@@ -230,3 +232,6 @@ export interface AgentStateStorage {
   /** Closes the file. A later write reopens it. */
   close(): Promise<void>;
 }
+
+/** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. */
+export type CheckVolume = (binding: VolumeBinding, signal: AbortSignal) => Promise<VolumeCheck>;

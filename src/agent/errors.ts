@@ -21,6 +21,11 @@ export const agentError = defineErrors({
   },
   'mount-tmpfs-source': { kind: 'invalid', message: () => 'invalid tmpfs source, source must be empty' },
   'mount-type': { kind: 'invalid', message: ({ type }: { type: string }) => `invalid MountType: "${type}"` },
+  'volume-unavailable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ reason }: { reason: string }) => reason,
+  },
   'volume-not-of-stack': {
     kind: 'invalid',
     message: ({ name, reason }: { name: string; reason: string }) =>

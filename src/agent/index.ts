@@ -21,6 +21,7 @@ export {
   type AgentLog,
   type AgentNetwork,
   type AgentStateStorage,
+  type CheckVolume,
   type DataPlane,
   type NetworkStatus,
   noNetwork,

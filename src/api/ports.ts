@@ -13,6 +13,7 @@ import type {
   NodeNetworkAttachment,
   NodeRole,
   OwnHealth,
+  PullCredentials,
   RegistryAccount,
   SwarmInitRequest,
   SwarmJoinRequest,
@@ -188,6 +189,10 @@ export interface ImagesPort {
   addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;
   /** Copies an image to the other managers. Resolves when there is a second copy, or after a bounded wait. */
   replicate(id: string, signal: AbortSignal): Promise<void>;
+  /** Returns those of some directories in which an image that was built or loaded in the cluster has files. */
+  pathsWithFiles(id: string, paths: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
+  /** Returns the paths of the `VOLUME` instructions of an image, which is given by its ID or with a digest. They are untrusted text. */
+  volumePaths(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<readonly string[]>;
 }
 
 /** What a registry login needs from this host. Both methods reject with a user-facing error. */

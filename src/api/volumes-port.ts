@@ -1,7 +1,8 @@
 import type { Duplex } from 'node:stream';
-import type { RepositoryAccess } from '../control/index.ts';
-import type { BackupSnapshot, NodeId } from '../model/index.ts';
+import type { AnonymousData, RepositoryAccess } from '../control/index.ts';
+import type { BackupSnapshot, NodeId, VolumeBinding, VolumeCheck, VolumeReference } from '../model/index.ts';
 import { apiError } from './errors.ts';
+import type { Filters } from './http/filters.ts';
 
 /** A volume as its node reports it. */
 export interface ReportedVolume {
@@ -9,6 +10,8 @@ export interface ReportedVolume {
   readonly Driver: string;
   readonly Stack?: string;
   readonly SizeBytes?: number;
+  readonly IsShared?: boolean;
+  readonly IsSuperseded?: boolean;
 }
 
 /** Access to the data of volumes and to the backup repository. The methods reject with user-facing errors. */
@@ -16,6 +19,23 @@ export interface VolumesPort {
   /** Runs the operation that a manager sends on this connection. It never rejects. */
   serveTransfer(connection: Duplex): Promise<void>;
   listVolumes(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<readonly ReportedVolume[]>;
+  checkVolumes(nodeId: NodeId, volumes: readonly VolumeBinding[], signal: AbortSignal): Promise<readonly VolumeCheck[]>;
+  /** Returns those of some host paths that a node has. */
+  findPaths(
+    nodeId: NodeId,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyArray<{ Name: string; IsEmpty: boolean }>>;
+  /** Has a node give the anonymous volume of a container a name. Returns whether there is such a volume. */
+  adoptAnonymous(
+    nodeId: NodeId,
+    request: Omit<AnonymousData, 'nodeId'> & { readonly isDryRun: boolean },
+    signal: AbortSignal,
+  ): Promise<boolean>;
+  /** Has a node drop its mark of a volume, and optionally delete the volume. */
+  forgetVolume(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
+  /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
+  prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
   openRepository(access: RepositoryAccess, signal: AbortSignal): Promise<boolean>;
   /** Returns the snapshots of all clusters that use the repository, oldest first. */

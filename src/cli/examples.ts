@@ -109,6 +109,9 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche backup repository set /mnt/backups --password-file password --keep-daily 14',
     'ruche backup repository set s3:https://s3.example.com/backups --password-file password --access-key-id ruche --secret-key-file secret',
   ],
+  'ruche volume inspect': ['ruche volume inspect shop_data'],
+  'ruche volume rm': ['ruche volume rm shop_data --node node2'],
+  'ruche volume reset': ['ruche volume reset shop_data', 'ruche volume reset shop_data --to node3'],
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume backup': ['ruche volume backup shop_db'],
   'ruche volume restore': [
@@ -138,6 +141,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche lab up': ['ruche lab up --managers 1 --workers 2', 'ruche lab up --lab large --simulated-workers 1000'],
   'ruche lab exec': ['ruche lab exec node2 docker ps'],
   'ruche lab partition': ['ruche lab partition node1 / node2 node3'],
+  'ruche lab wipe': ['ruche lab wipe node2 && ruche lab start node2'],
   'ruche lab kill': ['ruche lab kill node1 && ruche lab start node1'],
   'ruche lab down': ['ruche lab down --lab large'],
 };

@@ -34,10 +34,13 @@ import {
   serveDashboard,
   upgradeHosts,
   watchLab,
+  wipeHosts,
+  withOwnSrv,
 } from '../lab/index.ts';
 import { spawn } from '../os/index.ts';
 import { selfCommand, shellAlias } from './executable.ts';
 import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress } from './lab-output.ts';
+import { confirm } from './prompt.ts';
 import { version } from './version.ts';
 
 interface UpFlags {
@@ -133,6 +136,18 @@ export function registerLab(program: Command): void {
       const selected = await selectLab(flags);
       await killHosts(selected, selectHosts(selected, names));
       process.stderr.write(`killed: ${names.join(', ')}\n`);
+    });
+  lab
+    .command('wipe <hosts...>')
+    .description('Simulate the loss of a disk: kill the given hosts, and delete their state, volumes and /srv')
+    .option(...labOption)
+    .option('-y, --yes', 'Do not prompt before deleting the data')
+    .action(async (names: string[], flags: LabFlag & { readonly yes?: true }) => {
+      const selected = await selectLab(flags);
+      const hosts = selectHosts(selected, names);
+      if (!flags.yes) await confirm(`This deletes all data of ${names.join(', ')}. Continue?`);
+      await wipeHosts(selected, hosts);
+      process.stderr.write(`wiped: ${names.join(', ')}\n`);
     });
   lab
     .command('start [hosts...]')
@@ -291,7 +306,7 @@ async function execute(name: string, command: string[], flags: LabFlag): Promise
   const [first, ...rest] = command.length > 0 ? command : [process.env.SHELL ?? 'sh'];
   // `ruche` is not on the PATH when it is run through npm.
   const argv = first === 'ruche' ? [...(await daemonLaunchOptions()).program, ...rest] : [first ?? '', ...rest];
-  const [program = '', ...args] = hostCommand(lab, host, argv);
+  const [program = '', ...args] = hostCommand(lab, host, first === 'ruche' ? argv : withOwnSrv(lab, host, argv));
   // Let the child handle Ctrl-C, since it may choose to keep running.
   process.on('SIGINT', () => undefined);
   const child = spawn(program, args, { stdio: 'inherit', env: dockerEnvironment(lab, host) });

@@ -148,7 +148,9 @@ export {
   type ClusterVolumes,
   clusterVolumesSchema,
   type DataReplica,
+  type DiscardPlan,
   dataReplicasSchema,
+  discardPlanSchema,
   type MoveInfo,
   type MovePlanInfo,
   type MoveRequest,
@@ -168,6 +170,11 @@ export {
   restoreSchema,
   snapshotsSchema,
   VOLUME_TRANSFER_PATH,
+  type VolumeRecordInfo,
+  type VolumeResetRequest,
+  volumeRecordsSchema,
+  volumeRemovalRequestSchema,
+  volumeResetRequestSchema,
 } from './volumes.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export {

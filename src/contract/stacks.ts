@@ -180,6 +180,7 @@ export const planSchema = named('Plan', {
       'Whether the tasks find nodes. Only a dry run that has changes predicts it.',
     ),
   ),
+  Data: Type.Optional(list(text(), 'Where the data of the changed services is, and whether it is backed up.')),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   Warnings: list(text()),
 });

@@ -133,6 +133,8 @@ export const snapshotsSchema = Type.Array(
       ServiceID: Type.Optional(Type.String()),
       Slot: Type.Optional(Type.Integer()),
       Volume: Type.Optional(Type.String()),
+      VolumeIDs: Type.Optional(Type.Array(text('The ID of a volume whose data it has.'))),
+      IsAfterReset: Type.Optional(Type.Boolean()),
       Path: text("The snapshot's only file."),
       SizeBytes: Type.Integer(),
     },
@@ -198,6 +200,8 @@ export const clusterVolumesSchema = Type.Object(
         NodeID: Type.String(),
         Hostname: Type.String(),
         Stack: Type.Optional(Type.String()),
+        IsShared: Type.Optional(Type.Boolean({ description: 'It is a network volume or the volume of a plugin.' })),
+        IsSuperseded: Type.Optional(Type.Boolean({ description: 'It is what a move or a restore has left behind.' })),
         SizeBytes: Type.Optional(Type.Integer()),
         Services: Type.Array(Type.String()),
         LastBackup: Type.Optional(Type.Object({ Time: time('When it started.'), Kind: snapshotKind })),
@@ -210,6 +214,46 @@ export const clusterVolumesSchema = Type.Object(
   { title: 'ClusterVolumes' },
 );
 export type ClusterVolumes = Type.Static<typeof clusterVolumesSchema>;
+
+export const volumeRecordsSchema = Type.Array(
+  Type.Object(
+    {
+      ID: text('It stays the same when the data is moved or restored.'),
+      Name: text('The name of the volume, or a host path.'),
+      NodeID: Type.String(),
+      Hostname: Type.String(),
+      Stack: Type.Optional(Type.String()),
+      CreatedAt: time('When the cluster first recorded the data.'),
+      Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
+      IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
+      Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
+      Problem: Type.Optional(Type.String()),
+    },
+    { title: 'VolumeRecord' },
+  ),
+);
+export type VolumeRecordInfo = Type.Static<typeof volumeRecordsSchema>[number];
+
+const discardFields = {
+  Name: Type.String({ minLength: 1, maxLength: 4_096, description: 'the name of a volume, or a host path' }),
+  Node: Type.Optional(text('the node that has or had the data')),
+  Plan: Type.Optional(text('the fingerprint of the plan to carry out; without it, nothing changes')),
+};
+export const volumeRemovalRequestSchema = Type.Object(
+  discardFields,
+  strict('VolumeRemovalRequest', 'Name, Node and Plan'),
+);
+export const volumeResetRequestSchema = Type.Object(
+  { ...discardFields, To: Type.Optional(text('the node on which the tasks continue')) },
+  strict('VolumeResetRequest', 'Name, Node, To and Plan'),
+);
+export type VolumeResetRequest = Type.Static<typeof volumeResetRequestSchema>;
+
+export const discardPlanSchema = Type.Object(
+  { Steps: Type.Array(text('What happens, as a sentence.')), Fingerprint: Type.String() },
+  { title: 'DiscardPlan' },
+);
+export type DiscardPlan = Type.Static<typeof discardPlanSchema>;
 
 export const dataReplicasSchema = Type.Array(
   Type.Object(

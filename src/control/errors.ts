@@ -1,6 +1,7 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const controlError = defineErrors({
+  'volume-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-conflict': {
     kind: 'conflict',
     message: ({ kind, id }: { kind: 'restore' | 'move'; id: string }) =>

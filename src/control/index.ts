@@ -56,6 +56,7 @@ export {
   restoreCancellation,
   restoreCreation,
   restoreProgress,
+  type SwapResult,
 } from './backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
 export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';
@@ -68,6 +69,7 @@ export {
   type Scenario,
   type ServiceOutcome,
 } from './forecast/index.ts';
+export { findHold } from './holds/index.ts';
 export {
   availableManagers,
   type CopyReport,
@@ -141,7 +143,7 @@ export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { StagedView } from './runtime/staged-view.ts';
 export { runSteps, runToCompletion } from './runtime/steps.ts';
-export { putIfUnchanged } from './runtime/writes.ts';
+export { allOf, putIfUnchanged } from './runtime/writes.ts';
 export {
   conditionsAgainst,
   explainNode,
@@ -152,8 +154,9 @@ export {
 } from './scheduler/index.ts';
 export {
   type AcceptedRequest,
+  type AnonymousData,
   acceptStackRequest,
-  anonymousVolumeWarnings,
+  anonymousPaths,
   asRevisionService,
   type Candidate,
   type CandidateContext,
@@ -164,11 +167,16 @@ export {
   dataLeftBehind,
   decideRotation,
   decideSubmission,
+  describePlannedData,
   FAILURE_LOG_LINES,
+  type FoundVolume,
+  type ImagePaths,
+  type ImplicitVolumes,
   type LogTailReader,
   latestRecord,
   manualChanges,
   matchesRevision,
+  nameImplicitVolumes,
   predictFit,
   type RotationScope,
   type RotationStep,
@@ -177,10 +185,14 @@ export {
   type ServiceChange,
   type Submission,
   servicesOfStack,
+  stackVolumeSites,
   storedLogLine,
   type TagLookup,
   tagLookups,
   taskEffects,
+  type VolumeInventory,
+  volumesToLookUp,
+  withExistingVolumes,
 } from './stack/index.ts';
 export { stackOf, stackOfTask } from './stack/stack-of.ts';
 export {
@@ -189,6 +201,7 @@ export {
   describeAttachment,
   detach,
   requireAttachable,
+  slotKeyOf,
   toleratedConditions,
 } from './tasks/index.ts';
 export {
@@ -200,7 +213,28 @@ export {
   updateSpec,
 } from './update/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';
-export { nameOfReplica, replicasWithVolumes, volumeMountsOn } from './volumes/index.ts';
+export {
+  dataQueryOf,
+  describeRecordProblem,
+  describeVolumeRecord,
+  findVolumeRecord,
+  findVolumeSite,
+  hasVolumeHost,
+  hostnameOfData,
+  implicitMounts,
+  isLeftBehind,
+  locateData,
+  nameOfReplica,
+  type Replica,
+  recordRemoval,
+  replicasWithVolumes,
+  requireNoOperation,
+  servicesOfRecord,
+  type VolumeCheckIo,
+  volumeMountsOn,
+  volumeRecordProblems,
+  volumeReset,
+} from './volumes/index.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

@@ -9,6 +9,7 @@ import type { ReadFindings } from './notifications/check-job.ts';
 import { deliveryJob, problemCheckJob, type SendDelivery } from './notifications/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { failureLogJob, type LogTailReader } from './stack/index.ts';
+import { type VolumeCheckIo, volumeCheckJob } from './volumes/index.ts';
 
 /** The I/O of the leader's jobs. The daemon passes the real thing, and the simulator passes its own. */
 export interface LeaderIo {
@@ -28,6 +29,7 @@ export interface VolumeIo {
   readonly backups: BackupIo;
   readonly restores: RestoreIo;
   readonly moves: MoveIo;
+  readonly checks: VolumeCheckIo;
 }
 
 export interface NotificationIo {
@@ -49,7 +51,13 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   ];
 }
 
-function volumeJobs({ ready, backups, restores, moves }: VolumeIo): readonly LeaderJob[] {
-  const jobs: LeaderJob[] = [backupJob(backups), maintenanceJob(backups), restoreJob(restores), moveJob(moves)];
+function volumeJobs({ ready, backups, restores, moves, checks }: VolumeIo): readonly LeaderJob[] {
+  const jobs: LeaderJob[] = [
+    backupJob(backups),
+    maintenanceJob(backups),
+    restoreJob(restores),
+    moveJob(moves),
+    volumeCheckJob(checks),
+  ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -20,7 +20,7 @@ import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
 import { routeTransferLoop, stackLoop } from './stack/index.ts';
 import { updateLoop } from './update/index.ts';
-import { volumeLocationLoop } from './volumes/index.ts';
+import { volumeLocationLoop, volumeRecordLoop } from './volumes/index.ts';
 
 /**
  * Creates the leader's control loops in execution order.
@@ -45,6 +45,7 @@ export function serviceLoops(): readonly Loop[] {
   return [
     evictionPauseLoop(),
     volumeLocationLoop(),
+    volumeRecordLoop(),
     enforceLoop(),
     isolationLoop(),
     stuckTaskLoop(),

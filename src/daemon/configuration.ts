@@ -159,6 +159,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   sharedImages: optionalPath(),
   bootIdFile: optionalPath(),
+  srvDirectory: optionalPath(),
   labels: stringList('labels such as "zone=a"'),
   publishAddresses: {
     default: [],

@@ -20,6 +20,7 @@ import {
   createNotifier,
   ensureDirectory,
   localContainers,
+  locateHostPath,
   lockState,
   type NodeEngine,
   openDocker,
@@ -100,7 +101,7 @@ async function start(
   const [apiSocket, viewerSocket] = [socketFor('mounted'), socketFor('viewer')];
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
   const node = await openEngine(context, (source) =>
-    apiSocket.resolveBindSource(source).then(viewerSocket.resolveBindSource),
+    apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
   );
   shutdown.add('engine', () => node.close());
   await apiSocket.open(node.socketUsers);
@@ -116,6 +117,7 @@ async function start(
     ...context,
     node,
     leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
+    checkVolume: volumes.checkVolume,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });

@@ -11,7 +11,7 @@
  * - The store depends on no engine and on none of the Engine API's routes. It knows containers only by their IDs.
  */
 
-export { computeDigest, type Digest, digestHex, parseDigest, shortId } from './digest.ts';
+export { computeDigest, type Digest, digestHex, isDigest, parseDigest, shortId } from './digest.ts';
 export {
   encodeImageConfig,
   type ImageConfig,
@@ -27,6 +27,7 @@ export { type Images, openImages } from './images.ts';
 export { blobPath, writeArchive } from './operations/archive-writer.ts';
 export type { BuildStore } from './operations/build-store.ts';
 export { type Change, CONFIG_INSTRUCTIONS, parseCommand, variablesOf } from './operations/changes.ts';
+export { fetchImageConfig } from './operations/distribution.ts';
 export { pruneCutoff } from './operations/filters.ts';
 export { expand, expandDocument, parseJsonList, splitRawWords, type Variables } from './operations/shell-words.ts';
 export { extractVerifiedImage } from './operations/verify-archive.ts';
@@ -35,7 +36,8 @@ export { packImages } from './pack/pack.ts';
 export type { PullOptions, PullProgress } from './pull-options.ts';
 export { familiarName, parseReference, withDefaultTag } from './reference.ts';
 export { selectRegistryAuth } from './registry/credentials.ts';
-export { proxyFromEnvironment } from './registry/settings.ts';
+export { proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
+export { findFilledPaths } from './replicas/filled-paths.ts';
 export { describeImage, type ImageSource, loadableImage, platformOf, readContents } from './replicas/image-source.ts';
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';

@@ -28,7 +28,7 @@ export async function startDaemon(
   signal?: AbortSignal,
 ): Promise<void> {
   const paths = hostPaths(lab, host);
-  await mkdir(paths.directory, { recursive: true, mode: 0o755 });
+  await mkdir(paths.srv, { recursive: true, mode: 0o755 });
   await writeFile(paths.configuration, hostConfiguration(lab, host, launch.common));
   // Remove the stale socket that a killed daemon may have left behind.
   await rm(paths.socket, { force: true });

@@ -23,8 +23,9 @@ export {
   requireNoBuilder,
   restartHosts,
   upgradeHosts,
+  wipeHosts,
 } from './lab.ts';
-export { hostCommand } from './plan/daemon.ts';
+export { hostCommand, withOwnSrv } from './plan/daemon.ts';
 export { findHost, type Host, type Lab, type LabSpec, parseSize, planHosts, requireName } from './plan/lab.ts';
 export { hostPaths, labHostAddress, RETAINED_IMAGES_DIRECTORY } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';

@@ -140,6 +140,18 @@ export async function killHosts(lab: Lab, hosts: readonly Host[]): Promise<void>
   await Promise.all(hosts.map((host) => markOff(lab, host)));
 }
 
+/** Kills hosts and empties their disks. They start again as machines that belong to no cluster. */
+export async function wipeHosts(lab: Lab, hosts: readonly Host[]): Promise<void> {
+  await killHosts(lab, hosts);
+  for (const host of hosts) {
+    const { directory, state, docker, srv } = hostPaths(lab, host);
+    await unmountBelow(directory);
+    for (const path of [state, docker, srv]) await rm(path, { recursive: true, force: true });
+    // The host's cgroups are named after the real path of this directory.
+    await mkdir(state, { mode: 0o700 });
+  }
+}
+
 /**
  * Starts the given hosts with their existing state, skipping those that are running. After a reboot of the machine, it
  * first recreates the lab's network.

@@ -446,11 +446,25 @@ export {
   pinnedReference,
   pinOf,
   registryOf,
+  repositoryOfImage,
   type ServiceImage,
   tagOfReference,
 } from './service/image.ts';
 export { presentServiceSpec } from './service/kind.ts';
-export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
+export {
+  dataMounts,
+  dataNameOf,
+  describeVolumes,
+  hasRequiredData,
+  isHostPath,
+  isIgnoredMount,
+  isNodeLocal,
+  isWithinPath,
+  localVolumeMounts,
+  normalPath,
+  recordedMounts,
+  volumeAffinityOf,
+} from './service/local-volumes.ts';
 export {
   isShippingLogDriver,
   type LogAddress,
@@ -479,6 +493,7 @@ export {
   maxConcurrent,
   maxReplicasPerNode,
   meshModeOf,
+  ORPHAN_TIMEOUT_MS,
   publishesUnhealthyTasks,
   reservations,
   restartPolicy,
@@ -646,4 +661,17 @@ export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';
 export { isMoveFinished, MOVE_PHASES, type VolumeMove } from './volume/volume-move.ts';
+export {
+  bindingOf,
+  claimKey,
+  describeVolumeProblem,
+  IMPLICIT_VOLUME_LABEL,
+  type VolumeBinding,
+  type VolumeCheck,
+  type VolumeClaim,
+  type VolumeOrigin,
+  type VolumeRecord,
+  type VolumeRelease,
+  volumeRecordName,
+} from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';

@@ -20,6 +20,7 @@ import { volumeKind } from './volume/volume.ts';
 import { volumeHoldKind } from './volume/volume-hold.ts';
 import { volumeLocationKind } from './volume/volume-location.ts';
 import { volumeMoveKind } from './volume/volume-move.ts';
+import { volumeRecordKind } from './volume/volume-record.ts';
 
 /**
  * Every kind of stored object. This is the only list of them; docs/checklists/new-kind.md explains how to add one.
@@ -56,6 +57,7 @@ const registry = {
   volumeHold: volumeHoldKind,
   destination: destinationKind,
   volumeMove: volumeMoveKind,
+  volumeRecord: volumeRecordKind,
 };
 
 type Registry = typeof registry;

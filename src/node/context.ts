@@ -41,6 +41,8 @@ export interface NodeConfig {
    * kernel's boot ID is used.
    */
   readonly bootIdFile: string;
+  /** The directory that bind mounts get in place of `/srv`, for hosts that share a file system with others. It may be empty. */
+  readonly srvDirectory: string;
   readonly labels: readonly string[];
   /** The addresses or subnets at which ports are published, besides loopback. If empty, all addresses are used. */
   readonly publishAddresses: readonly string[];

@@ -1,3 +1,4 @@
+import type { CheckVolume } from '../agent/index.ts';
 import type { Stopwatch } from '../base/index.ts';
 import type { LeaderIo } from '../control/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
@@ -13,6 +14,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   };
   /** The I/O for the leader's jobs that only a whole daemon has. */
   readonly leaderIo?: Pick<LeaderIo, 'volumes' | 'notifications'>;
+  /** Undefined for a simulated engine, which has no volumes. */
+  readonly checkVolume?: CheckVolume;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { CheckVolume } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
@@ -16,6 +17,7 @@ import {
 import { backupPort } from './backup/backup.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { SwarmNode } from './lifecycle/swarm-node.ts';
+import { locateHostPath } from './runtime/host-paths.ts';
 import type { HostEngine } from './runtime/node-engine.ts';
 import { ownerName } from './runtime/owner-name.ts';
 
@@ -25,6 +27,7 @@ const MAX_CONCURRENT_LISTINGS = 2;
 /** A daemon's part in the operations on volume data: as the node that has volumes, as a manager and as the leader. */
 export interface NodeVolumes {
   readonly port: VolumesPort;
+  readonly checkVolume: CheckVolume;
   readonly leaderIo: VolumeIo;
   /** Call it once the swarm node is open. That node needs the jobs first, so they wait for this call. */
   attach(swarm: SwarmNode): void;
@@ -37,7 +40,9 @@ export async function openNodeVolumes(
 ): Promise<NodeVolumes> {
   const { clock, wall, random, log } = context;
   const { stateDirectory, runDirectory } = context.configuration;
-  const host = await VolumeHost.open(node, stateDirectory, { clock, thresholds: context.configuration }, log);
+  const locatePath = (path: string) => locateHostPath(context.configuration, path);
+  const engines = { engine: node.engine, volumes: node.volumes, locatePath };
+  const host = await VolumeHost.open(engines, stateDirectory, { clock, thresholds: context.configuration }, log);
   const attached = Promise.withResolvers<void>();
   let swarm: SwarmNode | undefined;
   const requireSwarm = () => {
@@ -51,7 +56,8 @@ export async function openNodeVolumes(
   };
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
-    return await prepareTask(request.task, (image) => requireSwarm().pullAhead(image, signal));
+    const task = { ...request.task, bindSources: request.task.bindSources.map(locatePath) };
+    return await prepareTask(task, (image) => requireSwarm().pullAhead(image, signal));
   };
   const selfId = () => swarm?.report()?.nodeId;
   const findNode = (id: string) => swarm?.manager()?.view().get('node', id);
@@ -70,14 +76,20 @@ export async function openNodeVolumes(
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
+    checkVolume: (binding, signal) => host.marks.check(binding, signal),
     port: {
+      checkVolumes: (...request) => transport.check(...request),
+      findPaths: (...request) => transport.findPaths(...request),
+      adoptAnonymous: (...request) => transport.adoptAnonymous(...request),
+      forgetVolume: (...request) => transport.forget(...request),
+      prune: (filters, signal) => host.prune(filters, signal),
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
       openRepository: (access, signal) => restic.openOrCreate(access, signal),
       listSnapshots: (access, signal) => listings.run(() => restic.list(access, signal), signal),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
-    leaderIo: { ready: attached.promise, backups, restores, moves: moveRunner(options) },
+    leaderIo: { ready: attached.promise, backups, restores, moves: moveRunner(options), checks: transport },
     attach(opened) {
       swarm = opened;
       attached.resolve();

@@ -1,6 +1,6 @@
 import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
-import type { DataReplica } from '../contract/index.ts';
+import type { DataReplica, VolumeRecordInfo } from '../contract/index.ts';
 import { isTerminal, type Node, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
@@ -76,6 +76,12 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
         ...replicas.map(({ Name }) => `  ruche volume move ${Name} NODE`),
       ].join('\n'),
     );
+  const required = await requiredData(cluster, node);
+  if (required.length > 0)
+    throw machineError(
+      name,
+      `it has data in ${formatList(required)} that no move covers; give it up with "ruche volume rm", or use --force to leave it behind`,
+    );
   const volumes = (await liveTasks(cluster, node))
     .flatMap(({ Slot, Spec }) => (Slot ? (Spec.ContainerSpec?.Mounts ?? []) : []))
     .flatMap(({ Type, Source }) => (Type === 'volume' && Source ? [Source] : []));
@@ -84,6 +90,21 @@ async function requireNoData(cluster: DaemonAddress, node: Node): Promise<void> 
       name,
       `its tasks use the volumes ${formatList([...new Set(volumes)])}, and local data does not move with them; if they do not need it, use --force`,
     );
+}
+
+/** Returns the names of the required volumes and host paths on a node, whether or not a service uses them. Global services need no copy. */
+async function requiredData(cluster: DaemonAddress, { ID }: Node): Promise<string[]> {
+  const response = await callApi(cluster, '/ruche/v1/volume-records');
+  // Version 0.3 has no records.
+  if (!response.ok && response.status === 404) return [];
+  if (!response.ok) throw responseError(response);
+  const records = response.body as VolumeRecordInfo[]; // The cast follows the documented response format.
+  return records
+    .filter(
+      ({ NodeID, IsRequired, Replicas }) =>
+        NodeID === ID && IsRequired && !Replicas.some((replica) => replica.endsWith(`.${ID}`)),
+    )
+    .map(({ Name }) => Name);
 }
 
 async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {

@@ -1,6 +1,13 @@
 import type { Instant } from '../base/index.ts';
 import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
-import { type BackupState, backupStateOf, backupSubjects, findRepository, stackOf } from '../control/index.ts';
+import {
+  type BackupState,
+  backupStateOf,
+  backupSubjects,
+  findRepository,
+  stackOf,
+  volumeRecordProblems,
+} from '../control/index.ts';
 import {
   type ClusterProblem,
   clockOffsetMs,
@@ -67,13 +74,14 @@ const problemVerbs: Partial<Record<BackupStatus['State'], string>> = { failed: '
 
 type Warnings = ClusterStatus['Warnings'];
 
-/** Returns the lines about backups, restores and moves for `ruche status`. The problems make the cluster degraded. */
+/** Returns the lines about lost data, backups, restores and moves for `ruche status`. The problems make the cluster degraded. */
 export function backupWarnings(
   view: View,
   now: Instant,
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const { problems, notes } = moveWarnings(view, permissions);
+  problems.push(...volumeRecordProblems(view, permissions));
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     // Without a schedule, the user has asked for the backup and has seen its error.

@@ -58,6 +58,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   ByUpdate: true,
   IsRestart: true,
   CreatedAt: 5,
+  Volumes: [{ ID: 'volume-record1', Name: 'data', Generation: 1, State: 'marked', IsRequired: true }],
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

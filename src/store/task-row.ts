@@ -62,7 +62,10 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   const readiness = internal.FirstUnreadyAt ?? internal.ReadyAgainAt;
-  if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? internal.VolumeNotice) !== undefined)
+  if (
+    (deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? internal.VolumeNotice ?? internal.Volumes) !==
+    undefined
+  )
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

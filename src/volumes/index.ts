@@ -7,9 +7,11 @@
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
 export { restoreRunner } from './backups/restore-runner.ts';
+export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { moveRunner } from './move-runner.ts';
+export { requireRecordedData } from './recorded-data.ts';
 export { prepareTask } from './task-preview.ts';
 export type { RunOperation } from './transport/operations.ts';
 export { VolumeTransport } from './transport/transport.ts';

@@ -4,6 +4,7 @@ import type { VolumeMove, VolumeReference } from '../model/index.ts';
 import { withProgress } from './backups/progress.ts';
 import { failed } from './errors.ts';
 import type { ManagerPort } from './manager-port.ts';
+import { requireRecordedData } from './recorded-data.ts';
 import { withStallTimeout } from './streams.ts';
 import { previewOf } from './task-preview.ts';
 import type { SyncPass, SyncResponse } from './transport/operations.ts';
@@ -79,8 +80,14 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
     });
   }
 
+  function checkSource({ Spec: { Source, Volumes } }: Move, signal: AbortSignal) {
+    const names = Volumes.map(({ Name }) => Name);
+    return requireRecordedData({ clock, transport }, manager().view(), Source.NodeID, names, signal);
+  }
+
   return {
     async copy(move, signal) {
+      await checkSource(move, signal);
       await prepareTarget(move, signal);
       const { Source, Volumes } = move.Spec;
       const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: `measuring the data on ${Source.Hostname}`, signal };
@@ -119,6 +126,7 @@ export function moveRunner({ clock, manager, transport }: MoveRunnerOptions): Mo
         if ('difference' in result) throw failed(`the copy of volume ${volume.Name} differs: ${result.difference}`);
         receipts.push(result.receipt);
       }
+      await checkSource(move, signal);
       return receipts;
     },
     swap({ ID: operationId, Spec: { Target, Volumes } }, receipts, signal) {

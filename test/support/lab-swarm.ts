@@ -73,7 +73,7 @@ export class LabSwarm {
     const network = this.#networkOf(host);
     const dockerd = await startDockerd('lab', network);
     this.#docker = { host, dockerd };
-    const configuration = { hostname: host };
+    const configuration = { hostname: host, srvDirectory: hostPaths(this.lab, { name: host }).srv };
     this.#docker.daemon = await Daemon.start({
       engine: 'docker',
       dockerSocket: dockerd.socket,

@@ -19,7 +19,7 @@ exec postgres -c unix_socket_directories=/tmp -c shared_buffers=16MB -c jit=off
 `;
 
 /** Builds an image from the host's PostgreSQL 15 and imports it at `socket`. Its data directory is below `/data`. */
-export async function importPostgres(socket: string, name: string): Promise<void> {
+export async function importPostgres(socket: string, name: string, ...instructions: string[]): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-postgres-'));
   try {
     const root = join(directory, 'root');
@@ -28,6 +28,7 @@ export async function importPostgres(socket: string, name: string): Promise<void
     const changes = [
       `ENV PATH=/bin:${BIN} PGDATA=/data/pg PGHOST=/tmp`,
       'USER postgres',
+      ...instructions,
       'CMD ["/bin/entrypoint"]',
     ].flatMap((change) => ['--change', change]);
     await succeed('docker', ['-H', `unix://${socket}`, 'import', ...changes, join(directory, 'root.tar'), name], {

@@ -213,7 +213,6 @@ function recentEffects({ directory }: OptionFixtures): readonly OptionEffect[] {
         'stat -c %F /new',
         'directory',
       ),
-      needsDocker: { major: 23, field: 'CreateMountpoint' },
     },
     {
       ...mount(

@@ -36,6 +36,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   api: ['status', 'os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine'],
   sim: [
+    'volumes',
     'contract',
     'base',
     'model',

@@ -3,7 +3,9 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   type ContainerId,
   cdiDeviceNames,
+  describeVolumeProblem,
   type ImagePin,
+  isHostPath,
   type Mount,
   type NetworkId,
   type NodeDescription,
@@ -14,6 +16,7 @@ import {
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
+  type VolumeBinding,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
@@ -29,7 +32,14 @@ import {
   volumeSlotTimeoutMs,
 } from '../container/volume-config.ts';
 import { withDeadline } from '../deadline.ts';
-import type { AddDevices, ContainerWithDevices, HostPortBinding, TaskNetwork, TaskSandbox } from '../dependencies.ts';
+import type {
+  AddDevices,
+  CheckVolume,
+  ContainerWithDevices,
+  HostPortBinding,
+  TaskNetwork,
+  TaskSandbox,
+} from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { ImagePuller, PullObserver } from '../images/image-puller.ts';
 import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
@@ -63,6 +73,8 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly describe: (signal: AbortSignal) => Promise<NodeDescription>;
   /** Undefined if the node has no CDI devices. */
   readonly addDevices?: AddDevices | undefined;
+  /** Undefined if the node has no volumes. */
+  readonly checkVolume?: CheckVolume | undefined;
   /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
 }
@@ -211,6 +223,7 @@ export class StepRunner {
     const { describe, queue } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
+    if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     const prepareNetwork = () => this.#prepareNetwork(target, signal);
     // A task waits until it has joined its networks, and it must not occupy one of the engine's slots meanwhile. A task
@@ -309,6 +322,7 @@ export class StepRunner {
     const { id } = requireContainer(task, container);
     const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return this.#enqueue('start', template, signal, async () => {
+      if (task.Volumes !== undefined) await this.#requireData(task.Volumes.map(asCreated), signal);
       // Secret and config files do not survive a reboot, so write them again if needed.
       if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
         await prepareTaskFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
@@ -414,6 +428,18 @@ export class StepRunner {
     return this.#options.network.prepare(taskId, ...request);
   }
 
+  /** Throws a retryable error unless this node has the data that a task expects. An engine would create an empty volume instead. */
+  async #requireData(bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<void> {
+    const { clock, checkVolume } = this.#options;
+    if (checkVolume === undefined) return;
+    for (const binding of bindings) {
+      const deadline = { what: `checking volume ${binding.Name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
+      const { problem } = await withDeadline(clock, deadline, (inner) => checkVolume(binding, inner));
+      if (problem === undefined || (problem === 'missing' && binding.State === 'new')) continue;
+      throw agentError('volume-unavailable', { reason: describeVolumeProblem(binding.Name, 'this node', problem) });
+    }
+  }
+
   /** Throws if an existing volume does not fit its mount. Returns the mounts of a stack's volumes that do not exist yet. */
   async #checkVolumes(mounts: readonly Mount[], signal: AbortSignal): Promise<readonly Mount[]> {
     const { clock, engine } = this.#options;
@@ -440,6 +466,11 @@ export class StepRunner {
     for (const source of sources)
       if (!(await hostPathExists(source))) throw agentError('mount-bind-missing', { source });
   }
+}
+
+/** A new volume exists once its container does, and it must be marked before anything writes to it. A host path may appear only at the start. */
+function asCreated(binding: VolumeBinding): VolumeBinding {
+  return binding.State === 'new' && !isHostPath(binding.Name) ? { ...binding, State: 'unmarked' } : binding;
 }
 
 function networksOf({ NetworksAttachments = [] }: AssignedTask): readonly NetworkId[] {

@@ -47,6 +47,7 @@ import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
 import { isToBeRemoved, shouldRun } from './observe.ts';
+import { predecessorError } from './predecessor.ts';
 import { StartProgress } from './start-progress.ts';
 import { advance, newTask, nextDeadline, taskPolicy } from './state-machine.ts';
 import type { StepRunner, StepTarget } from './step-runner.ts';
@@ -478,7 +479,8 @@ export class TaskManager {
         : runner.run(step, subject, signal);
     // Persist the task first. Otherwise, the next agent process would remove the new container as stale.
     const saved = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
-    const work = saved === undefined ? runStep() : saved.then(runStep);
+    const obstacle = step === 'start' ? predecessorError(entry, this.#entries.values()) : undefined;
+    const work = obstacle === undefined ? (saved?.then(runStep) ?? runStep()) : Promise.reject(obstacle);
     const isStartStep = step === 'create' || step === 'start';
     if (isStartStep) this.starts.begin(task.ID, step, template);
     work.then(

@@ -5,10 +5,12 @@
 import { type MovePlan, type RestorePlan, stackOf, visibleView } from '../../control/index.ts';
 import {
   type BackupSnapshot,
+  isHostPath,
   type Permissions,
   type Service,
   STACK_LABEL,
   VOLUME_CLAIM_LABEL,
+  type VolumeRecord,
   type VolumeReference,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -72,6 +74,23 @@ export function authorizeMove(view: View, permissions: Permissions | undefined, 
   checkUsers(view, permissions, plan.services);
   const Volumes = plan.spec.Volumes.map((volume) => claimVolume(permissions, plan.spec.Stack, volume, 'moving'));
   return { ...plan, spec: { ...plan.spec, Volumes } };
+}
+
+/**
+ * Requires the right to mount a volume and to change its users, in order to remove or reset it. Returns the reference for its node, which
+ * checks that the volume belongs to the operator's stack.
+ */
+export function authorizeDiscard(
+  view: View,
+  permissions: Permissions | undefined,
+  { Name, Stack }: Pick<VolumeRecord, 'Name' | 'Stack'>,
+  users: readonly Service[],
+): VolumeReference {
+  const volume = { Name, Labels: {} };
+  if (permissions === undefined || permissions.isAdmin) return volume;
+  if (isHostPath(Name)) throw denied('giving up a host path requires the admin role');
+  checkUsers(view, permissions, users);
+  return claimVolume(permissions, Stack, volume, 'giving up');
 }
 
 function checkUsers(view: View, permissions: Permissions, services: readonly Service[]): void {

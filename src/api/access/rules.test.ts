@@ -35,7 +35,8 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
   if (path === '/ruche/v1/history') return 'viewer';
   if (/\/(df|history|prune|connect|disconnect)$/.test(path)) return 'admin';
-  if (resource === 'imageUpload' || resource === 'registryLogin') return verb === 'list' ? 'viewer' : 'operator';
+  if (resource === 'volumeRecord' || resource === 'imageUpload' || resource === 'registryLogin')
+    return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'volumeLocation' || resource === 'backupRecord') return 'viewer';
   if (resource === 'snapshot' || resource === 'volumeRestore') return 'operator';
   if (resource === 'volumeMove') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';

@@ -47,6 +47,7 @@ export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes
     isUnchanged ? [] : formatTitle(plan),
     ...changedServices(plan).map(formatService),
     plan.Objects.map(formatObject),
+    section('bold', 'Data:', (plan.Data ?? []).map(printable)),
     section('bold', 'Notes:', notes.map(printable)),
     section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
     section('yellow', 'Warnings:', [...warnings, ...plan.Warnings].map(printable)),

@@ -4,6 +4,7 @@ import { collect } from '../options.ts';
 import { backUp } from './backup.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
+import { discardVolumes, inspectVolumes } from './records.ts';
 import { restore } from './restore.ts';
 
 export function registerVolume(program: Command): void {
@@ -13,6 +14,16 @@ export function registerVolume(program: Command): void {
     .option('--no-size', 'Do not measure the volumes, which visits every file')
     .option('--json', 'Print the result as JSON')
     .action(listVolumes);
+  withConnection(volume.command('inspect [volume...]'))
+    .description('Print the ID, node, users and problems of volumes and host paths as JSON, even if their node is down')
+    .action(inspectVolumes);
+  withDiscardOptions(volume.command('rm <volume...>'))
+    .description('Delete volumes that no service uses. A host path, or a volume on a lost node, is only forgotten')
+    .action((names, flags) => discardVolumes('remove', names, flags));
+  withDiscardOptions(volume.command('reset <volume...>'))
+    .description('Let tasks that wait for lost data continue with an empty volume, or with the one that a node has now')
+    .option('--to <node>', 'Node to continue on (default: the same node, or any other if it is down)')
+    .action((names, flags) => discardVolumes('reset', names, flags));
   withConnection(volume.command('move [service] [node]'))
     .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes, or list the recent moves')
     .option('--dry-run', 'Print the plan, and change nothing')
@@ -59,4 +70,11 @@ export function registerVolume(program: Command): void {
     )
     .addOption(new Option('--json', 'Print the snapshots as JSON').conflicts(['snapshot', 'cancel']))
     .action(restore);
+}
+
+function withDiscardOptions(command: Command): Command {
+  return withConnection(command)
+    .option('--node <node>', 'Node that has or had the data, if several have a volume of that name')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt before giving up data');
 }

@@ -61,13 +61,8 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
   printPlain(`Moved ${formatList(plan.Replicas)} to ${result.Target}. The stop lasted ${seconds} seconds.`);
   if (result.KeptVolumes.length > 0)
     printPlain(`The data that ${result.Target} had before is now in ${describeVolumes(result.KeptVolumes)}.`);
-  // The stopped containers of earlier tasks keep a volume from being removed.
-  const filters = result.Volumes.map((volume) => `--filter volume=${volume}`).join(' ');
-  printPlain(
-    `${result.Source} keeps the old copy. To remove it, run there:`,
-    `  docker ps --all --quiet ${filters} | xargs --no-run-if-empty docker rm`,
-    `  docker volume rm ${result.Volumes.join(' ')}`,
-  );
+  const removal = `ruche volume rm ${result.Volumes.join(' ')} --node ${result.Source}`;
+  printPlain(`${result.Source} keeps the old copy. To remove it, run: ${removal}`);
 }
 
 function describePlan({ Source, Target, Volumes, Replicas, Warnings }: MovePlanInfo): string[] {

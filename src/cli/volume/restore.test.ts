@@ -33,6 +33,17 @@ test('"latest" refuses a backup that has saved only some of the volumes', () => 
   );
 });
 
+test('"latest" follows the ID of a volume through a move, but not to an empty successor', () => {
+  const untagged = snapshot('a', '1', 'data');
+  const original = { ...snapshot('b', '2', 'data'), VolumeIDs: ['one'] };
+  const moved = { ...snapshot('c', '3', 'data', 'node2'), VolumeIDs: ['one'] };
+  const empty = { ...snapshot('d', '4', 'data'), VolumeIDs: ['two'], IsAfterReset: true };
+  expect(selectSnapshots([untagged, original], 'latest', 'db')).toEqual([original]);
+  expect(selectSnapshots([original, moved], 'latest', 'db')).toEqual([moved]);
+  for (const older of [untagged, original])
+    expect(() => selectSnapshots([older, empty], 'latest', 'db')).toThrow('choose one by its ID');
+});
+
 test('a prefix must match exactly one snapshot', () => {
   expect(selectSnapshots(series, 'a2', undefined)).toEqual([series[1]]);
   expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');

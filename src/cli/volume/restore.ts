@@ -69,11 +69,17 @@ export function selectSnapshots(
   if (newest === undefined) throw usageError(`there is no snapshot${scope}`);
   // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
   const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
-  if (snapshots.some((snapshot) => seriesOf(snapshot) !== seriesOf(newest)))
-    throw usageError(
-      `the snapshots${scope} come from several nodes, replicas or services, so choose one by its ID: ruche volume restore ${name}`,
-    );
   const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
+  const ofReplica = ofBackup.filter((snapshot) => seriesOf(snapshot) === seriesOf(newest));
+  const ids = new Set(ofReplica.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
+  // A snapshot without IDs is continued by the volumes that the same replica has had since the upgrade.
+  const hasSameData = (older: BackupSnapshot) =>
+    older.VolumeIDs?.every((volumeId) => ids.has(volumeId)) ??
+    (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));
+  if (!snapshots.every(hasSameData))
+    throw usageError(
+      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume restore ${name}`,
+    );
   // A backup that has failed, or is still running, may have saved only some of the volumes.
   const missing = snapshots.find(
     ({ Kind, Path }) => Kind === newest.Kind && !ofBackup.some((one) => one.Path === Path),

@@ -1,4 +1,4 @@
-import { localVolumeMounts, type Mount, parseSize } from '../../model/index.ts';
+import { hasRequiredData, localVolumeMounts, type Mount, parseSize } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeMount, ComposeService } from '../load/schema.ts';
 import { textOf } from '../load/tree.ts';
@@ -55,7 +55,7 @@ export function translateMounts(service: ComposeService, payloads: Payloads, ser
     else if (relativeTo === 'project') files.push(...translateRelativeMount(volume, targets, payloads, place));
     else {
       if (relativeTo === 'home') place.warn(`"~" is your own home directory, so the nodes need ${volume.source}.`);
-      mounts.push({ place, mount: translateBind(volume, place) });
+      mounts.push({ place, mount: translateBind(volume, service, place) });
     }
   }
   for (const [index, entry] of tmpfs.entries()) {
@@ -91,11 +91,17 @@ function commonFields({ source, target, read_only }: ComposeMount, place: Place)
   });
 }
 
-function translateBind(volume: ComposeMount, place: Place): Mount {
+function isDataMount(mount: Mount, { deploy }: ComposeService): boolean {
+  const Labels = { 'ruche.volume.affinity': 'require', ...deploy?.labels };
+  return hasRequiredData({ Labels, TaskTemplate: { ContainerSpec: { Mounts: [mount] } } });
+}
+
+function translateBind(volume: ComposeMount, service: ComposeService, place: Place): Mount {
   const { propagation, recursive, create_host_path = true } = volume.bind ?? {};
-  // Compose creates a missing directory by default, and `docker stack deploy` never does. On a cluster, that would hide
-  // that a task runs on the wrong node, so the file has to ask for it.
-  const createsSource = create_host_path && place.key('bind', 'create_host_path').written !== undefined;
+  // Compose creates a missing directory. That is safe for data, whose node is recorded. For any other path, it would hide that a task runs
+  // on the wrong node, so the file has to ask for it.
+  const isData = isDataMount({ ...commonFields(volume, place), Type: 'bind' }, service);
+  const createsSource = create_host_path && (isData || place.key('bind', 'create_host_path').written !== undefined);
   if (!createsSource) place.note(`${quote(volume.source ?? '')} must exist on each node that runs the service.`);
   const options = compact<BindOptions>({
     // Validation rejects an unknown propagation.
@@ -118,7 +124,6 @@ function translateVolume(volume: ComposeMount, place: Place): PlacedMount {
   const options = compact<VolumeOptions>({ NoCopy: nocopy, Subpath: subpath, Labels: labels && templates(labels) });
   const definition = volume.source === undefined ? undefined : own(translation.model.volumes, volume.source);
   if (definition === undefined) {
-    place.warn('Each new task gets an empty anonymous volume. To keep the data, name the volume.');
     const VolumeOptions = unlessEmpty(options);
     return { place, mount: compact<Mount>({ ...commonFields(volume, place), Type: 'volume', VolumeOptions }) };
   }

@@ -12,9 +12,10 @@ const CHUNK_BYTES = 8_192;
 export function stackRequestOf({ services, networks, secrets, configs }: Stack, pull?: PullPolicy): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
-    Services: services.map(({ spec, dependsOn, pullPolicy }) => ({
+    Services: services.map(({ spec, dependsOn, pullPolicy, build }) => ({
       Spec: spec,
       PullPolicy: pull ?? policyOf(pullPolicy),
+      ...(build !== undefined && { IsBuilt: true }),
       DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
         Service: names.get(service) ?? service,
         Condition: condition,

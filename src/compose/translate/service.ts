@@ -1,5 +1,12 @@
 import { compareText } from '../../base/index.ts';
-import { type EndpointSpec, localVolumeMounts, type ServiceSpec, type TaskSpec } from '../../model/index.ts';
+import {
+  dataMounts,
+  type EndpointSpec,
+  isIgnoredMount,
+  recordedMounts,
+  type ServiceSpec,
+  type TaskSpec,
+} from '../../model/index.ts';
 import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
 import { compact, own, unlessEmpty } from '../records.ts';
@@ -80,7 +87,7 @@ export function translateService(
   });
   const rolloutInputs = {
     isJob: Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined,
-    mounts: Mounts,
+    mounts: Mounts.filter((mount) => !isIgnoredMount({ Labels: deploy?.labels ?? {} }, mount)),
     ports,
     usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
     // The file can also set these labels by itself, as it must for `docker stack deploy`.
@@ -89,7 +96,7 @@ export function translateService(
   const spec: ServiceSpec = {
     Name: `${stackName}_${key}`,
     Labels: translation.labels({
-      ...affinityLabel(service, TaskTemplate, place),
+      ...affinityLabel(service, { Mode, TaskTemplate }, place),
       ...deploy?.labels,
       [IMAGE_LABEL]: image,
     }),
@@ -125,12 +132,23 @@ function withDefaultTag(image: string): string {
 }
 
 /** A database must never start on another node with an empty volume. */
-function affinityLabel({ deploy, scale }: ComposeService, task: TaskSpec, place: Place): Record<string, string> {
-  if (localVolumeMounts(task).length === 0) return {};
-  if ((deploy?.replicas ?? scale ?? 1) > 1)
-    place.key('volumes').warn('Replicas on different nodes do not see the same data in a local volume.');
+function affinityLabel(
+  { deploy, scale }: ComposeService,
+  spec: ServiceSpec,
+  servicePlace: Place,
+): Record<string, string> {
+  const place = servicePlace.key('volumes');
+  const required = { ...spec, Labels: { ...deploy?.labels, [AFFINITY_LABEL]: 'require' } };
+  const written = dataMounts(required);
+  if (written.length === 0 && !recordedMounts(required).some(({ Type }) => Type === 'volume')) return {};
+  const maxReplicas = Number(own(deploy?.labels, 'ruche.autoscale.max') ?? deploy?.replicas ?? scale ?? 1);
+  const hasOwnCopies =
+    Number(spec.TaskTemplate?.Placement?.MaxReplicas) === 1 ||
+    written.every(({ Source = '' }) => Source.includes('.Task.Slot'));
+  if (maxReplicas > 1 && !hasOwnCopies)
+    place.warn('Replicas on different nodes do not see the same data in a local volume.');
   if (own(deploy?.labels, AFFINITY_LABEL) !== undefined) return {};
-  place.key('volumes').note(`A task stays on the node that has its volumes (${AFFINITY_LABEL}=require).`);
+  place.note(`A task stays on the node that has its volumes (${AFFINITY_LABEL}=require).`);
   return { [AFFINITY_LABEL]: 'require' };
 }
 

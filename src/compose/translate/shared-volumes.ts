@@ -1,5 +1,12 @@
 import { formatList } from '../../base/index.ts';
-import { affinityRules, MAX_AFFINITY_TARGETS, serviceModeKind } from '../../model/index.ts';
+import {
+  affinityRules,
+  dataNameOf,
+  isWithinPath,
+  MAX_AFFINITY_TARGETS,
+  recordedMounts,
+  serviceModeKind,
+} from '../../model/index.ts';
 import type { Place } from './context.ts';
 import type { StackService, StackVolume } from './stack.ts';
 
@@ -19,7 +26,7 @@ export function keepSharersTogether(
   const globalKeys = new Set(
     services.filter(({ spec }) => serviceModeKind(spec).startsWith('global')).map(({ key }) => key),
   );
-  const shared = volumes.filter(isShared);
+  const shared = [...volumes.filter(isShared), ...sharedPaths(services.filter(({ key }) => !globalKeys.has(key)))];
   const groups = groupsOf(shared.map((volume) => volume.services.filter((key) => !globalKeys.has(key))));
   return services.map((service) => {
     const { key, spec } = service;
@@ -40,6 +47,23 @@ export function keepSharersTogether(
     const written = spec.Labels?.[WITH_LABEL];
     const value = (written === undefined ? names : [written, ...names]).join(',');
     return { ...service, spec: { ...spec, Labels: { ...spec.Labels, [WITH_LABEL]: value } } };
+  });
+}
+
+/** Finds the services that mount a host path with data, or a path above or below it. Different constraints keep services apart on purpose. */
+function sharedPaths(services: readonly StackService[]): Array<Pick<StackVolume, 'services'>> {
+  const users = services.flatMap(({ key, spec }) => {
+    const mounts = recordedMounts({ ...spec, Labels: { 'ruche.volume.affinity': 'require', ...spec.Labels } });
+    const constraints = spec.TaskTemplate?.Placement?.Constraints?.join() ?? '';
+    const paths = mounts.filter(({ Type, Source = '' }) => Type === 'bind' && !Source.includes('{{'));
+    return paths.map((mount) => ({ key, constraints, path: dataNameOf(mount), isWriter: !mount.ReadOnly }));
+  });
+  const written = new Set(users.filter(({ isWriter }) => isWriter).map(({ path }) => path));
+  return [...written].flatMap((path) => {
+    const sharers = users.filter((user) => isWithinPath(user.path, path) || isWithinPath(path, user.path));
+    const keys = [...new Set(sharers.map(({ key }) => key))];
+    const areKeptApart = new Set(sharers.map(({ constraints }) => constraints).filter(Boolean)).size > 1;
+    return keys.length > 1 && !areKeptApart ? [{ services: keys }] : [];
   });
 }
 

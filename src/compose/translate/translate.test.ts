@@ -132,10 +132,19 @@ describe('volumes', () => {
       `services: {a: {image: a, volumes: [data:/a], ${keys}}, b: {image: b, volumes: [data:/b:ro], ${keys}}}\nvolumes: {data: ${volume}}`,
     );
 
-  test('ties a service to its writable local volume, unless the file decides', () => {
+  test('warns about the copies of an autoscaled service', () => {
+    const labels = '[ruche.autoscale.min=1, ruche.autoscale.max=3, ruche.autoscale.cpu=70]';
+    const keys = `volumes: [data:/a]\ndeploy: {labels: ${labels}, resources: {reservations: {cpus: '0.1'}}}`;
+    expect(JSON.stringify(stackOf(serviceCase(keys)))).toContain('do not see the same data');
+  });
+
+  test('ties a service to its local volumes and writable host paths, unless the file decides', () => {
     const affinity = (keys: string) => specOf(keys).Labels?.['ruche.volume.affinity'];
     expect(affinity('volumes: [data:/a]')).toBe('require');
-    expect(affinity('volumes: [data:/a:ro]')).toBeUndefined();
+    expect(affinity('volumes: [data:/a:ro]')).toBe('require');
+    expect(affinity('volumes: [/srv/app:/a]')).toBe('require');
+    expect(affinity('volumes: [/srv/app:/a:ro, /var/run/docker.sock:/b, /etc/localtime:/c]')).toBeUndefined();
+    expect(affinity('volumes: [/srv/app:/a]\ndeploy: {labels: [ruche.volume.ignore=/a]}')).toBeUndefined();
     expect(affinity('volumes: [data:/a]\ndeploy: {labels: [ruche.volume.affinity=none]}')).toBe('none');
   });
 

@@ -170,7 +170,7 @@ describe('a group', () => {
     const { NodeID } = world.assignedTask(db.ID);
     world.loseNode(NodeID);
     world.run(600);
-    expect([...hosts(app), ...hosts(db)]).toEqual(['pending', 'pending']);
+    expect([...hosts(app), ...hosts(db)]).toEqual(['pending', ...home]);
     world.setState(NodeID, 'ready');
     world.agents.powerOn(NodeID);
     world.run(30);

@@ -1,15 +1,16 @@
 import {
+  dataMounts,
   isTerminal,
-  localVolumeMounts,
   type Node,
   type Service,
   type ServiceId,
   type Task,
-  type VolumeLocation,
+  type VolumeSite,
   volumeAffinityOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned, isLive } from '../tasks/index.ts';
+import { findVolumeSites, type SlotSite } from '../volumes/index.ts';
 
 /** The number of active tasks that a service has on one node. */
 export interface Presence {
@@ -59,13 +60,13 @@ export function domainOf(node: Node, topology: string | undefined): string | und
 }
 
 /** Returns the recorded locations of a service's local volumes, if its tasks follow them. */
-export function dataLocations(view: View, { ID, Spec }: Service): readonly VolumeLocation[] {
-  const followsVolumes = volumeAffinityOf(Spec) !== 'none' && localVolumeMounts(Spec.TaskTemplate).length > 0;
-  return followsVolumes ? [...view.find('volumeLocation', 'service', ID)] : [];
+export function dataLocations(view: View, { ID, Spec }: Service): readonly SlotSite[] {
+  const followsVolumes = volumeAffinityOf(Spec) !== 'none' && dataMounts(Spec).length > 0;
+  return followsVolumes ? findVolumeSites(view, ID) : [];
 }
 
 /** Returns the domain of a volume. Its node may have been removed, and tasks must still wait for the data. */
-export function domainOfData(view: View, location: VolumeLocation, topology: string | undefined): string | undefined {
+export function domainOfData(view: View, location: VolumeSite, topology: string | undefined): string | undefined {
   if (topology === undefined) return location.NodeID;
   const node = view.get('node', location.NodeID);
   return node && domainOf(node, topology);

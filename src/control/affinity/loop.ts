@@ -58,6 +58,10 @@ export function affinityLoop(): Loop {
       const object = changed.after ?? changed.before;
       if (object !== undefined) for (const id of watchers.of(object.ServiceID)) services.mark(id);
     }
+    if (changed.table === 'volumeRecord') {
+      const claims = [...(changed.before?.Claims ?? []), ...(changed.after?.Claims ?? [])];
+      for (const { ServiceID } of claims) for (const id of watchers.of(ServiceID)) services.mark(id);
+    }
     if (changed.table === 'node' && placementChanged(changed.before, changed.after))
       for (const id of watches.keys()) services.mark(id);
   };

@@ -1,10 +1,14 @@
-import { type Instant, isRetryable, unreachable } from '../../base/index.ts';
-import { describeVolumes, isRestoreFinished, type VolumeRestore } from '../../model/index.ts';
+import { isRetryable, unreachable } from '../../base/index.ts';
+import { describeVolumes, isRestoreFinished, type VolumeRecord, type VolumeRestore } from '../../model/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
 import { holdCreation, holdRelease, holdStatus } from '../holds/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
-import { slotRelocation } from '../volumes/index.ts';
+import { allOf } from '../runtime/writes.ts';
+import { slotKey } from '../tasks/index.ts';
+import { dataRelocation, findVolumeRecord, recordsOfSlot } from '../volumes/index.ts';
+import type { WriteContext } from '../writes/write.ts';
 import { storedError } from './errors.ts';
+import { findOriginal } from './restore-plan.ts';
 import { restoreFailure, restoreUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -74,9 +78,9 @@ export function restoreJob(io: RestoreIo): LeaderJob<RestoreInput, StepResult> {
       if (step === 'discard') await io.discard(restore, signal);
       return {};
     },
-    record(view, id, outcome, { now }) {
+    record(view, id, outcome, context) {
       const restore = view.get('volumeRestore', id);
-      return restore && recordStep(view, restore, outcome, now);
+      return restore && recordStep(view, restore, outcome, context);
     },
   };
 }
@@ -101,8 +105,9 @@ function recordStep(
   view: View,
   restore: VolumeRestore,
   outcome: JobOutcome<StepResult>,
-  now: Instant,
+  context: WriteContext,
 ): Transaction | undefined {
+  const { now } = context;
   const { ID, Spec, Status } = restore;
   const step = stepOf(view, restore);
   const failUnchanged = (reason: string) =>
@@ -127,7 +132,7 @@ function recordStep(
     case 'swap':
       if (swap === undefined) return undefined;
       if ('refusal' in swap) return failUnchanged(storedError(swap.refusal));
-      return completion(view, restore, swap.keptVolumes, now);
+      return completion(view, restore, swap.keptVolumes, context);
     case 'abandon':
       return restoreFailure(view, restore, { Error: `${Spec.Hostname} was removed`, NeedsCleanup: false }, now);
     case 'discard':
@@ -140,16 +145,44 @@ function recordStep(
 }
 
 /** Releases the tasks and ties them to the node in one transaction, so that none starts anywhere else. */
-function completion(view: View, restore: VolumeRestore, KeptVolumes: readonly string[], now: Instant): Transaction {
-  const node = view.get('node', restore.Spec.NodeID);
-  const relocations = restore.Spec.MovedSlots.flatMap(({ ServiceID, Slot }) => {
+function completion(
+  view: View,
+  restore: VolumeRestore,
+  KeptVolumes: readonly string[],
+  context: WriteContext,
+): Transaction {
+  const { Spec } = restore;
+  const Status = { Phase: 'complete', KeptVolumes, FinishedAt: context.now } as const;
+  const update = restoreUpdate(restore, Status, holdRelease(view, restore.ID));
+  const node = view.get('node', Spec.NodeID);
+  if (node === undefined) return update;
+  const slots = Spec.MovedSlots.flatMap(({ ServiceID, Slot: slot }) => {
     const service = view.get('service', ServiceID);
-    return service === undefined || node === undefined ? [] : [slotRelocation(view, service, Slot, node, now)];
+    return service === undefined ? [] : [{ service, slot }];
   });
-  const Status = { Phase: 'complete', KeptVolumes, FinishedAt: now } as const;
-  const parts = [restoreUpdate(restore, Status, holdRelease(view, restore.ID)), ...relocations];
-  return {
-    preconditions: parts.flatMap(({ preconditions }) => preconditions),
-    changes: parts.flatMap(({ changes }) => changes),
-  };
+  const arrivals = Spec.Volumes.map(({ Volume, RecordID }) => ({
+    volume: Volume,
+    record: continuedRecord(view, Spec, Volume.Name, RecordID),
+    formerId: RecordID,
+  }));
+  return allOf([update, dataRelocation(view, { node, arrivals, slots }, context)]);
+}
+
+/** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */
+function continuedRecord(
+  view: View,
+  { NodeID, Stack, MovedSlots }: VolumeRestore['Spec'],
+  name: string,
+  id: string | undefined,
+): VolumeRecord | undefined {
+  const keys = MovedSlots.map(({ ServiceID, Slot }) => slotKey(ServiceID, { kind: 'slot', slot: Slot }));
+  const claimed = keys.flatMap((key) => recordsOfSlot(view, key)).filter(({ Name }) => Name === name);
+  const original = findOriginal(view, name, id, Stack);
+  const unclaimed = original?.Claims.length === 0 ? original : undefined;
+  return (
+    claimed.find((record) => record.NodeID !== NodeID) ??
+    claimed[0] ??
+    unclaimed ??
+    findVolumeRecord(view, NodeID, name)
+  );
 }

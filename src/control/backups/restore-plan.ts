@@ -9,12 +9,21 @@ import {
   type Service,
   STACK_LABEL,
   VOLUME_NAME,
+  type VolumeRecord,
   type VolumeRestore,
   volumeAffinityOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { constraintsOf } from '../tasks/index.ts';
-import { dataMountsOn, nameOfReplica, type Replica, replicasWithVolumes, volumeMountsOn } from '../volumes/index.ts';
+import {
+  dataMountsOn,
+  findClaim,
+  isLeftBehind,
+  nameOfReplica,
+  type Replica,
+  replicasWithVolumes,
+  volumeMountsOn,
+} from '../volumes/index.ts';
 import { backupError } from './errors.ts';
 
 /** Each moved slot is one change in the last transaction of a restore. */
@@ -63,11 +72,15 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
     throw impossible('the snapshots must come from the same replica of one service');
 
   const replicas = replicasWithVolumes(view);
-  const origin = replicas.find(
+  const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
+  // The service may have been renamed since the backup.
+  const claimant = original && replicas.find(({ key, slot }) => slot !== undefined && findClaim(original, key));
+  const namesake = replicas.find(
     ({ service: { Spec }, slot }) =>
       Spec.Name === first.Service && Spec.Labels?.[STACK_LABEL] === first.Stack && slot === first.Slot,
   );
-  const node = request.node ?? defaultNode(view, origin, first);
+  const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
+  const node = request.node ?? defaultNode(view, origin, original ?? first);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
 
@@ -87,7 +100,8 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   if (users.length > MAX_HELD_SLOTS)
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
-  const Volumes = snapshots.map(({ ID, Path, SizeBytes }, at) => ({
+  const Volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
+    ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
     Volume: referenceOf(names[at] ?? '', first.Stack, mounts),
     Snapshot: { ID, Path, SizeBytes },
   }));
@@ -110,6 +124,18 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   };
 }
 
+/** Finds the record of a snapshot by its ID, or else by its name if there is only one such volume. */
+export function findOriginal(
+  view: View,
+  name: string,
+  id: string | undefined,
+  stack: string | undefined,
+): VolumeRecord | undefined {
+  const isCurrent = (record: VolumeRecord) => !isLeftBehind(record) && (record.Stack ?? stack) === stack;
+  const copies = [...view.find('volumeRecord', 'volume', name)].filter(isCurrent);
+  return copies.length === 1 ? copies[0] : copies.find(({ ID }) => ID === id);
+}
+
 function targetNames({ snapshots, name }: RestoreRequest): string[] {
   const other = snapshots.find(({ Kind }) => Kind !== 'files');
   if (other !== undefined)
@@ -124,7 +150,11 @@ function targetNames({ snapshots, name }: RestoreRequest): string[] {
   return names;
 }
 
-function defaultNode(view: View, origin: Replica | undefined, { NodeID, Hostname }: BackupSnapshot): Node {
+function defaultNode(
+  view: View,
+  origin: Replica | undefined,
+  { NodeID, Hostname }: Pick<BackupSnapshot, 'NodeID' | 'Hostname'>,
+): Node {
   const node = view.get('node', origin?.nodeId ?? NodeID);
   if (node !== undefined) return node;
   const which = origin?.nodeId === undefined ? Hostname : 'the node that had the data';

@@ -2,8 +2,8 @@ import type { Instant } from '../../base/index.ts';
 import {
   compareStates,
   conditionsOf,
+  dataMounts,
   describeConditions,
-  localVolumeMounts,
   MOVED_MESSAGE,
   type Node,
   type NodeId,
@@ -135,8 +135,7 @@ function isWaitingForNode(task: Task): boolean {
 function isWithItsData(view: View, service: Service, task: Task): boolean {
   const site = findVolumeSite(view, task.ServiceID, task.Slot);
   if (site === undefined) return findDeclaredSite(view, task) !== undefined;
-  const followsVolumes =
-    volumeAffinityOf(service.Spec) !== 'none' && localVolumeMounts(service.Spec.TaskTemplate).length > 0;
+  const followsVolumes = volumeAffinityOf(service.Spec) !== 'none' && dataMounts(service.Spec).length > 0;
   return followsVolumes && site.NodeID === task.NodeID;
 }
 

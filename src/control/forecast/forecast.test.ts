@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import { cluster } from '../../../test/support/store/fixtures.ts';
-import { kindNames, type NodeId, type Service, type ServiceSpec, type TaskSpec } from '../../model/index.ts';
+import { kindNames, type NodeId, type Service, type ServiceSpec, type Task, type TaskSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { runToCompletion } from '../runtime/steps.ts';
 import { isKnownToRun, isReplicated } from '../tasks/index.ts';
@@ -180,7 +180,9 @@ test('matches the real failure in 200 random clusters', { timeout: 120_000 }, ()
     const { world, services, victims, isDrain } = randomCluster(seed);
     const running = ({ ID }: Service) => world.live(ID).filter((task) => isKnownToRun(world.view, task)).length;
     const prediction = predict(world, isDrain ? { drain: victims } : { lose: victims });
-    const unplaced = ({ ID }: Service) => world.live(ID).filter(({ NodeID }) => NodeID === undefined).length;
+    // A task with required data waits on its lost node.
+    const isUnplaced = ({ NodeID }: Task) => NodeID === undefined || world.node(NodeID).Status.State === 'down';
+    const unplaced = ({ ID }: Service) => world.live(ID).filter(isUnplaced).length;
     const predicted = services.map((service) => {
       const outcome = prediction.services.find((candidate) => candidate.service.ID === service.ID);
       const replicas = outcome?.replicas ?? [];

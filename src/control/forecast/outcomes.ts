@@ -1,4 +1,6 @@
 import {
+  describeVolumes,
+  hasRequiredData,
   type NodeId,
   restartPolicy,
   type Service,
@@ -84,7 +86,8 @@ export function* compareService(
     const change = { from, to, reason: undefined, lostData: old?.data };
     if (to !== undefined) return { ...change, kind: from === undefined ? 'starts' : 'moves' };
     if (!hasQuorum) return { ...change, kind: 'stops', reason: 'the managers cannot replace it without a quorum' };
-    if (current !== undefined) return { ...change, kind: 'pending', reason: pendingReason(current.task) };
+    if (current !== undefined)
+      return { ...change, kind: 'pending', reason: pendingReason(service, current.task, old?.data) };
     if (isShrunk) return { ...change, kind: 'stops', reason: 'the service needs fewer replicas', lostData: undefined };
     if (from === undefined || old === undefined) return undefined;
     return { ...change, kind: 'stops', reason: stopReason(service, old) };
@@ -111,7 +114,9 @@ function countRunning({ replicas }: ServiceState): number {
   return [...replicas.values()].filter(({ runsOn }) => runsOn !== undefined).length;
 }
 
-function pendingReason({ Status }: Task): string {
+function pendingReason({ Spec }: Service, { Status }: Task, data: VolumeSite | undefined): string {
+  if (Status.State === 'running' && hasRequiredData(Spec))
+    return `waiting for ${data?.Hostname ?? 'its node'}, which has the data${data ? ` in ${describeVolumes(data.Volumes)}` : ''}`;
   if (Status.State === 'running') return 'ruche.unreachable.timeout makes it wait for its node';
   return Status.Err ?? Status.Message;
 }

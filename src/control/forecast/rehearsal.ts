@@ -14,7 +14,7 @@ import { MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
 import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
 import { updateLoop } from '../update/index.ts';
-import { volumeLocationLoop } from '../volumes/index.ts';
+import { volumeLocationLoop, volumeRecordLoop } from '../volumes/index.ts';
 
 /** How far a rehearsal looks ahead, in milliseconds. It covers the default waits for a node, a volume and a drain. */
 const HORIZON_MS = 3_600_000;
@@ -36,6 +36,7 @@ export class Rehearsal {
   #now: Instant;
   readonly #loops = pipeline('forecast', [
     volumeLocationLoop(),
+    volumeRecordLoop(),
     restartLoop(),
     affinityLoop(),
     replicateLoop(),

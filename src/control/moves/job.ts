@@ -12,12 +12,13 @@ import type { Commit, Transaction, View } from '../../store/index.ts';
 import { type SwapResult, storedError } from '../backups/index.ts';
 import { holdCreation, holdRelease, holdStatus } from '../holds/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
-import { unchanged } from '../runtime/writes.ts';
+import { allOf, unchanged } from '../runtime/writes.ts';
 import { isAssigned, isLive, replaceTask, specUnchanged } from '../tasks/index.ts';
-import { dataMountsOn, slotRelocation } from '../volumes/index.ts';
+import { dataMountsOn, dataRelocation, type Relocation } from '../volumes/index.ts';
+import type { WriteContext } from '../writes/write.ts';
 import { type MovePlan, planMove } from './plan.ts';
 import { isSinceStop, recordStart, startDueAt } from './start.ts';
-import { allOf, moveRollback, moveUpdate } from './writes.ts';
+import { arrivalsFrom, moveRollback, moveUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 24 * HOUR_MS;
@@ -80,12 +81,12 @@ export function moveJob(io: MoveIo): LeaderJob<{ readonly step: Step; readonly m
       if (step.name === 'discard') await io.discard(move, signal);
       return {};
     },
-    record(view, id, outcome, { now }) {
+    record(view, id, outcome, context) {
       const move = view.get('volumeMove', id);
       if (move === undefined) return undefined;
       return outcome.kind === 'failed'
-        ? recordFailure(view, move, outcome, now)
-        : recordSuccess(view, move, outcome.result, now);
+        ? recordFailure(view, move, outcome, context.now)
+        : recordSuccess(view, move, outcome.result, context);
     },
   };
 }
@@ -153,7 +154,13 @@ function recordFailure(
   return move.Status.Error === reason ? undefined : moveUpdate(move, { Error: reason });
 }
 
-function recordSuccess(view: View, move: VolumeMove, result: StepResult, now: Instant): Transaction | undefined {
+function recordSuccess(
+  view: View,
+  move: VolumeMove,
+  result: StepResult,
+  context: WriteContext,
+): Transaction | undefined {
+  const { now } = context;
   const step = stepOf(view, move);
   // These steps plan the move again, which would fail for a target that is only reconnecting after an election. They are repeated.
   const plansAgain = step.name === 'copy' || step.name === 'swap';
@@ -168,9 +175,9 @@ function recordSuccess(view: View, move: VolumeMove, result: StepResult, now: In
     case 'swap':
       if (result.swap === undefined) return undefined;
       if ('refusal' in result.swap) return moveRollback(view, move, storedError(result.swap.refusal), now);
-      return switchToTarget(view, move, result.swap.keptVolumes, now);
+      return switchToTarget(view, move, result.swap.keptVolumes, context);
     case 'await-start':
-      return recordStart(view, move, now);
+      return recordStart(view, move, context);
     case 'abandon':
       return moveRollback(view, move, step.reason, now);
     case 'discard':
@@ -224,12 +231,19 @@ function stopTasks(view: View, move: VolumeMove, TotalBytes: number, now: Instan
 }
 
 /** Releases the tasks and ties them to the target in one transaction, so that none starts anywhere else. */
-function switchToTarget(view: View, move: VolumeMove, KeptVolumes: readonly string[], now: Instant): Transaction {
+function switchToTarget(
+  view: View,
+  move: VolumeMove,
+  KeptVolumes: readonly string[],
+  context: WriteContext,
+): Transaction {
+  const { now } = context;
   const plan = replan(view, move);
   if (typeof plan === 'string') return moveRollback(view, move, storedError(plan), now);
   const target = view.get('node', move.Spec.Target.NodeID);
   if (target === undefined) return moveRollback(view, move, 'the target was removed', now);
   const parts = [moveUpdate(move, { Phase: 'starting', KeptVolumes, SwitchedAt: now })];
+  const slots: Array<Relocation['slots'][number]> = [];
   for (const replica of plan.replicas) {
     const { service, slot = 0 } = replica;
     const ranOnSource = (task: Task) => task.NodeID === move.Spec.Source.NodeID && isSinceStop(task, move);
@@ -238,7 +252,7 @@ function switchToTarget(view: View, move: VolumeMove, KeptVolumes: readonly stri
       return moveRollback(view, move, `the job ${nameOf('service', service)} has run in the meantime`, now);
     parts.push({ preconditions: [specUnchanged(service)], changes: [] });
     if (dataMountsOn(replica, target).length > 0) {
-      parts.push(slotRelocation(view, service, slot, target, now));
+      slots.push({ service, slot });
       continue;
     }
     // A replica that only reads is not tied to any node, so its waiting task is sent to the target.
@@ -246,5 +260,7 @@ function switchToTarget(view: View, move: VolumeMove, KeptVolumes: readonly stri
       if (isLive(task) && !isAssigned(task))
         parts.push(replaceTask(task, { ...task, Internal: { ...task.Internal, MoveTo: target.ID } }));
   }
+  const arrivals = arrivalsFrom(view, move.Spec.Source.NodeID, move);
+  parts.push(dataRelocation(view, { node: target, arrivals, slots }, context));
   return allOf([...parts, { preconditions: [unchanged('node', target)], changes: holdRelease(view, move.ID) }]);
 }

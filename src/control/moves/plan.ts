@@ -1,6 +1,9 @@
 import { formatList } from '../../base/index.ts';
 import {
+  dataMounts,
+  dataNameOf,
   describeVolumes,
+  isHostPath,
   isJob,
   type Mount,
   type Node,
@@ -237,6 +240,9 @@ function replicaRefusal(view: View, replica: Replica, source: Node, target: Node
   if (namesOn(source) !== namesOn(target)) return `the volumes of ${name} have different names on each node`;
   if (volumeAffinityOf(service.Spec) === 'none' && dataMountsOn(replica, source).length > 0)
     return `${name} would not stay with its data; remove its label ruche.volume.affinity=none`;
+  const path = dataMounts(service.Spec).map(dataNameOf).find(isHostPath);
+  if (path !== undefined)
+    return `${name} also has data in the host path ${path}, which cannot be moved; if it needs no copy, list it in the label ruche.volume.ignore`;
   // A hold cannot stop the task of a job.
   const isActiveJob =
     isJob(service.Spec) &&

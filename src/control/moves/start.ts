@@ -4,10 +4,12 @@ import { type Node, nameOf, type Service, type Task, type VolumeMove, volumeAffi
 import type { Transaction, View } from '../../store/index.ts';
 import { storedError } from '../backups/index.ts';
 import { findHold } from '../holds/index.ts';
+import { allOf } from '../runtime/writes.ts';
 import { VOLUME_WAIT_MS } from '../scheduler/index.ts';
 import { isAssigned, isKnownToRun, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../tasks/index.ts';
-import { hasRun, slotRelocation } from '../volumes/index.ts';
-import { allOf, moveRollback, moveUpdate } from './writes.ts';
+import { dataRelocation, findVolumeSites, hasRun } from '../volumes/index.ts';
+import type { WriteContext } from '../writes/write.ts';
+import { arrivalsFrom, moveRollback, moveUpdate } from './writes.ts';
 
 /** The target may have to pull a large image. */
 const START_TIMEOUT_MS = 15 * 60_000;
@@ -65,7 +67,7 @@ function findFallback(view: View, move: VolumeMove): Fallback | undefined {
   if (source === undefined || target?.Status.State !== 'down') return undefined;
   const isMoved = (name: string) => Volumes.some(({ Name }) => Name === name);
   const slots = ServiceIDs.flatMap((id) => view.get('service', id) ?? []).flatMap((service) =>
-    [...view.find('volumeLocation', 'service', service.ID)]
+    findVolumeSites(view, service.ID)
       .filter((location) => location.NodeID === target.ID && location.Volumes.some(isMoved))
       .map(({ Slot: slot }) => ({ service, slot })),
   );
@@ -85,7 +87,8 @@ export function startDueAt(view: View, move: VolumeMove): Instant {
 }
 
 /** Returns the transaction that ends a move whose tasks are starting, or `undefined` if it must wait for them. */
-export function recordStart(view: View, move: VolumeMove, now: Instant): Transaction | undefined {
+export function recordStart(view: View, move: VolumeMove, context: WriteContext): Transaction | undefined {
+  const { now } = context;
   if (now < startDueAt(view, move)) return undefined;
   const start = startOf(view, move);
   if (start.state === 'running') return moveUpdate(move, { Phase: 'complete', FinishedAt: now });
@@ -94,7 +97,11 @@ export function recordStart(view: View, move: VolumeMove, now: Instant): Transac
   if (fallback !== undefined)
     return allOf([
       moveRollback(view, move, `${Target.Hostname} went down before the tasks ran there`, now),
-      ...fallback.slots.map(({ service, slot }) => slotRelocation(view, service, slot, fallback.source, now)),
+      dataRelocation(
+        view,
+        { node: fallback.source, arrivals: arrivalsFrom(view, Target.NodeID, move), slots: fallback.slots },
+        context,
+      ),
     ]);
   const reason =
     start.state === 'failed'

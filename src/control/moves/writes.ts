@@ -1,24 +1,17 @@
 import type { Instant } from '../../base/index.ts';
-import { isMoveFinished, type VolumeMove } from '../../model/index.ts';
+import { isMoveFinished, type NodeId, type VolumeMove } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { findRepository } from '../backups/index.ts';
 import { controlError } from '../errors.ts';
 import { holdRelease } from '../holds/index.ts';
-import { putIfUnchanged } from '../runtime/writes.ts';
-import { findConflictingOperation, moveClaims } from '../volumes/index.ts';
+import { allOf, putIfUnchanged } from '../runtime/writes.ts';
+import { type Arrival, findConflictingOperation, findVolumeRecord, moveClaims } from '../volumes/index.ts';
 import { initialMeta } from '../writes/write.ts';
 import { impossible, moveError } from './errors.ts';
 import type { MovePlan } from './plan.ts';
 
 /** The limit for one stack, so that its operators cannot keep others from moving. */
 const MAX_ACTIVE_MOVES = 4;
-
-export function allOf(parts: readonly Transaction[]): Transaction {
-  return {
-    preconditions: parts.flatMap(({ preconditions }) => preconditions),
-    changes: parts.flatMap(({ changes }) => changes),
-  };
-}
 
 /** @throws {RucheError} `move-impossible`, `volume-operation-conflict` or `move-too-many` */
 export function moveCreation(view: View, ID: string, { spec: Spec, refusal }: MovePlan, now: Instant): Transaction {
@@ -72,4 +65,12 @@ export function moveCancellation(view: View, move: VolumeMove, now: Instant): Tr
 export function moveProgress(view: View, id: string, SentBytes: number, TotalBytes: number): Transaction | undefined {
   const move = view.get('volumeMove', id);
   return move?.Status.Phase === 'copying' ? moveUpdate(move, { SentBytes, TotalBytes }) : undefined;
+}
+
+/** Returns the records that a move takes from a node. A volume that its tasks only read is copied, so the original stays valid. */
+export function arrivalsFrom(view: View, nodeId: NodeId, { Spec }: VolumeMove): Arrival[] {
+  return Spec.Volumes.flatMap((volume) => {
+    const record = findVolumeRecord(view, nodeId, volume.Name);
+    return record === undefined ? [] : [{ volume, record: record.Claims.length > 0 ? record : undefined }];
+  });
 }

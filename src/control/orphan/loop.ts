@@ -1,13 +1,10 @@
-import { compareStates, type Node, type NodeId, type Task } from '../../model/index.ts';
+import { compareStates, type Node, type NodeId, ORPHAN_TIMEOUT_MS, type Task } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
 import { isTerminationReverted, replaceTask, withObservedStatus } from '../tasks/index.ts';
-
-/** How long a node may be down before its tasks are orphaned, in milliseconds of store time. Matches Swarm. */
-const ORPHAN_TIMEOUT_MS = 24 * 3_600_000;
 
 /**
  * Creates the loop that orphans the tasks of nodes that have been down for 24 hours. The time at which a node went down

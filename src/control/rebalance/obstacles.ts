@@ -1,10 +1,10 @@
 import {
+  dataMounts,
   desiredReplicas,
   drainPolicy,
   hasFixedHostPort,
   isExclusive,
   labelValue,
-  localVolumeMounts,
   restartPolicy,
   type Service,
 } from '../../model/index.ts';
@@ -39,7 +39,7 @@ function obstacleInSpec(rules: RuleGraph, service: Service): string | undefined 
   if (labelValue(Spec, 'ruche.rebalance') === 'never') return 'it has the label ruche.rebalance=never';
   if (restartPolicy(Spec.TaskTemplate ?? {}).condition === 'none') return 'its restart condition is none';
   if (isExclusive(Spec.Labels)) return 'it has the label ruche.unreachable.action=stop';
-  if (localVolumeMounts(Spec.TaskTemplate).length > 0) return 'it has a local volume';
+  if (dataMounts(Spec).length > 0) return 'it has a local volume';
   const writable = (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ ReadOnly }) => ReadOnly !== true);
   // The default type of a mount is `bind`.
   if (writable.some(({ Type = 'bind' }) => Type === 'bind')) return 'it has a writable bind mount';

@@ -1,18 +1,11 @@
-import {
-  desiredReplicas,
-  hasHttpRoutes,
-  localVolumeMounts,
-  type Service,
-  type ServiceId,
-  type TaskId,
-} from '../../model/index.ts';
+import { desiredReplicas, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
 import { type Decision, MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 import { batchCreations, createTask, stopTask } from '../tasks/index.ts';
 import { type SlotIndex, SlotReader } from './occupied-slots.ts';
-import { surplusSlots } from './scale-down.ts';
+import { chooseSurplus } from './scale-down.ts';
 
 /** Maximum number of slots to empty per pass. The slots of a recomputed plan may have no task left to stop. */
 const MAX_EMPTIED_PER_PASS = 4 * MAX_CHANGES_PER_PASS;
@@ -36,12 +29,7 @@ export interface Plan {
 function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): Generator<undefined, Plan> {
   const obsolete = yield* index.refresh(reader, service);
   const missing = desiredReplicas(service.Spec) - index.occupied.size;
-  // Readiness must not decide which replica's data stays.
-  const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
-  const surplus =
-    missing < 0
-      ? yield* surplusSlots(reader, index.occupied, -missing, service.Internal.Canary?.Slots, keepsServing)
-      : [];
+  const surplus = missing < 0 ? yield* chooseSurplus(reader, service, index.occupied, -missing) : [];
   return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
 }
 

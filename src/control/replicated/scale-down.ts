@@ -1,7 +1,15 @@
-import { isReady, type NodeId } from '../../model/index.ts';
+import {
+  hasHttpRoutes,
+  hasRequiredData,
+  isReady,
+  localVolumeMounts,
+  type NodeId,
+  type Service,
+} from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { isLive } from '../tasks/index.ts';
+import { isLive, slotKey } from '../tasks/index.ts';
+import { hasVolumeRecords } from '../volumes/index.ts';
 import type { SlotReader } from './occupied-slots.ts';
 
 interface Replica {
@@ -10,16 +18,54 @@ interface Replica {
   readonly nodeId: NodeId | undefined;
 }
 
+/** Chooses `surplus` slots to remove and returns them in reverse order of removal. Reads all slots, in steps. */
+export function chooseSurplus(
+  reader: SlotReader,
+  service: Service,
+  occupied: OffsetSet,
+  surplus: number,
+): Generator<undefined, number[]> {
+  // Readiness must not decide which replica's data stays.
+  const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
+  return hasRequiredData(service.Spec) && hasVolumeRecords(reader.view)
+    ? slotsWithNewestData(reader, service, occupied, surplus)
+    : surplusSlots(reader, occupied, surplus, service.Internal.Canary?.Slots, keepsServing);
+}
+
 /**
- * Chooses `surplus` slots to remove and returns them in reverse order of removal. Reads all slots, in steps.
- *
+ * Keeps the oldest data, even if its replica is not running: it has been there since before the service was scaled up. Slots without data
+ * go first, and so do those whose data a lower slot shares.
+ */
+function* slotsWithNewestData(
+  reader: SlotReader,
+  service: Service,
+  occupied: OffsetSet,
+  surplus: number,
+): Generator<undefined, number[]> {
+  const seen = new Set<string>();
+  const slots: Array<{ readonly slot: number; readonly since: number }> = [];
+  yield* eachInSteps(occupied.values(), (slot) => {
+    reader.scanned++;
+    const claimed = [...reader.view.find('volumeRecord', 'slot', slotKey(service.ID, { kind: 'slot', slot }))];
+    const own = claimed.filter(({ ID }) => !seen.has(ID));
+    for (const { ID } of own) seen.add(ID);
+    slots.push({
+      slot,
+      since: Math.min(Number.MAX_SAFE_INTEGER, ...own.map(({ CreatedAt }) => Date.parse(CreatedAt))),
+    });
+  });
+  slots.sort((a, b) => a.since - b.since || a.slot - b.slot);
+  return slots.slice(-surplus).map(({ slot }) => slot);
+}
+
+/**
  * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
  * Within a node, tasks that are not ready go first, then the highest slot numbers. This keeps one replica per node
  * for as long as possible. The slots of a canary go last.
  *
  * @param keepsServing Spares one slot with a ready task, which that order can remove in favor of a starting one.
  */
-export function* surplusSlots(
+function* surplusSlots(
   reader: SlotReader,
   occupied: OffsetSet,
   surplus: number,

@@ -7,5 +7,5 @@
  */
 export { decideReplacement, isEligibleForGlobal, mayRunGlobal, mayUpdateGlobal, replaceUnstarted } from './decide.ts';
 export { restartLoop } from './loop.ts';
-export { startMove } from './migration.ts';
+export { hasSuccessor, startMove } from './migration.ts';
 export { countedAttempts, finalTask, findCompletion, isFinalTask, lastTask, retryLimit, taskSpec } from './policy.ts';

@@ -160,7 +160,7 @@ export function restartLoop(): Loop {
 }
 
 function isTimeoutShortened(before: Service | undefined, after: Service | undefined): boolean {
-  if (before === undefined || after === undefined || before.Spec.Labels === after.Spec.Labels) return false;
+  if (before === undefined || after === undefined || before.Spec === after.Spec) return false;
   return unreachableTimeoutMs(after.Spec) < unreachableTimeoutMs(before.Spec);
 }
 

@@ -10,7 +10,14 @@ import {
 import type { View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { isAssigned, isLive, newestOf } from '../tasks/index.ts';
-import { findStartingSite, findVolumeSite, hasRun } from '../volumes/index.ts';
+import {
+  findStartingSite,
+  findVolumeSite,
+  findVolumeSites,
+  hasRun,
+  hasVolumeRecords,
+  locateReplica,
+} from '../volumes/index.ts';
 
 /** The user's choice among the replicas of a service. */
 export interface ReplicaChoice {
@@ -79,7 +86,7 @@ function knownReplicas(view: View, service: Service): Replica[] {
     return nodeIds.map((nodeId) => ({ slot: undefined, nodeId }));
   }
   // A service that was scaled to zero has no tasks, but its volumes still have a location.
-  const recorded = Array.from(view.find('volumeLocation', 'service', ID), ({ Slot }) => Slot);
+  const recorded = findVolumeSites(view, ID).map(({ Slot }) => Slot);
   const slots = [...new Set([...view.slotsOfService(ID), ...recorded])].sort((a, b) => a - b);
   return slots.flatMap((slot) => {
     const site = findVolumeSite(view, ID, slot) ?? findStartingSite(view, ID, slot);
@@ -90,6 +97,11 @@ function knownReplicas(view: View, service: Service): Replica[] {
 
 /** A service that has never run, such as a backup tool without replicas, can share the volume of another one. */
 function sitesInStack(view: View, service: Service): Replica[] {
+  if (hasVolumeRecords(view)) {
+    const slot = firstSlot(service);
+    const data = locateReplica(view, service, slot ?? 1);
+    return data.kind === 'node' ? data.records.map(({ NodeID }) => ({ slot, nodeId: NodeID })) : [];
+  }
   const stack = view.get('stack', stackId(service.Spec.Labels?.[STACK_LABEL] ?? ''));
   const names = localVolumeMounts(service.Spec.TaskTemplate).map(({ Source }) => Source);
   const sites = (stack?.Volumes ?? []).filter(({ Name }) => names.includes(Name));

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
-import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
+import { type ClusterInput, cluster, clusterObject } from '../../../test/support/store/fixtures.ts';
 import { AssertionFailed } from '../../base/index.ts';
-import type { NodeId } from '../../model/index.ts';
-import { RUN_LEASE_MS } from '../../model/index.ts';
+import { LEVEL_0_4, type NodeId, RUN_LEASE_MS } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { affinityLoop } from '../affinity/index.ts';
 import { VIOLATION_GRACE_MS } from '../affinity/loop.ts';
@@ -25,7 +24,7 @@ import { restartLoop } from '../restart/index.ts';
 import { runExpiryLoop } from '../run/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
 import { updateLoop } from '../update/index.ts';
-import { volumeLocationLoop } from '../volumes/index.ts';
+import { volumeLocationLoop, volumeRecordLoop } from '../volumes/index.ts';
 import type { Loop, QuarantineReport } from './loop.ts';
 import { runSteps } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
@@ -180,6 +179,8 @@ test('the cases cover every service loop', () => {
       .map(({ name }) => name)
       // The eviction pause loop has no per-object decisions.
       .filter((name) => name !== 'eviction-pause')
+      // This loop needs a feature level, so it has its own test below.
+      .filter((name) => name !== 'volume-records')
       // These loops do not act in their first pass, so they have their own tests below.
       .filter((name) => !['stuck-tasks', 'isolation', 'affinity', 'rebalance', 'holds'].includes(name))
       .sort(),
@@ -219,6 +220,19 @@ test('the allocator keeps allocating while one address owner cannot be read', ()
   expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
   expect(runPasses(loop, store, NOW + QUARANTINE_MS).reports).toEqual([]);
   expect(loop.nextDeadline()).toBeUndefined();
+});
+
+test('volumes are still adopted while one service cannot be read', () => {
+  const testCase = cases.volumes ?? expect.unreachable();
+  const store = cluster(testCase.input);
+  const loop = volumeRecordLoop();
+  runSteps(loop.start(store));
+  const before = clusterObject();
+  const after = { ...before, Internal: { ...before.Internal, FeatureLevel: LEVEL_0_4 } };
+  loop.mark({ index: store.index, storeTime: NOW, changes: [{ table: 'cluster', id: after.ID, before, after }] });
+  const { reports, decided } = runPasses(loop, broken(store, testCase), NOW);
+  expect(reports).toContainEqual(expect.objectContaining({ loop: 'volume-records', key: 'bad#1' }));
+  expect(decided).toContain('"good"');
 });
 
 test('stuck tasks are still moved while one of them cannot be read', () => {

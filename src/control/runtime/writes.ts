@@ -14,3 +14,11 @@ export function putIfUnchanged<T extends WritableTable>(table: T, object: Stored
   const change = { kind: 'put', table, object } as unknown as Change;
   return { preconditions: [unchanged<T>(table, object)], changes: [change] };
 }
+
+/** Joins transactions that write different objects. */
+export function allOf(parts: readonly Transaction[]): Transaction {
+  return {
+    preconditions: parts.flatMap(({ preconditions }) => preconditions),
+    changes: parts.flatMap(({ changes }) => changes),
+  };
+}

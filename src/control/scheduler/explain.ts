@@ -12,7 +12,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
 import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
-import { findVolumeSite } from '../volumes/index.ts';
+import { findVolumeSites } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
@@ -153,10 +153,8 @@ export interface VolumeExplanation {
 
 /** Explains where the data of a service's slots is, what their tasks wait for, and where moved tasks left data. */
 export function explainVolumes(view: View, serviceId: ServiceId): readonly VolumeExplanation[] {
-  const slots = [...view.find('volumeLocation', 'service', serviceId)].map(({ Slot }) => Slot).sort((a, b) => a - b);
-  return slots.flatMap((slot) => {
-    const site = findVolumeSite(view, serviceId, slot);
-    if (site === undefined) return [];
+  return findVolumeSites(view, serviceId).flatMap((site) => {
+    const { Slot: slot } = site;
     const at = ({ NodeID, Hostname }: { NodeID: NodeId; Hostname: string }, text: string) => ({
       nodeId: NodeID,
       hostname: Hostname,

@@ -1,23 +1,24 @@
-import type { ConditionType, NodeId, ServiceId, Task, TaskId } from '../../model/index.ts';
+import type { ConditionType, NodeId, ServiceId, Task, TaskId, VolumeRecord } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
 import { findHold } from '../holds/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { Dependents } from '../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
+import { StagedView } from '../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
 import { isAssigned, isLive, replaceTask, slotKeyOf, toleratedConditions, withObservedStatus } from '../tasks/index.ts';
-import { findDeclaredSite, findStartingSite, findVolumeSite, hasSlotHistory } from '../volumes/index.ts';
+import { hasSlotHistory, hasVolumeRecords, hostnameOfData, mountsLocalVolumes } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
 import { GroupQueue } from './group-queue.ts';
 import { entryMatches, mayOverlapPredecessor, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
-import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
+import { confirmPreassigned, needsBindings, placeGroup, type SchedulingPass } from './place.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
 import { Group, type Request } from './request.ts';
-import { hostnameOf } from './volume-affinity.ts';
+import { awaitedSites } from './volume-affinity.ts';
 
 /**
  * Creates the loop that assigns pending tasks to nodes.
@@ -96,6 +97,7 @@ class Scheduler implements Loop {
         this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
       // The cluster object holds the eviction pause, which extends the wait for a down node.
       if (changed.table === 'cluster') for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
+      if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
       if (changed.table === 'volumeHold') this.#markHeld();
       if (changed.table === 'template') {
         const template = changed.after ?? changed.before;
@@ -121,8 +123,10 @@ class Scheduler implements Loop {
     this.#syncTolerated(view);
     this.#retry(changes);
     const assignments = new Assignments();
+    let bound: StagedView | undefined;
     const pass = {
       view,
+      boundView: () => (bound ??= new StagedView(view)),
       nodeSet: this.#nodeSet,
       choosers: this.#choosers,
       pendingReleases: this.#pendingReleases,
@@ -148,6 +152,10 @@ class Scheduler implements Loop {
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
+  }
+
+  #markRecord(...versions: ReadonlyArray<VolumeRecord | undefined>): void {
+    for (const record of versions) if (record !== undefined) this.#wake(record.NodeID);
   }
 
   /** Examines the held tasks again. Those that are still held return to the set. */
@@ -296,16 +304,19 @@ class Scheduler implements Loop {
     if (this.#mayHaveHolds && findHold(view, slotKeyOf(task)) !== undefined) return void this.#held.add(task.ID);
     const request = this.#nodeSet.services.requestForTask(view, task);
     if (request === undefined) return;
-    if (request.requirements.hasLocalVolumes && this.#enqueueWithVolumes(view, task, request)) return;
+    if (request.requirements.hasMounts && this.#enqueueWithVolumes(view, task, request)) return;
     const group = this.#groupOf(task, request);
     if (group.add(task, mayBeQueued, this.#nodeSet.taskGeneration)) this.#queue.mark(group);
   }
 
-  /** Gives a task its own group if its slot may have data on a node. The first task of a slot needs none. */
+  /** Gives a task its own group if it may have data on a node. Without volume records, the first task of a slot has none. */
   #enqueueWithVolumes(view: View, task: Task, request: Request): boolean {
     let group = this.#withVolumes.get(task.ID);
     if (group === undefined) {
-      if (task.NodeID !== undefined || !hasSlotHistory(view, task)) return false;
+      const mayHaveData = hasVolumeRecords(view)
+        ? needsBindings(view, task)
+        : mountsLocalVolumes(view, task) && hasSlotHistory(view, task);
+      if (task.NodeID !== undefined || !mayHaveData) return false;
       group = new Group(request, ++this.#lastOrder, task.ID);
       group.followsVolumes = true;
       this.#withVolumes.set(task.ID, group);
@@ -323,7 +334,7 @@ class Scheduler implements Loop {
     if (isPending) group.request = pass.nodeSet.services.requestForTask(pass.view, task) ?? group.request;
     const decision = isPending ? placeWithVolumes(pass, group, task) : settled;
     const isWaiting = isPending && !pass.nodeSet.hasTask(id);
-    if (isWaiting) this.#waiting.set(group, volumeWaitKeys(pass.view, task));
+    if (isWaiting) this.#waiting.set(group, volumeWaitKeys(pass.boundView(), task));
     else {
       this.#waiting.delete(group);
       this.#withVolumes.delete(id);
@@ -414,11 +425,7 @@ function ruleLookup(view: View): Pick<SchedulingPass, 'relationsOf' | 'takeScann
  * slot, the node with the data, or another node with the same hostname.
  */
 function volumeWaitKeys(view: View, task: Task): readonly string[] {
-  const site =
-    findVolumeSite(view, task.ServiceID, task.Slot) ??
-    findDeclaredSite(view, task) ??
-    findStartingSite(view, task.ServiceID, task.Slot);
-  const nodeKeys = site === undefined ? [] : [site.NodeID, hostnameOf(view, site)];
+  const nodeKeys = awaitedSites(view, task).flatMap((site) => [site.NodeID, hostnameOfData(view, site)]);
   return [task.ID, task.ServiceID, slotKeyOf(task), ...nodeKeys];
 }
 

@@ -5,9 +5,10 @@ import { PENDING_MESSAGE } from '../allocator/index.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { put, specUnchanged, taskUnchanged, withDesiredState } from '../tasks/index.ts';
+import { areClaimsOutdated, hasVolumeRecords, hostnameOfData } from '../volumes/index.ts';
 import type { Candidate } from './candidate.ts';
 import {
-  assignIndividually,
+  assignWithVolumes,
   chargedFor,
   explainBlocked,
   noSuitableNode,
@@ -17,13 +18,18 @@ import {
   withChooser,
 } from './place.ts';
 import { type Group, withTolerated } from './request.ts';
-import { describeVolumePlan, hostnameOf, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
+import { describeVolumePlan, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
+
+const CLAIMS_POLL_MS = 100;
 
 /** Schedules a task whose slot may have local volumes on some node, or records what the task waits for. */
 export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task): Decision {
-  const { view, nodeSet, context } = pass;
+  const { nodeSet, context } = pass;
+  const view = pass.boundView();
   const service = view.get('service', task.ServiceID);
   if (service === undefined) return settled;
+  if (hasVolumeRecords(view) && areClaimsOutdated(view, task, context))
+    return { transactions: [], recheckAt: context.now + CLAIMS_POLL_MS };
   const plan = planVolumeAffinity(view, {
     service,
     task,
@@ -95,12 +101,12 @@ function assign(
   conditions: readonly Precondition[],
 ): Decision {
   const all = [...conditions, ...pass.pendingReleases.preconditions(candidate, request)];
-  return { transactions: [assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, all)] };
+  return { transactions: [assignWithVolumes(pass, task, candidate, request, PLACED_MESSAGE, all)] };
 }
 
 function noticeOf(Kind: VolumeNotice['Kind'], view: View, service: Service, plan: VolumePlan): VolumeNotice {
   const { NodeID, Volumes } = plan.site;
-  const Hostname = hostnameOf(view, plan.site);
+  const Hostname = hostnameOfData(view, plan.site);
   return {
     Kind,
     ServiceName: service.Spec.Name ?? '',

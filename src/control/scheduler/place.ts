@@ -1,10 +1,13 @@
-import type { ConditionType, ServiceId, Task } from '../../model/index.ts';
+import { type ConditionType, recordedMounts, type ServiceId, type Task } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { AffinityCheck, describeGroup, type Relations } from '../affinity/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
 import { type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
+import type { StagedView } from '../runtime/staged-view.ts';
 import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
+import { allOf } from '../runtime/writes.ts';
 import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
+import { bindVolumes, effectiveSpec, hasVolumeRecords } from '../volumes/index.ts';
 import { AffinityChooser, locateInServiceStates } from './affinity-chooser.ts';
 import type { Assignments } from './assignments.ts';
 import type { Candidate } from './candidate.ts';
@@ -23,6 +26,8 @@ const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node'
 /** The state of one scheduling pass. */
 export interface SchedulingPass {
   readonly view: View;
+  /** The view with the assignments of this pass that involve volume records. Tasks that share a new volume must see each other. */
+  readonly boundView: () => StagedView;
   readonly nodeSet: NodeSet;
   readonly choosers: ChooserCache;
   readonly pendingReleases: PendingReleases;
@@ -126,6 +131,8 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   if (isEligible(candidate, lastResort) && hasCapacity(candidate, request)) {
     group.dequeue();
     const conditions = pendingReleases.preconditions(candidate, request);
+    if (request.requirements.hasMounts && needsBindings(view, task))
+      return { transactions: [assignWithVolumes(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
     if (reservesGeneric(request.requirements) || conditions.length > 0)
       return { transactions: [assignIndividually(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
     assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
@@ -256,6 +263,19 @@ export function assignIndividually(
     changes: [{ kind: 'put', table: 'task', object: assigned }],
   };
 }
+
+export function needsBindings(view: View, task: Task): boolean {
+  return hasVolumeRecords(view) && recordedMounts(effectiveSpec(view, task)).length > 0;
+}
+
+/** Like `assignIndividually`, but the same transaction binds the task to the volume records of its node. */
+export const assignWithVolumes: typeof assignIndividually = (pass, task, candidate, ...rest) => {
+  if (!hasVolumeRecords(pass.view)) return assignIndividually(pass, task, candidate, ...rest);
+  const bound = bindVolumes(pass.boundView(), task, candidate.node, pass.context);
+  const transaction = allOf([assignIndividually(pass, bound.task, candidate, ...rest), bound.transaction]);
+  pass.boundView().add(transaction);
+  return transaction;
+};
 
 export function stayPending(task: Task, { Message, Err }: { Message: string; Err?: string }, context: LoopContext) {
   if (task.Status.Message === Message && task.Status.Err === Err) return [];

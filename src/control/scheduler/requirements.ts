@@ -8,7 +8,6 @@ import {
   INGRESS,
   isEncrypted,
   joinsIngress,
-  localVolumeMounts,
   maxReplicasPerNode,
   type Network,
   parseConstraints,
@@ -36,7 +35,7 @@ export interface Requirements extends ConditionNeeds {
   readonly platforms: ReadonlyArray<{ readonly architecture: string; readonly os: string }>;
   readonly volumeDrivers: readonly string[];
   /** Whether the task writes to named local volumes, which tie its slot to a node. */
-  readonly hasLocalVolumes: boolean;
+  readonly hasMounts: boolean;
   readonly logDriver: string | undefined;
   /** The drivers of the task's networks, except for overlay, which every node has. */
   readonly networkDrivers: readonly string[];
@@ -56,7 +55,7 @@ export interface Requirements extends ConditionNeeds {
 interface PlacementInputs {
   readonly spec: Pick<TaskSpec, 'Placement' | 'Resources' | 'LogDriver'>;
   readonly volumeDrivers: readonly string[];
-  readonly hasLocalVolumes: boolean;
+  readonly hasMounts: boolean;
   readonly hostPorts: readonly string[];
   readonly hostNeeds: HostNeeds | undefined;
   readonly networkNeeds: NetworkRequirements;
@@ -95,7 +94,7 @@ function isSame(a: PlacementInputs, b: PlacementInputs): boolean {
     equalCanonical(a.spec.Resources?.Reservations, b.spec.Resources?.Reservations) &&
     a.spec.LogDriver?.Name === b.spec.LogDriver?.Name &&
     equalCanonical(a.volumeDrivers, b.volumeDrivers) &&
-    a.hasLocalVolumes === b.hasLocalVolumes &&
+    a.hasMounts === b.hasMounts &&
     equalCanonical(a.hostPorts, b.hostPorts) &&
     equalCanonical(a.hostNeeds, b.hostNeeds) &&
     equalCanonical(a.imageArchitectures, b.imageArchitectures) &&
@@ -113,7 +112,7 @@ export const ANY_NODE: Requirements = {
   constraints: none,
   platforms: none,
   volumeDrivers: none,
-  hasLocalVolumes: false,
+  hasMounts: false,
   logDriver: undefined,
   networkDrivers: none,
   encryption: false,
@@ -139,7 +138,7 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
   return {
     spec: Spec,
     volumeDrivers: volumeDrivers(template),
-    hasLocalVolumes: localVolumeMounts(Spec).length > 0,
+    hasMounts: Spec.ContainerSpec?.Mounts !== undefined,
     hostPorts: flatMapShared(EndpointSpec?.Ports, ({ Protocol, PublishMode, PublishedPort = 0 }) =>
       PublishMode === 'host' && PublishedPort > 0 ? [`${Protocol ?? 'tcp'}/${PublishedPort}`] : none,
     ),
@@ -161,7 +160,7 @@ function pinnedArchitectures({ Image }: TaskTemplate): readonly string[] {
 }
 
 function parseRequirements(inputs: PlacementInputs): Requirements {
-  const { spec, volumeDrivers, hasLocalVolumes, hostPorts, hostNeeds, networkNeeds } = inputs;
+  const { spec, volumeDrivers, hasMounts, hostPorts, hostNeeds, networkNeeds } = inputs;
   const { Placement } = spec;
   const reserved = reservations(spec);
   // The spec may still have the platforms that the docker CLI found for an earlier image from a registry.
@@ -185,7 +184,7 @@ function parseRequirements(inputs: PlacementInputs): Requirements {
     generic: flatMapShared(reserved.generic, ({ DiscreteResourceSpec: discrete }) =>
       discrete === undefined ? [] : [{ kind: discrete.Kind ?? '', amount: Number(discrete.Value ?? 0) }],
     ),
-    hasLocalVolumes,
+    hasMounts,
     hostPorts,
     maxReplicas: maxReplicasPerNode(spec),
     spread: flatMapShared(Placement?.Preferences, ({ Spread }) => parseSpread(Spread?.SpreadDescriptor ?? '')),

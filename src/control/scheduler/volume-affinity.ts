@@ -11,13 +11,26 @@ import {
   type Service,
   type Task,
   unreachableTimeoutMs,
+  type VolumeRecord,
   type VolumeSite,
   volumeAffinityOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { evictionPauseEnd } from '../eviction-pause/index.ts';
 import { blockingConditions, isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
-import { findDeclaredSite, findStartingSite, findVolumeSite } from '../volumes/index.ts';
+import {
+  dataQueryOf,
+  describeSplit,
+  findDeclaredSite,
+  findFormerWriter,
+  findStartingSite,
+  findVolumeRecord,
+  findVolumeSite,
+  hasVolumeRecords,
+  hostnameOfData,
+  locateData,
+  siteOfRecords,
+} from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
 import { createEntry } from './node-set.ts';
@@ -54,13 +67,54 @@ export interface VolumeQuery {
 /** Decides how a pending task is placed. Returns `undefined` if it has no data to stay with. */
 export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan | undefined {
   const { service, task } = query;
+  // A one-off task has a constraint for the node of the replica that it stands in for.
+  if (service.Internal.Run !== undefined) return undefined;
   const site = findVolumeSite(view, service.ID, task.Slot);
   const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
-  if (declared !== undefined) return planForDeclaredSite(view, query, declared);
+  if (declared !== undefined) {
+    const records = declared.Volumes.flatMap((name) => findVolumeRecord(view, declared.NodeID, name) ?? []);
+    return afterFormerWriters(view, query, records, planForDeclaredSite(view, query, declared));
+  }
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
-  if (site !== undefined) return planForSite(view, query, site);
-  // A slot that has not run yet has no data to wait for or to leave behind.
-  const starting = findStartingSite(view, service.ID, task.Slot);
+  const plan = hasVolumeRecords(view) ? planForRecords(view, query) : site && planForSite(view, query, site);
+  return plan ?? planForStartingSite(view, query);
+}
+
+/** Returns the nodes that a pending task may be waiting for. */
+export function awaitedSites(view: View, task: Task): Array<Pick<VolumeSite, 'NodeID' | 'Hostname'>> {
+  const data = locateData(view, dataQueryOf(view, task));
+  const sites = [
+    findVolumeSite(view, task.ServiceID, task.Slot),
+    findDeclaredSite(view, task),
+    findStartingSite(view, task.ServiceID, task.Slot),
+    data.kind === 'anywhere' ? undefined : data.records[0],
+    data.kind === 'split' ? data.elsewhere : undefined,
+  ];
+  return sites.filter((site) => site !== undefined);
+}
+
+function planForRecords(view: View, query: VolumeQuery): VolumePlan | undefined {
+  const data = locateData(view, dataQueryOf(view, query.task));
+  const records = data.kind === 'anywhere' ? [] : data.records;
+  const site = siteOfRecords(records);
+  if (site === undefined) return undefined;
+  if (data.kind === 'split') return { kind: 'await-node', site, reason: describeSplit(view, data) };
+  return afterFormerWriters(view, query, records, planForSite(view, query, site));
+}
+
+function afterFormerWriters(
+  view: View,
+  { task }: VolumeQuery,
+  records: readonly VolumeRecord[],
+  plan: VolumePlan,
+): VolumePlan {
+  const writer = plan.kind === 'stay' ? findFormerWriter(view, task, records) : undefined;
+  return writer === undefined ? plan : { kind: 'await-stop', site: plan.site, task: writer };
+}
+
+/** A slot that has not run yet has no data to wait for or to leave behind. */
+function planForStartingSite(view: View, query: VolumeQuery): VolumePlan | undefined {
+  const starting = findStartingSite(view, query.service.ID, query.task.Slot);
   const plan = starting && planForSite(view, query, starting);
   return plan?.kind === 'stay' || plan?.kind === 'stop-first' ? plan : undefined;
 }
@@ -79,50 +133,71 @@ function planForDeclaredSite(view: View, query: VolumeQuery, site: VolumeSite): 
   return plan.kind === 'move' ? wait(plan.reason) : plan;
 }
 
+/** Checks the node itself first, and then the tasks on it. */
 function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {
-  const { service, request, now } = query;
-  const slot = query.task.Slot;
-  const affinity = volumeAffinityOf(service.Spec);
-  const ineligible = (reason: string): VolumePlan =>
-    affinity === 'require'
-      ? { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` }
-      : { kind: 'move', site, reason };
-  const lost = (reason: string): VolumePlan => {
-    const rejoined = findRejoinedHost(view, site, query);
-    if (rejoined === undefined) return ineligible(reason);
-    if (affinity !== 'require') return { kind: 'follow-host', site, candidate: rejoined };
-    const command = `docker service update --label-add ruche.volume.affinity=prefer ${service.Spec.Name}`;
-    const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
-    return { kind: 'await-node', site, reason: `${reason}; ${advice}` };
-  };
   const candidate = query.candidateOf(site.NodeID);
-  if (candidate === undefined) return lost('node was removed');
+  if (candidate === undefined) return planForLostNode(view, query, site, 'node was removed');
   const { node } = candidate;
-  const availability = node.Spec.Availability ?? 'active';
-  const isDown = node.Status.State === 'down';
-  // Operators usually drain a node before it leaves the swarm.
-  const unavailable = isDown ? lost : ineligible;
-  if (availability !== 'active') return unavailable(`node availability is ${availability}`);
-  const reasons = rejectionReasons(candidate, request).filter(appliesToVolumeNode);
-  const permanent = reasons.filter(({ filter }) => !dependsOnTasks(filter));
-  if (permanent.length > 0) return unavailable(joinReasons(permanent));
-
-  if (isDown) {
-    const { since, until } = waitForDownNode(view, service, node);
-    // A node cannot return if another node has taken over both its hostname and its address.
-    const { Addr } = node.Status;
-    const isReplaced = Addr !== undefined && findRejoinedHost(view, site, query)?.node.Status.Addr === Addr;
-    if (affinity === 'require' || isReplaced || now >= until) return lost('node is down');
-    const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
-    return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
-  }
+  const obstacle = findLastingObstacle(candidate, query.request);
+  if (node.Status.State === 'down')
+    // Operators usually drain a node before it leaves the swarm.
+    return obstacle === undefined
+      ? planForDownNode(view, query, site, node)
+      : planForLostNode(view, query, site, obstacle);
+  if (obstacle !== undefined) return moveOrWait(query, site, obstacle);
   // The node either reconnects or is marked down within a few heartbeats.
   if (node.Status.State !== 'ready') return { kind: 'await-node', site, reason: 'node is reconnecting' };
   // An attempt that is bound to fail would use up the task's restart attempts.
-  const conditions = blockingConditions(node, request.requirements);
+  const conditions = blockingConditions(node, query.request.requirements);
   if (conditions.some(({ Type }) => !conditionTraits[Type].mayStartTasks))
     return { kind: 'await-node', site, reason: describeConditions(conditions) };
+  return planForReadyNode(view, query, site, candidate);
+}
 
+/** Describes what keeps a task off a node even if the node is up and empty. */
+function findLastingObstacle(candidate: Candidate, request: Request): string | undefined {
+  const { Availability = 'active' } = candidate.node.Spec;
+  if (Availability !== 'active') return `node availability is ${Availability}`;
+  const reasons = rejectionReasons(candidate, request).filter(
+    (reason) => appliesToVolumeNode(reason) && !dependsOnTasks(reason.filter),
+  );
+  return reasons.length === 0 ? undefined : joinReasons(reasons);
+}
+
+function moveOrWait({ service }: VolumeQuery, site: VolumeSite, reason: string): VolumePlan {
+  if (volumeAffinityOf(service.Spec) !== 'require') return { kind: 'move', site, reason };
+  return { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` };
+}
+
+function planForDownNode(view: View, query: VolumeQuery, site: VolumeSite, node: Node): VolumePlan {
+  const { since, until } = waitForDownNode(view, query.service, node);
+  // A node cannot return if another node has taken over both its hostname and its address.
+  const { Addr } = node.Status;
+  const isReplaced = Addr !== undefined && findRejoinedHost(view, site, query)?.node.Status.Addr === Addr;
+  if (volumeAffinityOf(query.service.Spec) === 'require' || isReplaced || query.now >= until)
+    return planForLostNode(view, query, site, 'node is down');
+  const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
+  return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
+}
+
+/** The node is not expected back, but its host may have joined the swarm again. */
+function planForLostNode(view: View, query: VolumeQuery, site: VolumeSite, reason: string): VolumePlan {
+  const { Spec } = query.service;
+  const rejoined = findRejoinedHost(view, site, query);
+  if (rejoined === undefined) return moveOrWait(query, site, reason);
+  if (volumeAffinityOf(Spec) !== 'require') return { kind: 'follow-host', site, candidate: rejoined };
+  const command = hasVolumeRecords(view)
+    ? `ruche volume reset ${site.Volumes.join(' ')} --to ${rejoined.node.ID}`
+    : `docker service update --label-add ruche.volume.affinity=prefer ${Spec.Name}`;
+  const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
+  return { kind: 'await-node', site, reason: `${reason}; ${advice}` };
+}
+
+/** The task waits for its predecessors, and for the capacity that stopping tasks are about to release. */
+function planForReadyNode(view: View, query: VolumeQuery, site: VolumeSite, candidate: Candidate): VolumePlan {
+  const { service, request } = query;
+  const { node } = candidate;
+  const slot = query.task.Slot;
   const predecessors = [...view.tasksOfSlot(service.ID, slot)].filter((task) => occupies(task, node));
   // A start delay is not enough to keep two tasks out of one directory. It does not cover a task whose node was down
   // when it was replaced, and it expires before a long stop grace period does.
@@ -130,6 +205,7 @@ function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePl
   if (stopping !== undefined) return { kind: 'await-stop', site, task: stopping };
   // The replacement was created for a drain that has been canceled, so it was never meant to share the volume.
   if (predecessors.some(isMigrating)) return { kind: 'stop-first', site, tasks: predecessors };
+  const reasons = rejectionReasons(candidate, request).filter(appliesToVolumeNode);
   if (reasons.length === 0) return { kind: 'stay', site, candidate };
 
   const others = [...view.tasksOfNode(node.ID)].filter((task) => occupies(task, node));
@@ -140,12 +216,12 @@ function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePl
   const unrelated = remaining.filter((task) => task.ServiceID !== service.ID || task.Slot !== slot);
   if (predecessors.length > 0 && fitsBeside(view, node, unrelated, request))
     return { kind: 'stop-first', site, tasks: predecessors };
-  return ineligible(joinReasons(reasons));
+  return moveOrWait(query, site, joinReasons(reasons));
 }
 
 /** Describes a plan for `docker service ps`, events, the log and `ruche explain`. The node comes first, because the CLI truncates errors. */
 export function describeVolumePlan(view: View, plan: VolumePlan): string {
-  const host = hostnameOf(view, plan.site);
+  const host = hostnameOfData(view, plan.site);
   const volumes = describeVolumes(plan.site.Volumes);
   switch (plan.kind) {
     case 'stay':
@@ -165,17 +241,13 @@ export function describeVolumePlan(view: View, plan: VolumePlan): string {
   }
 }
 
-export function hostnameOf(view: View, site: VolumeSite): string {
-  return view.get('node', site.NodeID)?.Description?.Hostname ?? site.Hostname;
-}
-
 /**
  * Finds a suitable node that has the hostname of the node with the data. A host gets a new node ID when it leaves the swarm
  * and joins it again, but it keeps its volumes.
  */
 function findRejoinedHost(view: View, site: VolumeSite, { candidateOf, request }: VolumeQuery): Candidate | undefined {
   return view
-    .byName('node', hostnameOf(view, site))
+    .byName('node', hostnameOfData(view, site))
     .map(({ ID }) => candidateOf(ID))
     .find(
       (candidate) =>

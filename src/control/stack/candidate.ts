@@ -34,6 +34,7 @@ import { isLive } from '../tasks/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContext } from '../writes/index.ts';
 import { contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
+import { keepImplicitVolumes } from './implicit-volumes.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
 
@@ -49,6 +50,8 @@ export interface Candidate {
   /** The store as it will be after the preparations. */
   readonly view: View;
   readonly warnings: readonly string[];
+  /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
+  readonly refusal?: string | undefined;
   /** The IDs of the secrets and configs whose content comes from a rotation, although the request has another one. */
   readonly overriddenFiles: ReadonlySet<string>;
 }
@@ -105,7 +108,10 @@ export function candidateOfRevision(
   const copies = Services.map((service) =>
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
-      const named = mapNetworks(service.Spec, (id) => networkNames.get(id) ?? id);
+      const named = mapNetworks(
+        keepImplicitVolumes(view, service.Spec, live?.Spec),
+        (id) => networkNames.get(id) ?? id,
+      );
       const Spec = markVolumeClaims(resolver.withNetworkIds(named), context.permissions, live?.Spec);
       // The credentials of an old revision may have expired.
       const Credentials = (live && reusableCredentials(live, Spec)) ?? service.Credentials;

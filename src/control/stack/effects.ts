@@ -1,10 +1,12 @@
 /** What the changes of a deployment mean for tasks, for data, and for changes that others have made. */
 import { formatList } from '../../base/index.ts';
 import {
+  dataMounts,
+  dataNameOf,
   desiredReplicas,
+  hasRequiredData,
   isAutoscaled,
   isJob,
-  localVolumeMounts,
   type Mount,
   matchesConstraints,
   parseConstraints,
@@ -15,16 +17,18 @@ import {
   type StackVolumeSite,
   type StoredStack,
   serviceModeKind,
-  stackId,
   type Task,
   withAutoscaledReplicas,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { mayRunGlobal } from '../restart/index.ts';
 import { isLive, slotKeyOf } from '../tasks/index.ts';
+import { hasVolumeRecords, implicitMounts, locateReplica } from '../volumes/index.ts';
 import { matches, type ServiceChange } from './compare.ts';
+import { checkedSlots } from './existing-data.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
-import { rememberVolumes } from './volumes.ts';
+import { writtenVolumes } from './handover.ts';
+import { stackVolumeSites } from './volumes.ts';
 
 /** The numbers of replicas that are added, that get a new task, and that are removed. A job only starts tasks. */
 export interface TaskEffects {
@@ -65,17 +69,20 @@ function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): 
 
 /** Describes the data that the services use now and will no longer see. A deployment deletes none of it. */
 export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
-  const sites = rememberVolumes(view, stack, view.get('stack', stackId(stack))?.Volumes ?? []);
-  const stillMounted = new Set(changes.flatMap(({ desired }) => dataMounts(desired?.Spec).map(sourceOf)));
+  const sites = stackVolumeSites(view, stack);
+  const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
   return changes.flatMap(({ name, live, desired }) => {
     if (live === undefined) return [];
     const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-    const unmounted = dataMounts(live.Spec).flatMap((mount) => {
-      const data = sourceOf(mount) + onNodes(sites.filter(({ Name }) => Name === mount.Source));
+    const unmounted = writableMounts(live.Spec).flatMap((mount) => {
+      const copies = sites.filter(({ Name }) => Name === dataNameOf(mount));
+      const data = sourceOf(mount) + onNodes(copies);
       const successor = next.find(({ Target }) => Target === mount.Target);
       if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
         return `${name}: ${mount.Target} changes from ${data} to ${sourceOf(successor)}, and the data is not copied`;
-      const isAbandoned = mount.Type === 'volume' && !stillMounted.has(sourceOf(mount));
+      const isAbandoned =
+        (mount.Type === 'volume' || copies.length > 0) &&
+        (!stillMounted.has(sourceOf(mount)) || (desired === undefined && isNamedAfterService(mount)));
       return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
     });
     return desired === undefined ? unmounted : [...unmounted, ...scaledDownData(live, desired.Spec, sites)];
@@ -86,17 +93,16 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
 function scaledDownData(live: Service, spec: ServiceSpec, sites: readonly StackVolumeSite[]): string[] {
   const [before, after] = [desiredReplicas(live.Spec), desiredReplicas(spec)];
   if (isAutoscaled(spec)) return [];
-  if (serviceModeKind(spec) !== 'replicated' || after >= before || localVolumeMounts(spec.TaskTemplate).length === 0)
-    return [];
+  if (serviceModeKind(spec) !== 'replicated' || after >= before || writtenVolumes(spec).size === 0) return [];
   const own = sites.filter(({ Service, Slot }) => Service === spec.Name && Slot <= before);
   const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
-  const volumes = localVolumeMounts(spec.TaskTemplate).length;
+  const volumes = writtenVolumes(spec).size;
   // The scheduler chooses which replicas stop, so only the number of copies is known.
   if (after === 0 || copies.size <= after * volumes) return [];
   return [`${spec.Name}: with fewer replicas, some of its volumes${onNodes(own)} are no longer used`];
 }
 
-function dataMounts(spec: ServiceSpec | undefined): Mount[] {
+function writableMounts(spec: ServiceSpec | undefined): Mount[] {
   const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
   return mounts.filter(({ Type, Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly);
 }
@@ -107,19 +113,34 @@ function sourceOf({ Type, Source }: Mount): string {
   return Source ? `the volume ${Source}` : 'an anonymous volume';
 }
 
-function onNodes(sites: readonly StackVolumeSite[]): string {
+/** Another service gets another volume from the same template. */
+function isNamedAfterService({ Source = '' }: Mount): boolean {
+  return /\{\{[^{}]*\.Service\./.test(Source);
+}
+
+function onNodes(sites: ReadonlyArray<Pick<StackVolumeSite, 'Hostname'>>): string {
   const hostnames = [...new Set(sites.map(({ Hostname }) => Hostname))].sort();
   return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
 }
 
-/** Unlike Compose, a service does not pass an anonymous volume on to the task that replaces its owner. */
-export function anonymousVolumeWarnings(changes: readonly ServiceChange[]): string[] {
-  return changes.flatMap(({ name, live, startsTasks }) => {
-    if (live === undefined || !startsTasks || isJob(live.Spec)) return [];
-    const mounts = live.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-    return mounts
-      .filter(({ Type, Source, ReadOnly }) => Type === 'volume' && !Source && !ReadOnly)
-      .map(({ Target }) => `${name}: new tasks do not get the data in ${Target}; to keep it, give the volume a name`);
+/** Describes the data of each service that a deployment changes: where it is, and whether it is backed up. */
+export function describePlannedData(view: View, changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap(({ name, action, live, desired }) => {
+    if (desired === undefined || action === 'none' || !hasVolumeRecords(view) || !hasRequiredData(desired.Spec))
+      return [];
+    const { Spec } = desired;
+    const located = checkedSlots(Spec).map((slot) => locateReplica(view, { ID: live?.ID, Spec }, slot));
+    const records = located.flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+    return dataMounts(Spec).map((mount) => {
+      const copies = records.filter(({ Name }) => Name === dataNameOf(mount) || mount.Source?.includes('{{'));
+      const place = located.length === 0 ? ' on each node' : onNodes(copies) || ' (new)';
+      const isCovered = mount.Type === 'volume' || Spec.Labels?.['ruche.backup.command'] !== undefined;
+      const isBackedUp =
+        isCovered && Spec.Labels?.['ruche.backup.schedule'] !== undefined && view.count('backupRepository') > 0;
+      const line = `${name}: ${mount.Target} is ${sourceOf(mount)}${place}, ${isBackedUp ? 'with' : 'without'} scheduled backups`;
+      if (mount.Type === 'volume' && !implicitMounts(Spec).includes(mount)) return line;
+      return `${line}; it ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
+    });
   });
 }
 

@@ -1,5 +1,6 @@
 import { assert, formatList, type Instant, RucheError } from '../../base/index.ts';
 import {
+  isHostPath,
   pinOf,
   type RevisionContent,
   type RevisionRecord,
@@ -9,12 +10,14 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { unchanged } from '../runtime/writes.ts';
+import { recordRemoval, servicesOfRecord } from '../volumes/index.ts';
 import { payloadRemoval, serviceRemoval, timeOfDay, unusedNetworkRemoval } from '../writes/index.ts';
 import type { Batch } from './batch.ts';
 import { matchesDuringDeployment } from './compare.ts';
 import { withNote, withResult } from './failure.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from './find.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
+import { stackVolumeSites } from './volumes.ts';
 import { hasStopped } from './write-service.ts';
 
 /** One step of the `removal` phase. It removes the services that are not in the revision, and waits for their tasks. */
@@ -52,6 +55,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
+  if (isRemoved && ForgetsVolumes) forgetVolumes(view, stack, batch);
   if (!batch.isEmpty) return stack;
 
   const ended = withDeployment(withLatestRecord(stack, { State: Result, EndedAt: timeOfDay(view, now) }), {
@@ -61,13 +65,22 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
     recordPins(view, stack, batch);
     return running === undefined ? ended : { ...ended, Current: running };
   }
-  const isForgotten = ForgetsVolumes === true || stack.Volumes.length === 0;
+  const isForgotten =
+    ForgetsVolumes === true || stack.Volumes.length + stackVolumeSites(view, stack.Spec.Name).length === 0;
   for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
     const id = stackRevisionId(stack.Spec.Name, dropped.Number);
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });
   }
   const { Current: _removed, ...rest } = ended;
   return isForgotten ? undefined : { ...rest, History: ended.History.slice(-1) };
+}
+
+/** The user has deleted the volumes. One that a service of another stack still claims keeps its record, so that the loss is reported. */
+function forgetVolumes(view: View, stack: StoredStack, batch: Batch): void {
+  for (const record of view.find('volumeRecord', 'stack', stack.Spec.Name)) {
+    const wasDeleted = !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0;
+    if (wasDeleted && !batch.isFull) batch.add(recordRemoval(view, record));
+  }
 }
 
 /** Returns the revision that runs after a deployment. After a failure without a complete rollback, none does. */

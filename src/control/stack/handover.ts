@@ -1,5 +1,5 @@
 /** A deployment can hand a volume from one service to another, as a rename does. The two must never write to it together. */
-import { describeVolumes, localVolumeMounts, type ServiceSpec } from '../../model/index.ts';
+import { dataMounts, dataNameOf, describeVolumes, localVolumeMounts, type ServiceSpec } from '../../model/index.ts';
 
 /** The spec that a service has, and the one that the deployment gives it. Either is undefined if the service does not exist then. */
 export interface SpecChange {
@@ -40,6 +40,9 @@ function releasedVolumes({ live, desired }: SpecChange): ReadonlySet<string> {
   return writtenVolumes(live?.Spec).difference(writtenVolumes(desired?.Spec));
 }
 
-function writtenVolumes(spec: ServiceSpec | undefined): ReadonlySet<string> {
-  return new Set(localVolumeMounts(spec?.TaskTemplate).map(({ Source = '' }) => Source));
+/** Returns the names of the local volumes and of the host paths with data that a service writes to. */
+export function writtenVolumes(spec: ServiceSpec = {}): ReadonlySet<string> {
+  // Version 0.3 has not set the label for host paths.
+  const Labels = { 'ruche.volume.affinity': 'require', ...spec.Labels };
+  return new Set([...localVolumeMounts(spec.TaskTemplate), ...dataMounts({ ...spec, Labels })].map(dataNameOf));
 }

@@ -17,14 +17,23 @@ export {
   removalCandidate,
 } from './candidate.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
-export { anonymousVolumeWarnings, asRevisionService, dataLeftBehind, manualChanges, taskEffects } from './effects.ts';
+export { asRevisionService, dataLeftBehind, describePlannedData, manualChanges, taskEffects } from './effects.ts';
+export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
 export { cancelDeployment } from './failure.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
 export { contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { predictFit } from './fit.ts';
+export {
+  type AnonymousData,
+  anonymousPaths,
+  type ImagePaths,
+  type ImplicitVolumes,
+  nameImplicitVolumes,
+} from './implicit-volumes.ts';
 export { stackLoop } from './loop.ts';
 export { type AcceptedRequest, acceptStackRequest } from './request.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { routeTransferLoop } from './route-transfer.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';
+export { stackVolumeSites } from './volumes.ts';

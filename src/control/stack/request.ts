@@ -35,6 +35,8 @@ export interface AcceptedRequest {
   readonly services: readonly RevisionService[];
   /** The keys are the names of the services. */
   readonly pullPolicies: ReadonlyMap<string, PullPolicy>;
+  /** The names of the services whose images the project builds. */
+  readonly built: ReadonlySet<string>;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -88,7 +90,8 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     secret: Secrets.map((spec) => about(`secret ${spec.Name}`, () => acceptSecretSpec(spec))),
     config: Configs.map((spec) => about(`config ${spec.Name}`, () => acceptConfigSpec(spec))),
   };
-  return { stack, services: [...services.values()], pullPolicies: policies, networks: Networks, payloads };
+  const built = new Set(Services.filter(({ IsBuilt }) => IsBuilt).map(({ Spec = {} }) => nameOfSpec(Spec)));
+  return { stack, services: [...services.values()], built, pullPolicies: policies, networks: Networks, payloads };
 }
 
 /** Runs a check, and adds the name of its object to the message of an error for the user. */

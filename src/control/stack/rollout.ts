@@ -3,7 +3,6 @@ import {
   configuredDeadlineMs,
   type DeploymentFailure,
   isJob,
-  localVolumeMounts,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -17,7 +16,7 @@ import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
 import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
-import { gainedVolumes, predecessorsOf } from './handover.ts';
+import { gainedVolumes, predecessorsOf, writtenVolumes } from './handover.ts';
 import {
   activeProgress,
   isOverdue,
@@ -60,6 +59,8 @@ export class RolloutStep {
   readonly #readiness = new Map<string, Readiness>();
   /** The services that cannot be written, because another one has their port or route. */
   readonly #blocked = new Set<string>();
+  /** The services that give up a volume for which another one waits. */
+  readonly #handingOver = new Set<string>();
 
   constructor(view: View, stack: StoredStack, batch: Batch, context: WriteContext) {
     const { State, Number: latest, RollbackTo } = latestRecord(stack);
@@ -98,6 +99,9 @@ export class RolloutStep {
       return failDeployment(this.#view, this.#updated(), this.#failureOf(failed.Name), now);
 
     for (const entry of this.#all()) if (entry.State === 'waiting' && entry.Action !== 'remove') this.#start(entry);
+    // These do not wait for their turn, because it may come only after their successors. The scheduler then orders the tasks.
+    for (const entry of this.#all())
+      if (entry.State === 'waiting' && this.#handingOver.has(entry.Name)) this.#start(entry);
     if (this.#blocked.size > 0) this.#resolveConflicts();
     const stack = this.#updated();
     // The next step evaluates the writes of this one, and a failure must be decided on a view that includes them.
@@ -164,7 +168,7 @@ export class RolloutStep {
     const { Name, Action, RemovedID } = entry;
     const { now } = this.#context;
     const WaitsFor = [...new Set([...this.#unmetDependencies(Name), ...this.#unreadySuccessors(Name)])];
-    if (WaitsFor.length > 0) {
+    if (WaitsFor.length > 0 && !this.#handingOver.has(Name)) {
       this.#set({ ...withState(entry, 'waiting', { message: `waiting for ${formatList(WaitsFor)}` }), WaitsFor });
       return;
     }
@@ -210,18 +214,23 @@ export class RolloutStep {
   #awaitsPredecessors(entry: ServiceProgress): boolean {
     const successor = this.#changeOf(entry);
     if (gainedVolumes(successor).size === 0) return false;
-    const obsolete = this.#all().filter(({ Action, State }) => Action === 'remove' && State === 'waiting');
+    const waiting = this.#all().filter(({ State }) => State === 'waiting');
     const predecessors = predecessorsOf(
       successor,
-      obsolete.map((other) => this.#changeOf(other)),
+      waiting.map((other) => this.#changeOf(other)),
     );
-    for (const { progress, live } of predecessors)
-      if (live !== undefined && !this.#batch.isFull) this.#remove(progress, live, 'rolling');
+    for (const { progress, live } of predecessors) {
+      if (progress.Action !== 'remove') this.#handingOver.add(progress.Name);
+      else if (live !== undefined && !this.#batch.isFull) this.#remove(progress, live, 'rolling');
+    }
     const isStopping = ({ RemovedID }: ServiceProgress) =>
       RemovedID !== undefined && !hasStopped(this.#view, RemovedID);
+    // Services that exchange their volumes are written together.
+    const awaited = predecessors.filter(
+      ({ name }) => !this.#handingOver.has(name) || !this.#handingOver.has(entry.Name),
+    );
     // A rollback can start while a service that the deployment has removed is still stopping.
-    if (predecessors.length === 0 && ![...this.#all(), ...this.#stack.Deployment.Services].some(isStopping))
-      return false;
+    if (awaited.length === 0 && ![...this.#all(), ...this.#stack.Deployment.Services].some(isStopping)) return false;
     this.#set(withState(entry, 'waiting', { message: 'waiting for the previous user of its volumes to stop' }));
     return true;
   }
@@ -237,7 +246,7 @@ export class RolloutStep {
    */
   #holdsFailedTask(name: string, live: Service | undefined): boolean {
     if (latestRecord(this.#stack).Failure?.Service !== name) return false;
-    return awaitsFailureLog(this.#stack, this.#context.now) && localVolumeMounts(live?.Spec.TaskTemplate).length === 0;
+    return awaitsFailureLog(this.#stack, this.#context.now) && writtenVolumes(live?.Spec).size === 0;
   }
 
   /** Fails the blocked services once no other service can release what they need. */

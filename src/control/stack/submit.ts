@@ -19,9 +19,11 @@ import { unchanged } from '../runtime/writes.ts';
 import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '../writes/index.ts';
 import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
+import { checkDataIsUsable } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, servicesOfStack } from './find.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
+import { keepImplicitVolumes } from './implicit-volumes.ts';
 import { initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
@@ -79,7 +81,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   const stored = view.get('stack', stackId(name));
   if (stored !== undefined && stored.Deployment.Phase !== 'ended')
     throw controlError('stack-busy', { name, revision: latestRecord(stored).Number });
-  const fallback = origin === 'removal' ? undefined : chooseFallback(view, name, stored, now);
+  const fallback =
+    origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(view, name, stored, now));
   options.authorize(fallback?.content);
 
   if (origin === 'removal') checkNoRuns(view, name);
@@ -91,6 +94,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
   }
   checkDistinctRoutes(content.Services);
+  checkDataIsUsable(candidate, changes);
   const rehearsal = rehearse(view, changes, options);
   const canaries = origin === 'rollback' ? new Map<string, number>() : rehearsal.canaries;
   // A rollback runs no job, not even one that loses its schedule.
@@ -225,6 +229,19 @@ function chooseFallback(view: View, name: string, stored: StoredStack | undefine
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
   if (stored !== undefined && hasFailed(stored) && !isStackReady(view, name, now)) return current;
   return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+/** A deployment that names an anonymous volume has taken the data out of it, so its rollback must mount the named one too. */
+function withAdoptedData({ view, content }: Candidate, fallback: Fallback | undefined): Fallback | undefined {
+  if (fallback === undefined) return undefined;
+  const specs = new Map(content.Services.map(({ Spec }) => [Spec.Name, Spec]));
+  const before = fallback.content.Services;
+  const Services = before.map((service) => ({
+    ...service,
+    Spec: keepImplicitVolumes(view, service.Spec, specs.get(service.Spec.Name)),
+  }));
+  const isUnchanged = Services.every(({ Spec }, at) => Spec === before[at]?.Spec);
+  return isUnchanged ? fallback : { number: undefined, content: { ...fallback.content, Services } };
 }
 
 /** A one-off task would keep the networks and secrets of its stack from being removed. */

@@ -10,15 +10,17 @@ import {
   runningSince,
   type Service,
   type StackVolumeSite,
+  stackId,
   type Task,
   type VolumeLocation,
   volumeLocationId,
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
-import { findVolumeSite } from '../volumes/index.ts';
+import { findVolumeSite, hasVolumeRecords, hostnameOfData } from '../volumes/index.ts';
 import { initialMeta } from '../writes/index.ts';
 import { hasPin } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
+import { writtenVolumes } from './handover.ts';
 
 /** The locations of a service are restored in the transaction that creates it, which limits their number. */
 const MAX_REMEMBERED_SLOT = 100;
@@ -26,12 +28,30 @@ const MAX_REMEMBERED_SLOT = 100;
 /** A stack forgets the oldest sites beyond this number, so that it stays small enough to be written at every step. */
 const MAX_SITES = 1_000;
 
-/** Adds the nodes on which a stack's services have used local volumes. Returns `known` itself if nothing is new. */
+/** Lists where a stack has data, with the replica that uses it. Data without a user has an empty service name. */
+export function stackVolumeSites(view: View, stack: string): readonly StackVolumeSite[] {
+  if (!hasVolumeRecords(view)) return rememberVolumes(view, stack, view.get('stack', stackId(stack))?.Volumes ?? []);
+  const names = new Map(Array.from(servicesOfStack(view, stack), ([name, { ID }]) => [ID, name]));
+  const claimed = [...names.keys()].flatMap((id) => [...view.find('volumeRecord', 'service', id)]);
+  const records = [...new Set([...claimed, ...view.find('volumeRecord', 'stack', stack)])];
+  return records
+    .filter(({ State }) => State !== 'new')
+    .flatMap((record) => {
+      const { Name, NodeID, Claims, Released } = record;
+      const site = { Name, NodeID, Hostname: hostnameOfData(view, record) };
+      const own = Claims.filter(({ ServiceID }) => names.has(ServiceID));
+      if (own.length === 0) return [{ ...site, Service: '', Slot: Released?.Slot ?? 0 }];
+      return own.map(({ ServiceID, Slot = 0 }) => ({ ...site, Service: names.get(ServiceID) ?? '', Slot }));
+    });
+}
+
+/** Until the cluster has volume records, adds the nodes on which a stack has used local volumes. Returns `known` itself if nothing is new. */
 export function rememberVolumes(
   view: View,
   stack: string,
   known: readonly StackVolumeSite[],
 ): readonly StackVolumeSite[] {
+  if (hasVolumeRecords(view)) return known;
   const sites = new Map(known.map((site) => [`${site.Slot} ${site.Name}`, site]));
   for (const [Service, { ID, Spec }] of servicesOfStack(view, stack)) {
     if (localVolumeMounts(Spec.TaskTemplate).length === 0) continue;
@@ -51,13 +71,14 @@ export function rememberVolumes(
   return equalCanonical(updated, known) ? known : updated;
 }
 
-/** Returns the writes that tie the replicas of a new service to the nodes that already have their volumes. */
+/** Until the cluster has volume records, returns the writes that tie the replicas of a new service to the nodes with their volumes. */
 export function restoredLocations(
   view: View,
   service: Service,
   sites: readonly StackVolumeSite[],
   now: Instant,
 ): readonly Change[] {
+  if (hasVolumeRecords(view)) return [];
   // The label lets the user say that the data has moved.
   if (service.Spec.Labels?.['ruche.volume.nodes'] !== undefined) return [];
   const sources = localVolumeMounts(service.Spec.TaskTemplate).map(({ Source = '' }) => Source);
@@ -92,8 +113,7 @@ export function mayHaveConvertedData(view: View, live: Service, older: RevisionS
   if (older === undefined || isJob(older.Spec)) return false;
   const reference = imageReferenceOf(live.Spec);
   if (reference === imageReferenceOf(older.Spec) && hasPin(live, older)) return false;
-  const olderVolumes = new Set(localVolumeMounts(older.Spec.TaskTemplate).map(({ Source }) => Source));
-  if (!localVolumeMounts(live.Spec.TaskTemplate).some(({ Source }) => olderVolumes.has(Source))) return false;
+  if (writtenVolumes(older.Spec).isDisjointFrom(writtenVolumes(live.Spec))) return false;
   return [...view.tasksOfService(live.ID)].some((task) => {
     const template = view.template(live.ID, task.Internal.SpecVersion);
     const hasLiveImage =

@@ -1,11 +1,10 @@
 import {
   drainPolicy,
   hasFixedHostPort,
-  localVolumeMounts,
+  hasRequiredData,
   type Node,
   type Service,
   type Task,
-  volumeAffinityOf,
 } from '../../model/index.ts';
 import { constraintsOf } from './placement.ts';
 import { isReplicated } from './service.ts';
@@ -31,7 +30,7 @@ export function canMigrateStartFirst(service: Service, task: Task, node: Node | 
 }
 
 function isPinned({ Spec }: Service): boolean {
-  if (volumeAffinityOf(Spec) === 'require' && localVolumeMounts(Spec.TaskTemplate).length > 0) return true;
+  if (hasRequiredData(Spec)) return true;
   const namesNode = constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
   return namesNode || hasFixedHostPort(Spec);
 }

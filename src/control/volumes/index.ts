@@ -1,24 +1,62 @@
-/**
- * Tracks which node has the local volumes of each slot. The scheduler uses this to keep a replacement task with its
- * data. Global services are not tracked, because their tasks never move.
- */
+/** Tracks which node has which data, and which replicas use it. See docs/decisions/80-volume-records.md. */
+
+export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
+export { areClaimsOutdated } from './claims.ts';
+export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
   findDeclaredSite,
   findStartingSite,
   findVolumeSite,
+  findVolumeSites,
   hasRun,
   hasSlotHistory,
   hasUsedLocalVolumes,
   keepDeclaredSites,
+  mountsLocalVolumes,
+  type SlotSite,
 } from './locate.ts';
-export { volumeLocationLoop } from './loop.ts';
+export { volumeLocationLoop } from './location-loop.ts';
 export { findConflictingOperation, moveClaims, restoreClaims } from './operations.ts';
+export {
+  bindVolumes,
+  copiesOf,
+  dataQueryOf,
+  describeSplit,
+  findFormerWriter,
+  locateData,
+  locateReplica,
+  mayHaveData,
+  satisfiesConstraints,
+} from './placement.ts';
+export { describeRecordProblem, volumeRecordProblems } from './problems.ts';
+export { volumeRecordLoop } from './record-loop.ts';
+export {
+  describeVolumeRecord,
+  findClaim,
+  findVolumeRecord,
+  hasVolumeRecords,
+  hostnameOfData,
+  isLeftBehind,
+  placeOf,
+  RecordWrites,
+  recordsOfSlot,
+  siteOfRecords,
+} from './records.ts';
+export { type Arrival, dataRelocation, type Relocation } from './relocation.ts';
 export {
   dataMountsOn,
   nameOfReplica,
   type Replica,
   replicasOf,
   replicasWithVolumes,
-  slotRelocation,
   volumeMountsOn,
 } from './replicas.ts';
+export {
+  effectiveSpec,
+  implicitMounts,
+  isForeign,
+  namedAfter,
+  replicaUses,
+  type VolumeUse,
+  volumeOriginOf,
+} from './uses.ts';

@@ -1,6 +1,5 @@
-import { RucheError } from '../../base/index.ts';
 import {
-  expandContainer,
+  dataMounts,
   isTerminal,
   localVolumeMounts,
   type Node,
@@ -10,18 +9,41 @@ import {
   type ServiceId,
   type ServiceSpec,
   type Task,
-  type TaskTemplate,
+  type VolumeLocation,
   type VolumeSite,
   volumeLocationId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isAssigned, isLive, isNewer, newestOf, slotRefOf } from '../tasks/index.ts';
+import { isAssigned, isLive, isNewer, newestOf, slotKey, slotRefOf } from '../tasks/index.ts';
+import { hasVolumeRecords, recordsOfSlot, siteOfRecords } from './records.ts';
+import { effectiveSpec, volumeUses } from './uses.ts';
 
-/**
- * Returns where a slot last ran with local volumes, or `undefined` if it never did. The slot's tasks are consulted
- * too, because the stored record lags behind them.
- */
+/** Returns where a slot has its data, or `undefined` if it has not run with any. */
 export function findVolumeSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
+  if (!hasVolumeRecords(view)) return findLocation(view, serviceId, slot);
+  const records = recordsOfSlot(view, slotKey(serviceId, { kind: 'slot', slot }));
+  return siteOfRecords(records) ?? view.get('volumeLocation', volumeLocationId(serviceId, slot));
+}
+
+export type SlotSite = VolumeSite & { readonly Slot: number };
+
+/** Returns the sites of all slots of a service that have data, including slots without tasks, lowest slot first. */
+export function findVolumeSites(view: View, serviceId: ServiceId): SlotSite[] {
+  const claims = [...view.find('volumeRecord', 'service', serviceId)].flatMap(({ Claims }) => Claims);
+  const own = [...claims, ...view.find('volumeLocation', 'service', serviceId)].filter(
+    ({ ServiceID }) => ServiceID === serviceId,
+  );
+  const slots = [...new Set(own.flatMap(({ Slot }) => Slot ?? []))].sort((a, b) => a - b);
+  return slots.flatMap((Slot) => {
+    const site = findVolumeSite(view, serviceId, Slot);
+    return site === undefined ? [] : [{ ...site, Slot }];
+  });
+}
+
+type Location = VolumeSite & Pick<VolumeLocation, 'TaskVersion'>;
+
+/** Returns where a slot last ran according to version 0.3. Its tasks are consulted too, because the stored location lags behind them. */
+export function findLocation(view: View, serviceId: ServiceId, slot: number): Location | undefined {
   const stored = view.get('volumeLocation', volumeLocationId(serviceId, slot));
   const last = newestOf([...view.tasksOfSlot(serviceId, slot)].filter((task) => hasUsedLocalVolumes(view, task)));
   if (last === undefined || (stored !== undefined && stored.TaskVersion >= last.Version.Index)) return stored;
@@ -51,7 +73,7 @@ export function findDeclaredSite(view: View, task: Task): VolumeSite | undefined
   if (!Hostname || template === undefined) return undefined;
   const nodes = view.byName('node', Hostname);
   const node = nodes.find(({ Status }) => Status.State === 'ready') ?? nodes[0];
-  return { NodeID: node?.ID ?? ('' as NodeId), Hostname, Volumes: volumeNames(template, task, node), TaskVersion: 0 };
+  return { NodeID: node?.ID ?? ('' as NodeId), Hostname, Volumes: volumeNames(view, task, node) };
 }
 
 /**
@@ -68,14 +90,14 @@ export function keepDeclaredSites(view: View, service: Service, spec: ServiceSpe
   return isNeeded ? { ...spec, Labels: { ...spec.Labels, 'ruche.volume.nodes': hostnames } } : spec;
 }
 
-function siteOf(view: View, task: Task): VolumeSite | undefined {
+function siteOf(view: View, task: Task): Location | undefined {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (task.NodeID === undefined || template === undefined) return undefined;
   const node = view.get('node', task.NodeID);
   return {
     NodeID: task.NodeID,
     Hostname: node?.Description?.Hostname ?? task.NodeID,
-    Volumes: volumeNames(template, task, node),
+    Volumes: volumeNames(view, task, node),
     TaskVersion: task.Version.Index,
   };
 }
@@ -88,9 +110,9 @@ export function hasUsedLocalVolumes(view: View, task: Task): boolean {
   return hasRun(task) && mountsLocalVolumes(view, task);
 }
 
-function mountsLocalVolumes(view: View, task: Task): boolean {
+export function mountsLocalVolumes(view: View, task: Task): boolean {
   if (slotRefOf(task).kind !== 'slot') return false;
-  return localVolumeMounts(view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec).length > 0;
+  return dataMounts(effectiveSpec(view, task)).length > 0;
 }
 
 /** A short job may complete before its agent reports it as running. */
@@ -106,22 +128,8 @@ export function hasSlotHistory(view: View, task: Task): boolean {
   return findDeclaredSite(view, task) !== undefined;
 }
 
-/** Returns the names of a task's local volumes as its node expanded them. */
-function volumeNames(template: TaskTemplate, task: Task, node: Node | undefined): readonly string[] {
-  const unexpanded = localVolumeMounts(template.Spec).map(({ Source = '' }) => ({ Source }));
-  const distinct = (mounts: readonly { Source?: string }[]) => [...new Set(mounts.map(({ Source = '' }) => Source))];
-  const { Hostname = '', Platform: { Architecture = '', OS = '' } = {} } = node?.Description ?? {};
-  const nodeId = task.NodeID ?? '';
-  const context = {
-    Service: { ID: task.ServiceID, Name: template.ServiceName, Labels: template.ServiceLabels ?? {} },
-    Node: { ID: nodeId, Hostname, Platform: { Architecture, OS } },
-    Task: { ID: task.ID, Name: '', Slot: task.Slot === 0 && !task.Internal.HasSlot ? nodeId : String(task.Slot) },
-  };
-  try {
-    return distinct(expandContainer({ Mounts: unexpanded }, context).Mounts ?? []);
-  } catch (error) {
-    // The template may use a service label that has since been removed. The names only appear in messages.
-    if (error instanceof RucheError && error.code === 'template-invalid') return distinct(unexpanded);
-    throw error;
-  }
+function volumeNames(view: View, task: Task, node: Node | undefined): readonly string[] {
+  return volumeUses(view, task, node)
+    .filter(({ isWritable }) => isWritable)
+    .map(({ name }) => name);
 }

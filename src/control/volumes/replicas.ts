@@ -1,7 +1,6 @@
 /** Which replica has which volume on which node, for operations on the data. */
-import { type Instant, RucheError } from '../../base/index.ts';
+import type { Instant } from '../../base/index.ts';
 import {
-  expandContainer,
   localVolumeMounts,
   type Mount,
   type Node,
@@ -16,7 +15,8 @@ import type { Transaction, View } from '../../store/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { isKnownToRun, isLive, newestOf, type SlotKey, slotKey, slotKeyOf, slotRefOf } from '../tasks/index.ts';
 import { initialMeta } from '../writes/write.ts';
-import { findVolumeSite } from './locate.ts';
+import { findVolumeSite, findVolumeSites } from './locate.ts';
+import { expandMounts, replicaContext } from './uses.ts';
 
 /** One slot of a service. */
 export interface Replica {
@@ -38,7 +38,7 @@ export function nameOfReplica({ service, slot, nodeId }: Replica): string {
 export function replicasOf(view: View, service: Service): Replica[] {
   const slots = Map.groupBy([...view.tasksOfService(service.ID)].filter(isLive), slotKeyOf);
   if (slots.size === 0)
-    return Array.from(view.find('volumeLocation', 'service', service.ID), ({ Slot: slot, NodeID: nodeId }) => {
+    return findVolumeSites(view, service.ID).map(({ Slot: slot, NodeID: nodeId }) => {
       return { service, key: slotKey(service.ID, { kind: 'slot', slot }), slot, nodeId, runningTask: undefined };
     });
   return Array.from(slots, ([key, tasks]) => {
@@ -59,20 +59,7 @@ export function replicasWithVolumes(view: View): Replica[] {
 
 /** Returns the mounts of named volumes in a service's current spec, with their templates expanded for a replica on a node. */
 export function volumeMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
-  const Mounts = namedMounts(service);
-  const { Hostname = '', Platform: { Architecture = '', OS = '' } = {} } = node.Description ?? {};
-  const context = {
-    Service: { ID: service.ID, Name: service.Spec.Name ?? '', Labels: service.Spec.Labels ?? {} },
-    Node: { ID: node.ID, Hostname, Platform: { Architecture, OS } },
-    Task: { ID: '', Name: '', Slot: slot === undefined ? node.ID : String(slot) },
-  };
-  try {
-    return expandContainer({ Mounts }, context).Mounts ?? [];
-  } catch (error) {
-    // No volume has a name with a template in it, so an operation on it fails with that name.
-    if (error instanceof RucheError && error.code === 'template-invalid') return Mounts;
-    throw error;
-  }
+  return expandMounts(namedMounts(service), replicaContext(service, slot, node));
 }
 
 /** Like `volumeMountsOn`, but only for writable local volumes that outlive a task, and with one mount for each. */
@@ -88,7 +75,7 @@ function namedMounts({ Spec }: Service): Mount[] {
 }
 
 /**
- * Returns the transaction that records that a slot's data is now on `node`, so that its next task starts there. The slot must be held
+ * Records that a slot's data is now on `node`, in a cluster that has no volume records yet. The slot must be held
  * until this commits, because a task that starts later supersedes the record.
  */
 export function slotRelocation(view: View, service: Service, slot: number, node: Node, now: Instant): Transaction {

@@ -42,7 +42,9 @@ test('warns about start-first only with a writable local volume', () => {
 test('warns when required volume affinity does not apply to any mount', () => {
   const spec = { Labels: { 'ruche.volume.affinity': 'require' } };
   const bind: Mount = { Type: 'bind', Source: '/srv', Target: '/data' };
-  expect(mounting(bind, spec)).toEqual([expect.stringContaining('ruche.volume.affinity=require has no effect')]);
+  expect(mounting({ ...bind, Source: '/run' }, spec)).toEqual([
+    expect.stringContaining('ruche.volume.affinity=require has no effect'),
+  ]);
   expect(mounting(data, spec)).toEqual([]);
   expect(mounting(bind, {})).toEqual([]);
   expect(mounting(bind, { ...spec, Mode: { Global: {} } })).toEqual([]);

@@ -8,6 +8,7 @@ import {
   isPredefinedNetwork,
   limits,
   localVolumeMounts,
+  recordedMounts,
   reservations,
   rollbackPolicy,
   type ServiceSpec,
@@ -93,16 +94,16 @@ function attachmentWarnings(spec: ServiceSpec): readonly string[] {
 }
 
 function volumeAffinityWarnings(spec: ServiceSpec): readonly string[] {
-  const hasSlotData = localVolumeMounts(spec.TaskTemplate).length > 0 && serviceModeKind(spec).startsWith('replicated');
+  const hasSlotData = recordedMounts(spec).length > 0 && serviceModeKind(spec).startsWith('replicated');
   if (spec.Labels?.['ruche.volume.nodes'] !== undefined && !hasSlotData)
     return [
       'ruche.volume.nodes has no effect, because it needs a replicated service with a writable, named local volume',
     ];
-  if (volumeAffinityOf(spec) !== 'require' || localVolumeMounts(spec.TaskTemplate).length > 0) return [];
+  if (volumeAffinityOf(spec) !== 'require' || recordedMounts(spec).length > 0) return [];
   // Global tasks never move.
   if (serviceModeKind(spec).startsWith('global')) return [];
   return [
-    'ruche.volume.affinity=require has no effect, because the service has no writable, named local volume: use a constraint to keep a task with the data of a bind mount',
+    'ruche.volume.affinity=require has no effect, because the service has no named local volume and no host path with data',
   ];
 }
 

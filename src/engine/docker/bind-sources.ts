@@ -1,3 +1,5 @@
+import { makeHostDirectory, statHostPath } from '../../os/index.ts';
+import type { ContainerCreate } from '../interface/container.ts';
 import type { ResolveBindSource } from '../interface/engine.ts';
 import { findKey, getField } from './field-versions.ts';
 
@@ -19,6 +21,26 @@ export function withBindSources<Body>(body: Body, resolve: ResolveBindSource): P
     const withBinds = await mapField(host, 'Binds', (binds) => mapList(binds, resolveBind));
     return mapField(withBinds, 'Mounts', (mounts) => mapList(mounts, resolveMount));
   });
+}
+
+const CREATE_MOUNTPOINT_API_MINOR = 42;
+
+/** Does what the option `CreateMountpoint` asks for if the engine is too old for it, and returns the request without that option. */
+export async function withCreatedSources(
+  create: ContainerCreate,
+  apiMinor: number,
+  resolve: ResolveBindSource,
+): Promise<ContainerCreate> {
+  const mounts = create.HostConfig?.Mounts;
+  if (mounts === undefined || apiMinor >= CREATE_MOUNTPOINT_API_MINOR) return create;
+  const Mounts = await Array.fromAsync(mounts, async (mount) => {
+    const { CreateMountpoint, ...BindOptions } = mount.BindOptions ?? {};
+    if (!CreateMountpoint) return mount;
+    const source = await resolve(mount.Source ?? '');
+    if ((await statHostPath(source)) === undefined) await makeHostDirectory(source);
+    return { ...mount, BindOptions };
+  });
+  return { ...create, HostConfig: { ...create.HostConfig, Mounts } };
 }
 
 async function mapField<T>(object: T, name: string, map: (value: unknown) => Promise<unknown>): Promise<T> {

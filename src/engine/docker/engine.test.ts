@@ -173,12 +173,12 @@ describe('creating', () => {
 
   test('rejects a field that the engine does not support without sending the request', async () => {
     const { stub, engine } = await connect({ maxVersion: '1.41' });
-    const Mounts = [{ Type: 'bind', Source: '/a', Target: '/a', BindOptions: { CreateMountpoint: true } }] as const;
+    const Mounts = [{ Type: 'bind', Source: '/a', Target: '/a', BindOptions: { ReadOnlyNonRecursive: true } }] as const;
     const created = engine.createContainer('x', { Image: 'busybox', HostConfig: { Mounts } }, { signal: never });
     await expect(created).rejects.toMatchObject({
       code: 'engine-field-too-old',
       message: expect.stringContaining(
-        'HostConfig.Mounts[].BindOptions.CreateMountpoint requires Docker Engine API 1.42',
+        'HostConfig.Mounts[].BindOptions.ReadOnlyNonRecursive requires Docker Engine API 1.44',
       ),
     });
     expect(stub.endpointCalls()).toEqual([]);

@@ -25,7 +25,7 @@ import type {
 } from '../interface/engine.ts';
 import { type ImageLookup, type TaggedImage, type TagInspect, toTaggedImage } from '../interface/image-lookup.ts';
 import type { ContainerEndpoint } from '../interface/networking.ts';
-import { withBindSources } from './bind-sources.ts';
+import { withBindSources, withCreatedSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { conflictOf, toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo, type ManagedPlugin } from './describe.ts';
@@ -130,6 +130,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       id: image.Id,
       repoDigests: image.RepoDigests ?? [],
       ...(image.Config?.StopSignal && { stopSignal: image.Config.StopSignal }),
+      ...(image.Config?.Volumes && { volumes: Object.keys(image.Config.Volumes) }),
     };
   }
 
@@ -252,10 +253,11 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     return this.#create(name, { ...create, Image: imageId }, options);
   }
 
-  async #create(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
+  async #create(name: string, requested: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     const { networkNamespace, endpoints = [], signal } = options;
     if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
     const { negotiated } = await this.#connection.versions(signal);
+    const create = await withCreatedSources(requested, negotiated, this.#resolveBindSource);
     rejectUnsupportedFields(create, containerCreateFields, negotiated);
     await this.#checkSelinuxLabels(create, signal);
     const [first, ...others] = endpoints;
@@ -431,7 +433,7 @@ interface ImageInspect {
   readonly Id: string;
   readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
-  readonly Config?: { readonly StopSignal?: string } | null;
+  readonly Config?: { readonly StopSignal?: string; readonly Volumes?: object | null } | null;
 }
 
 function hasErrorCode(error: unknown, code: RucheError['code']): boolean {

@@ -109,7 +109,12 @@ interface NetworkingOptions {
 
 function toEngineImage(image: ResolvedImage): EngineImage {
   const { id, repoDigests, config } = image;
-  return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
+  return {
+    id,
+    repoDigests,
+    ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}),
+    ...(config.Volumes && { volumes: Object.keys(config.Volumes) }),
+  };
 }
 
 async function* withAttributes(

@@ -97,6 +97,8 @@ export interface EngineImage {
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly stopSignal?: string;
+  /** The paths of the image's `VOLUME` instructions, as it spells them. */
+  readonly volumes?: readonly string[];
 }
 
 /** Returns the host path to mount for the source of a bind mount. The daemon uses it to substitute its API socket. */

@@ -1,10 +1,12 @@
 import { RucheError } from '../../base/index.ts';
-import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import { invalidDocument } from '../documents/json.ts';
 import type { Platform } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
 import { parseReference, withDefaultTag } from '../reference.ts';
 import { RepositoryClient } from '../registry/client.ts';
-import type { Credentials } from '../registry/credentials.ts';
+import { type Credentials, parseCredentials } from '../registry/credentials.ts';
+import { DEFAULT_TIMEOUTS, HttpTransport } from '../registry/transport.ts';
 import type { RegistryDeps } from './pull.ts';
 
 /** The response body of `GET /distribution/{name}/json`. */
@@ -29,6 +31,30 @@ export async function inspectDistribution(
   const config = parseImageConfig(await client.fetchDocument(manifest.config, MAX_CONFIG_BYTES, options.signal));
   const { architecture, os, variant } = config;
   return { Descriptor, Platforms: [{ architecture, os, ...(variant === undefined ? {} : { variant }) }] };
+}
+
+/**
+ * Fetches the configuration of an image from its registry, without an image store. Of several platforms, it takes the first one for Linux.
+ *
+ * @param options.auth The value of the header `X-Registry-Auth`.
+ */
+export async function fetchImageConfig(
+  text: string,
+  options: Omit<RegistryDeps, 'transport'> & { readonly auth: string | undefined; readonly signal: AbortSignal },
+): Promise<ImageConfig> {
+  const { settings, auth, signal } = options;
+  const transport = new HttpTransport(settings, DEFAULT_TIMEOUTS);
+  try {
+    const connection = { ...options, transport, credentials: parseCredentials(auth) };
+    const { client, fetched } = await RepositoryClient.connect(withDefaultTag(parseReference(text)), connection);
+    const platforms = fetched.manifest.kind === 'index' ? fetched.manifest.manifests : [];
+    const linux = platforms.find(({ platform }) => platform?.os === 'linux');
+    const { manifest } = linux === undefined ? fetched : await client.fetchManifest(linux.digest, signal);
+    if (manifest.kind === 'index') throw invalidDocument('the manifest', 'it has no image for Linux');
+    return parseImageConfig(await client.fetchDocument(manifest.config, MAX_CONFIG_BYTES, signal));
+  } finally {
+    await transport.close();
+  }
 }
 
 /** Docker reports a registry 403 as "not found" for a pull, but as a denial for this endpoint. */

@@ -20,6 +20,7 @@ test('configures per-host directories and capacity, shared images and common set
     stateDirectory: '/var/lib/ruche-lab/3/node2/state',
     runDirectory: '/var/lib/ruche-lab/3/node2/run',
     bootIdFile: '/var/lib/ruche-lab/3/node2/boot',
+    srvDirectory: '/var/lib/ruche-lab/3/node2/srv',
     sharedImages: '/var/lib/ruche-lab/3/_images',
     offerCpus: 2,
     offerMemoryBytes: 1024,

@@ -11,12 +11,30 @@ export function hostCommand(lab: Lab, host: Host, command: readonly string[]): r
   return ['nsenter', network, 'unshare', '--uts', 'sh', '-c', SET_HOSTNAME_SCRIPT, host.name, ...command];
 }
 
+const MOUNT_SRV_SCRIPT = 'mkdir -p "$0" /srv && mount --bind "$0" /srv && exec "$@"';
+
+/** Wraps a user's command to see the host's own `/srv`. A daemon gets it from its configuration, because its mounts must outlive it. */
+export function withOwnSrv(lab: Lab, host: Host, command: readonly string[]): readonly string[] {
+  return [
+    'unshare',
+    '--mount',
+    '--propagation',
+    'slave',
+    'sh',
+    '-c',
+    MOUNT_SRV_SCRIPT,
+    hostPaths(lab, host).srv,
+    ...command,
+  ];
+}
+
 /** The configuration keys that the lab sets itself, each with the flag that controls it, if there is one. */
 const reservedSettings: Readonly<Record<string, string>> = {
   socket: '',
   stateDirectory: '',
   runDirectory: '',
   bootIdFile: '',
+  srvDirectory: '',
   dockerSocket: '',
   hostname: '--names',
   engine: '--engine',
@@ -33,7 +51,7 @@ export function checkDaemonSettings({ daemonSettings = {} }: LabSpec): void {
 
 /** Returns the configuration file for a host's daemon. `common` contains the settings shared by all lab daemons. */
 export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<string, unknown>>): string {
-  const { socket, state, run, bootIdFile, dockerSocket } = hostPaths(lab, host);
+  const { socket, state, run, bootIdFile, dockerSocket, srv } = hostPaths(lab, host);
   // A Docker Engine gets the log settings in its own configuration.
   const docker = { engine: 'docker', dockerSocket, logDriver: undefined, logOptions: undefined };
   const hostSettings = {
@@ -41,6 +59,7 @@ export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<
     stateDirectory: state,
     runDirectory: run,
     bootIdFile,
+    srvDirectory: srv,
     ...(lab.engine === 'docker' && docker),
     sharedImages: sharesImages(lab) ? imagesDirectory(lab) : undefined,
     offerCpus: lab.cpus,

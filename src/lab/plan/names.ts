@@ -57,6 +57,8 @@ export interface HostPaths {
   readonly dockerSocket: string;
   /** Contains a boot ID that changes each time the host is powered off. */
   readonly bootIdFile: string;
+  /** The host's own `/srv`. */
+  readonly srv: string;
   /** A marker file that exists from power-off until the host is started again. */
   readonly off: string;
 }
@@ -73,6 +75,7 @@ export function hostPaths(lab: LabRef, { name }: Pick<Host, 'name'>): HostPaths 
     docker: `${directory}/docker`,
     dockerSocket: `${directory}/docker.sock`,
     bootIdFile: `${directory}/boot`,
+    srv: `${directory}/srv`,
     off: `${directory}/off`,
   };
 }

@@ -113,6 +113,10 @@ export interface BackupSnapshot {
   /** It is 0 for a global service. */
   readonly Slot?: number;
   readonly Volume?: string;
+  /** The IDs of the records whose data it has. Version 0.3 has stored none. */
+  readonly VolumeIDs?: readonly string[];
+  /** One of those records has replaced an earlier one, so the snapshot does not continue those without IDs. */
+  readonly IsAfterReset?: boolean;
   /** The snapshot's only file. */
   readonly Path: string;
   readonly SizeBytes: number;
@@ -133,6 +137,8 @@ export interface VolumeRestore extends Meta {
     readonly Stack?: string;
     readonly Volumes: ReadonlyArray<{
       readonly Volume: VolumeReference;
+      /** The record that the snapshot was taken of, unless it is restored under another name. */
+      readonly RecordID?: string;
       readonly Snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
     }>;
     /** The keys of the slots whose tasks stop for the swap. */

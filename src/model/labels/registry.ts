@@ -1,5 +1,5 @@
 import { backupLabels } from '../backup/labels.ts';
-import { HOLD_LABEL, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { HOLD_LABEL, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType } from '../service/affinity-label.ts';
@@ -13,6 +13,7 @@ import {
   choiceType,
   durationType,
   meshType,
+  pathListType,
   positiveDurationType,
   promotionType,
   textType,
@@ -250,6 +251,14 @@ export const labelRegistry = {
     default: 'prefer',
     description:
       'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
+  },
+  'ruche.volume.ignore': {
+    scope: 'service',
+    type: pathListType,
+    level: LEVEL_0_4,
+    privilege: 'none',
+    description:
+      'Lists the paths in the container that are scratch space or shared storage, such as /cache,/mnt/media. What is mounted there does not tie a task to a node. The path of a bind mount on the host can be listed instead.',
   },
   'ruche.volume.nodes': {
     scope: 'service',

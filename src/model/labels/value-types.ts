@@ -112,3 +112,12 @@ export function wholeNumberType(name: 'count' | 'percentage', max: number): Labe
     },
   };
 }
+
+export const pathListType: LabelType<readonly string[]> = {
+  name: 'paths',
+  expected: 'absolute paths that are separated by commas',
+  parse(text) {
+    const paths = text.split(',').map((path) => path.trim());
+    return paths.every((path) => path.startsWith('/')) ? paths : undefined;
+  },
+};

@@ -135,3 +135,9 @@ export function registryOf(spec: ServiceSpec | undefined): string {
 export function isUploadPin(pin: ImagePin | undefined): pin is Extract<ImagePin, { Source: 'cluster' }> {
   return pin?.Source === 'cluster' && pin.Origin === undefined;
 }
+
+/** Returns the name of an image without its tag or digest, in one spelling. */
+export function repositoryOfImage(reference: string): string {
+  const [name = ''] = reference.split('@');
+  return normalImageTag(name).replace(/:[^:/]*$/, '');
+}

@@ -22,8 +22,93 @@ export function localVolumeMounts(spec: TaskSpec | undefined): readonly Mount[] 
 function isLocalVolume({ Type, Source = '', ReadOnly, VolumeOptions }: Mount): boolean {
   if (Type !== 'volume' || Source === '' || ReadOnly === true || PER_TASK_NAME.test(Source)) return false;
   const { Name = '', Options = {} } = VolumeOptions?.DriverConfig ?? {};
-  if (Name !== '' && Name !== 'local') return false;
-  return !NON_LOCAL_TYPES.has(Options.type ?? '') && !(Options.o ?? '').split(',').includes('ro');
+  return isNodeLocal(Name || 'local', Options);
+}
+
+/** Reports whether a volume with this driver and these options has its own data on each node. */
+export function isNodeLocal(driver: string, options: Readonly<Record<string, string>>): boolean {
+  return driver === 'local' && !NON_LOCAL_TYPES.has(options.type ?? '') && !(options.o ?? '').split(',').includes('ro');
+}
+
+/** Every node has its own version of these host paths, and of all paths below them. */
+const SYSTEM_PATHS = [
+  '/dev',
+  '/proc',
+  '/sys',
+  '/run',
+  '/var/run',
+  '/var/log',
+  '/var/lib/docker',
+  '/lib/modules',
+  '/usr/share/zoneinfo',
+  '/tmp/.X11-unix',
+  '/etc/localtime',
+  '/etc/timezone',
+  '/etc/hosts',
+  '/etc/hostname',
+  '/etc/resolv.conf',
+  '/etc/machine-id',
+  '/etc/os-release',
+  '/etc/passwd',
+  '/etc/group',
+  '/etc/ssl/certs',
+];
+
+/** Reports whether the name of a volume record is a host path. The name of a volume has no slash. */
+export const isHostPath = (name: string): boolean => name.startsWith('/');
+
+/** Removes repeated and trailing slashes and `.` from an absolute path. */
+export function normalPath(path: string): string {
+  const segments = path.split('/').filter((segment) => segment !== '' && segment !== '.');
+  return `/${segments.join('/')}`;
+}
+
+/** Reports whether a normalized path is `directory` or lies below it. */
+export function isWithinPath(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(`${directory}/`);
+}
+
+function isDataPath({ Type = 'bind', Source = '' }: Mount): boolean {
+  if (Type !== 'bind' || PER_TASK_NAME.test(Source)) return false;
+  const path = normalPath(Source);
+  if (['/', '/tmp', '/etc'].includes(path) || /\.sock(et)?$/.test(path)) return false;
+  return !SYSTEM_PATHS.some((system) => isWithinPath(path, system));
+}
+
+/** Reports whether the label `ruche.volume.ignore` lists a mount. */
+export function isIgnoredMount(spec: ServiceSpec, { Source = '', Target = '' }: Mount): boolean {
+  const ignored = labelValue(spec, 'ruche.volume.ignore')?.map(normalPath) ?? [];
+  return [Source, Target].some((path) => isHostPath(path) && ignored.includes(normalPath(path)));
+}
+
+/**
+ * Returns the mounts of a service that have volume records. With required affinity, they include host paths and read-only mounts. A task
+ * follows the record of a read-only mount if there is one, but it neither creates nor claims it.
+ */
+export function recordedMounts(spec: ServiceSpec): readonly Mount[] {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts;
+  if (mounts === undefined) return none;
+  const isGlobal = (spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined;
+  const isRecorded = (mount: Mount) =>
+    volumeAffinityOf(spec) === 'require'
+      ? isLocalVolume({ ...mount, ReadOnly: false }) || (!isGlobal && isDataPath(mount))
+      : isLocalVolume(mount) && !isGlobal;
+  return mounts.filter((mount) => isRecorded(mount) && !isIgnoredMount(spec, mount));
+}
+
+/** Returns the recorded mounts that a service writes to. */
+export function dataMounts(spec: ServiceSpec): readonly Mount[] {
+  return recordedMounts(spec).filter(({ ReadOnly }) => ReadOnly !== true);
+}
+
+/** Returns the name that the record of a mount has. */
+export function dataNameOf({ Source = '' }: Mount): string {
+  return isHostPath(Source) ? normalPath(Source) : Source;
+}
+
+/** Reports whether the tasks of a service can run only on the nodes that have their data. */
+export function hasRequiredData(spec: ServiceSpec): boolean {
+  return volumeAffinityOf(spec) === 'require' && dataMounts(spec).length > 0;
 }
 
 /** Returns how strongly the service's tasks are tied to the nodes that have their local volumes. */
@@ -33,5 +118,6 @@ export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
 
 /** Returns a phrase such as `volume data` or `volumes data, logs`. */
 export function describeVolumes(names: readonly string[]): string {
-  return `${names.length === 1 ? 'volume' : 'volumes'} ${names.join(', ')}`;
+  const noun = names.length > 0 && names.every(isHostPath) ? 'host path' : 'volume';
+  return `${noun}${names.length === 1 ? '' : 's'} ${names.join(', ')}`;
 }

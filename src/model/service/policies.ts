@@ -5,6 +5,7 @@ import { labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
 import { probesOf } from '../task/probes.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
+import { hasRequiredData } from './local-volumes.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
 /** Swarm's defaults for the blocks and fields that a spec omits. */
@@ -106,8 +107,17 @@ export function meshModeOf(spec: ServiceSpec, published: number): MeshMode {
   return modes.get(published) ?? modes.get(0) ?? 'keep';
 }
 
-/** Returns how long a task may remain on a node that is down before it is replaced. */
+/** After this time, the tasks of a node that is down are orphaned. It matches Swarm. */
+export const ORPHAN_TIMEOUT_MS = 24 * 3_600_000;
+
+/**
+ * Returns how long a task may remain on a node that is down before it is replaced. By default, a task with required data remains as long as
+ * possible, because its replacement could only wait for the same node.
+ */
 export function unreachableTimeoutMs(spec: ServiceSpec): number {
+  const hasOwnPolicy =
+    spec.Labels?.['ruche.unreachable.timeout'] !== undefined || labelValue(spec, 'ruche.unreachable.action') === 'stop';
+  if (!hasOwnPolicy && hasRequiredData(spec)) return ORPHAN_TIMEOUT_MS;
   return labelValue(spec, 'ruche.unreachable.timeout');
 }
 

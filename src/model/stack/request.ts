@@ -32,6 +32,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       RegistryAuth: string(),
       /** The default is `always`. */
       PullPolicy: stringEnum('string', ...pullPolicies),
+      /** The project builds the image. A volume at a path where that image has files is then scratch space. */
+      IsBuilt: bool(),
     }),
   ),
   Networks: list(networkCreateSchema),

@@ -130,7 +130,7 @@ export interface StoredStack extends Meta {
   readonly History: readonly RevisionRecord[];
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
-  /** These outlive the services, so that a later deployment starts each replica on the node with its data. */
+  /** Where version 0.3 has seen the volumes. From the next feature level on, they become volume records, and the list stays empty. */
   readonly Volumes: readonly StackVolumeSite[];
   readonly Internal: InternalMeta;
 }
@@ -141,10 +141,10 @@ export function isInProgress(state: DeploymentState): boolean {
   return state === 'deploying' || state === 'rolling-back';
 }
 
-export const stackKind: Kind<StoredStack> = {
+export const stackKind: Kind<StoredStack, 'has'> = {
   level: LEVEL_0_3,
   nameOf: (stack) => stack.Spec.Name,
-  indexes: {},
+  indexes: { has: ({ Volumes }) => (Volumes?.length > 0 ? 'volumes' : undefined) },
   events: {
     attributes: ({ History: before }, { History: after }) => ({
       ...changedAttribute('revision', before.at(-1)?.Number.toString(), after.at(-1)?.Number.toString()),

@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_2, LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -58,6 +58,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   IsRestart: LEVEL_0_2,
   CreatedAt: LEVEL_0_2,
   VolumeNotice: LEVEL_0_2,
+  Volumes: LEVEL_0_4,
 };
 
 /** Yields the fields of a task that are newer than the task kind itself. */

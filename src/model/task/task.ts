@@ -4,6 +4,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
+import type { VolumeBinding } from '../volume/volume-record.ts';
 import { reasonOf, type TaskErrorReason, type TaskReason } from './reasons.ts';
 import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
@@ -135,6 +136,8 @@ export interface TaskInternal extends InternalMeta {
   readonly CreatedAt?: Instant;
   /** Set by the scheduler. It is not part of the status, because the agent's reports replace the status. */
   readonly VolumeNotice?: VolumeNotice;
+  /** The data that the task uses on its node. It is set when the task is assigned, or when its volumes are adopted. */
+  readonly Volumes?: readonly VolumeBinding[];
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

@@ -12,19 +12,19 @@ export interface VolumeSite {
   readonly Hostname: string;
   /** The volume names, with their templates expanded. */
   readonly Volumes: readonly string[];
-  /** The `Version.Index` of the task that ran there. A task with a higher index supersedes this record. */
-  readonly TaskVersion: number;
 }
 
 /**
- * Stores the `VolumeSite` of one slot. The task history is not enough, because it is pruned, and deleted when a service
- * is scaled down. The record is deleted together with its service.
+ * Stores the `VolumeSite` of one slot while the cluster has managers of version 0.3. At the next feature level, it becomes a claim in a
+ * `VolumeRecord`.
  */
 export interface VolumeLocation extends Meta, VolumeSite {
   /** See `volumeLocationId`. */
   readonly ID: string;
   readonly ServiceID: ServiceId;
   readonly Slot: number;
+  /** The `Version.Index` of the task that ran there. A task with a higher index supersedes this record. */
+  readonly TaskVersion: number;
   readonly Internal: InternalMeta;
 }
 

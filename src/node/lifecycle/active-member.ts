@@ -240,6 +240,7 @@ export class ActiveMember {
             devices: active.#monitors.devices.report,
           });
         },
+        checkVolume: context.checkVolume,
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
         fetchImage: async (reference, signal) => {

@@ -6,6 +6,7 @@ import {
   ImageReplicas,
   ImageReplicator,
   ImageUploads,
+  ImageVolumes,
   isMiss,
   loadLayers,
   ManagerImageResolver,
@@ -24,6 +25,7 @@ import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
 import type { MemberContext } from '../member-context.ts';
+import { registrySettings } from '../runtime/registry-settings.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** Copies of images leave this much space for the Raft log, even if the disk pressure thresholds are turned off. */
@@ -46,6 +48,7 @@ export class MemberImages implements ImagesPort {
   readonly #replicas: ImageReplicas;
   readonly #replicator: ImageReplicator;
   readonly #uploads: ImageUploads;
+  readonly #volumes: ImageVolumes;
 
   constructor(options: MemberImagesOptions) {
     const { context, nodeId, connections, directory, isWorker } = options;
@@ -61,6 +64,8 @@ export class MemberImages implements ImagesPort {
       onChange: (id) => this.#replicator.sync(id),
     });
     this.#replicas = replicas;
+    const settings = registrySettings(context.configuration);
+    this.#volumes = new ImageVolumes({ engine: node.engine, replicas, settings, clock });
     this.#uploads = new ImageUploads(replicas, clock);
     this.#replicator = new ImageReplicator({
       ...{ nodeId, replicas, clock, log, isWorker },
@@ -124,6 +129,14 @@ export class MemberImages implements ImagesPort {
 
   async addImages(stack: string | undefined, configs: readonly Buffer[]): ReturnType<ImagesPort['addImages']> {
     return await this.#uploads.addImages(this.#view(), stack, configs);
+  }
+
+  volumePaths(...args: Parameters<ImagesPort['volumePaths']>): Promise<readonly string[]> {
+    return this.#volumes.pathsOf(...args);
+  }
+
+  pathsWithFiles(...args: Parameters<ImagesPort['pathsWithFiles']>): Promise<readonly string[]> {
+    return this.#volumes.pathsWithFiles(...args);
   }
 
   replicate(id: string, signal: AbortSignal): Promise<void> {

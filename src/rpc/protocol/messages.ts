@@ -1,6 +1,6 @@
 // The messages between agents and managers. To add one, see docs/checklists/new-message.md.
 import type { Static, TSchema } from 'typebox';
-import { equalCanonical, type GenericResource } from '../../model/index.ts';
+import { equalCanonical, type GenericResource, type VolumeBinding } from '../../model/index.ts';
 import {
   endpointRecord,
   ipAddress,
@@ -52,6 +52,8 @@ const assignedTask = object(
     GenericResources: list(plainObject<GenericResource>()),
     /** Set on the tasks of replicated jobs, whose slots start at 0. */
     HasSlot: bool,
+    /** The required data of the task. */
+    Volumes: list(plainObject<VolumeBinding>()),
     /** The result of `signTask`, for a task that may still get a container. Older agents ignore it. */
     LogSignature: text,
   },

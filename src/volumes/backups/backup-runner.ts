@@ -18,9 +18,11 @@ import {
   type Service,
   STACK_LABEL,
   timestamp,
+  type VolumeRecord,
 } from '../../model/index.ts';
 import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
+import { requireRecordedData } from '../recorded-data.ts';
 import { counted, withStallTimeout } from '../streams.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 import { withProgress } from './progress.ts';
@@ -163,8 +165,10 @@ export class BackupRunner implements BackupIo {
     const { clock, transport } = this.#options;
     const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
     const names = volumes.map(({ Name }) => Name);
+    const view = this.#options.manager().view();
+    const records = await requireRecordedData(this.#options, view, node.ID, names, run.signal);
     if (dump !== undefined)
-      return await this.#save(run, { ...replica, Kind: 'dump' }, names, (signal) =>
+      return await this.#save(run, { ...replica, ...identityOf(records), Kind: 'dump' }, names, (signal) =>
         transport.dump(node.ID, dump, signal),
       );
 
@@ -184,7 +188,8 @@ export class BackupRunner implements BackupIo {
           await resume();
           stopWatching();
         }
-        const origin = { ...replica, Kind: 'files', Volume: volume.Name } as const;
+        const own = records.filter(({ Name }) => Name === volume.Name);
+        const origin = { ...replica, ...identityOf(own), Kind: 'files', Volume: volume.Name } as const;
         await this.#save({ ...run, onBytes, signal }, origin, [volume.Name], source);
       }
     });
@@ -209,4 +214,11 @@ export class BackupRunner implements BackupIo {
     const NodeID = origin.NodeID as NodeId; // It is the cluster's ID for the cluster state, which has no volumes.
     run.snapshots.push({ ID, Kind: origin.Kind, NodeID, Volumes, SizeBytes, At: run.startedAt });
   }
+}
+
+function identityOf(records: readonly VolumeRecord[]): Pick<SnapshotOrigin, 'VolumeIDs' | 'IsAfterReset'> {
+  return {
+    VolumeIDs: records.map(({ ID }) => ID).sort(),
+    IsAfterReset: records.some(({ Replaces }) => Replaces !== undefined),
+  };
 }

@@ -27,6 +27,8 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     'service-id': ServiceID,
     slot: Slot,
     volume: Volume,
+    'volume-ids': origin.VolumeIDs?.join('.') || undefined,
+    'after-reset': origin.IsAfterReset ? 'true' : undefined,
   };
   const tags = Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [tagOf(name, value)]));
   const fileNames = { files: `${Volume}.tar`, dump: `${Service}.${Slot}.dump`, cluster: 'swarm.backup' };
@@ -56,6 +58,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
   if (Kind === undefined || Path === undefined) return undefined;
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
   const ServiceID = tags.get('service-id');
+  const VolumeIDs = tags.get('volume-ids')?.split('.');
   return {
     ID: snapshot.id,
     Time: new Date(snapshot.time).toISOString(),
@@ -68,6 +71,8 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(ServiceID && { ServiceID }),
     ...(slot && { Slot: Number(slot) }),
     ...(Volume && { Volume }),
+    ...(VolumeIDs?.every((id) => /^[0-9a-z]{25}$/.test(id)) && { VolumeIDs }),
+    ...(tags.has('after-reset') && { IsAfterReset: true }),
     Path,
     SizeBytes,
   };

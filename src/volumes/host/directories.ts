@@ -1,13 +1,17 @@
+import { constants } from 'node:fs';
 import { checkStackVolume } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import { STACK_LABEL, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
 export interface HostEngines {
-  readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer'>;
+  readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer' | 'removeContainer'>;
   readonly volumes: VolumeEngine;
+  /** Returns where this node has a host path. It differs only in a lab. */
+  readonly locatePath?: (path: string) => string;
 }
 
 /**
@@ -60,4 +64,15 @@ export async function inspectUsers(
   );
   const inspected = await Promise.all(listed.map(({ Id }) => engine.inspectContainer(Id, signal)));
   return inspected.filter((container) => container !== undefined);
+}
+
+export async function probeHostPath(
+  { locatePath }: HostEngines,
+  name: string,
+): Promise<'missing' | 'empty' | 'filled'> {
+  const path = locatePath?.(name) ?? name;
+  const stats = await statHostPath(path);
+  if (stats === undefined) return 'missing';
+  const isDirectory = (stats.mode & constants.S_IFMT) === constants.S_IFDIR;
+  return isDirectory && (await isEmptyHostDirectory(path)) ? 'empty' : 'filled';
 }

@@ -7,7 +7,7 @@
 import { mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
-import type { VolumeReference } from '../../model/index.ts';
+import { normalPath, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
@@ -18,6 +18,7 @@ import {
 } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
+  type AdoptionRequest,
   isReadOnlyPass,
   type Staging,
   type SwapRequest,
@@ -27,6 +28,7 @@ import {
 } from '../transport/operations.ts';
 import { compare, unpack } from './archive.ts';
 import { findDirectory, type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import type { VolumeMarks } from './marks.ts';
 import { digest, measure, receive } from './rsync.ts';
 import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
 
@@ -123,7 +125,12 @@ interface Found extends Staging {
 }
 
 /** Puts the staged data of all volumes in place. It returns a refusal only if neither this attempt nor an earlier one has changed any. */
-export async function swap(engines: HostEngines, request: SwapRequest, signal: AbortSignal): Promise<SwapResponse> {
+export async function swap(
+  engines: HostEngines,
+  marks: VolumeMarks,
+  request: SwapRequest,
+  signal: AbortSignal,
+): Promise<SwapResponse> {
   const { operationId } = request;
   const found: Found[] = [];
   const isDone = ({ identity, receipt }: Found) => identity === receipt;
@@ -142,7 +149,12 @@ export async function swap(engines: HostEngines, request: SwapRequest, signal: A
   signal.throwIfAborted();
   // From here on, a lost connection must not leave the volumes half replaced.
   const never = new AbortController().signal;
-  for (const one of found) if (!isDone(one)) await swapOne(engines, one, never);
+  for (const one of found.filter((each) => !isDone(each))) {
+    // If the swap is abandoned halfway, no task takes the result for the data that it knows.
+    await marks.forget(one.volume.Name, never);
+    await swapOne(engines, one, never);
+    await marks.protect(one.volume.Name, never);
+  }
   const keptVolumes: string[] = [];
   for (const one of found) {
     await discard(engines, one);
@@ -177,6 +189,35 @@ async function swapOne(engines: HostEngines, one: Found, signal: AbortSignal): P
   await mkdir(staged);
 }
 
+/**
+ * Moves the directory of a container's anonymous volume into a named volume, because engines delete an anonymous one with its container. A
+ * running container keeps writing to the same files, since a mount follows its directory. It can be repeated.
+ *
+ * @returns Whether the container has an anonymous volume at that path.
+ */
+export async function adoptAnonymous(
+  engines: HostEngines,
+  { containerId, path, volume, isDryRun }: AdoptionRequest,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const container = await engines.volumes.findContainer(containerId);
+  const { Name = '' } = container?.Mounts.find(({ Destination = '' }) => normalPath(Destination) === path) ?? {};
+  if (!/^[0-9a-f]{64}$/.test(Name)) return false;
+  const source = await requireDirectory(engines, { Name, Labels: {} }, signal);
+  const existing = await findDirectory(engines, volume, signal);
+  if (existing !== undefined && (await hasData(existing))) {
+    if (!(await hasData(source))) return true;
+    throw refused(
+      `both volume ${volume.Name} and the anonymous volume ${Name} have data for ${path}; mount the one to keep by its name`,
+    );
+  }
+  // An earlier attempt may have moved an empty directory, which the container still has mounted.
+  if (isDryRun || (existing !== undefined && !(await hasData(source)))) return true;
+  await renameDurably(source, existing ?? (await create(engines, volume, signal)));
+  await mkdir(source);
+  return true;
+}
+
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to);
   for (const path of [to, from]) await syncDirectory(dirname(path));
@@ -195,7 +236,7 @@ async function hasData(directory: string): Promise<boolean> {
 }
 
 /** Returns a text that identifies a directory even after a rename or a reboot, or `undefined` if it does not exist. */
-async function identityOf(directory: string | undefined): Promise<string | undefined> {
+export async function identityOf(directory: string | undefined): Promise<string | undefined> {
   if (directory === undefined) return undefined;
   // An administrator may have mounted a file share on the directory.
   await requireResponsivePath(directory);

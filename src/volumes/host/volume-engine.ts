@@ -7,7 +7,7 @@ import { failed } from '../errors.ts';
 /** An item of `GET /containers/json`. */
 export interface ListedContainer {
   readonly Id: ContainerId;
-  readonly Mounts: ReadonlyArray<{ readonly Name?: string; readonly RW?: boolean }>;
+  readonly Mounts: ReadonlyArray<{ readonly Name?: string; readonly Destination?: string; readonly RW?: boolean }>;
 }
 
 /** What the operations on volumes need from an engine, in addition to `Engine`. */
@@ -21,6 +21,7 @@ export interface VolumeEngine {
   remove(name: string): Promise<void>;
   /** Lists the containers that mount a volume, whether or not they run. */
   containersOf(volume: string): Promise<readonly ListedContainer[]>;
+  findContainer(id: string): Promise<ListedContainer | undefined>;
   pause(id: ContainerId): Promise<void>;
   unpause(id: ContainerId): Promise<void>;
   /** Returns a command that does the same as `unpause` without this daemon, if there is one. */
@@ -42,6 +43,8 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     // The Engine API defines this shape.
     containersOf: async (volume) =>
       engine.listContainerSummaries({ all: true, filters: { volume: [volume] } }) as unknown as ListedContainer[],
+    findContainer: async (id) =>
+      (engine.listContainerSummaries({ all: true, filters: { id: [id] } }) as unknown as ListedContainer[])[0],
     pause: (id) => engine.pauseContainer(id),
     unpause: (id) => engine.unpauseContainer(id),
     resumeCommand: (id) => engine.resumeCommand(id),
@@ -92,6 +95,10 @@ export function dockerVolumeEngine(connection: EngineConnection): VolumeEngine {
     remove: (name) => call('DELETE', volumePath(name), { query: { force: 'true' }, timeoutMs: DOCKER_TREE_TIMEOUT_MS }),
     containersOf: (volume) =>
       call('GET', '/containers/json', { query: { all: 'true', filters: JSON.stringify({ volume: [volume] }) } }),
+    async findContainer(id) {
+      const query = { all: 'true', filters: JSON.stringify({ id: [id] }) };
+      return (await call<ListedContainer[]>('GET', '/containers/json', { query }))[0];
+    },
     pause: (id) => call('POST', `/containers/${id}/pause`),
     unpause: (id) => call('POST', `/containers/${id}/unpause`),
     resumeCommand(id) {

@@ -10,6 +10,7 @@ import { succeed, waitFor } from '../../../test/support/command.ts';
 import { skipUnless } from '../../../test/support/skip.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import { type ContainerId, type NodeId, STACK_LABEL, VOLUME_CLAIM_LABEL, type VolumeMove } from '../../model/index.ts';
+import { Store } from '../../store/index.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { moveRunner } from '../move-runner.ts';
 import { resultOf } from '../streams.ts';
@@ -34,10 +35,11 @@ async function open() {
   const engines: HostEngines = {
     engine: {
       findVolume: async (name) => (existsSync(join(root, name)) ? { driver: 'local', options: {} } : undefined),
+      removeContainer: unused,
       inspectContainer: async () => ({ Id, Name: '/db', State: { ...State } }) as ContainerInspect,
     },
     volumes: {
-      ...{ list: unused, usage: unused, exec: unused },
+      ...{ list: unused, usage: unused, exec: unused, findContainer: unused },
       resumeCommand: () => undefined,
       mountPoint: async (name) => pathOf(name),
       create: async (name) => void (await mkdir(pathOf(name), { recursive: true })),
@@ -257,7 +259,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     // The clock stands still, so no progress is stored.
     const io = moveRunner({
       clock: source.clock,
-      manager: () => ({ view: () => undefined }) as unknown as ManagerPort,
+      manager: () => ({ view: () => new Store() }) as unknown as ManagerPort,
       transport,
     });
     const move = {

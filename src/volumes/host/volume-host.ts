@@ -1,7 +1,15 @@
 import { join } from 'node:path';
 import { type Clock, type Log, unreachable } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
-import { type ContainerId, STACK_LABEL, type VolumeReference } from '../../model/index.ts';
+import {
+  type ContainerId,
+  isHostPath,
+  isNodeLocal,
+  STACK_LABEL,
+  taskIdOf,
+  VOLUME_CLAIM_LABEL,
+  type VolumeReference,
+} from '../../model/index.ts';
 import { failed, refused } from '../errors.ts';
 import { withStallTimeout } from '../streams.ts';
 import {
@@ -12,12 +20,15 @@ import {
   type VolumeRequest,
 } from '../transport/operations.ts';
 import { pack } from './archive.ts';
-import { type HostEngines, inspectUsers, requireDirectory } from './directories.ts';
+import { type HostEngines, inspectUsers, probeHostPath, requireDirectory } from './directories.ts';
 import { dump } from './dump.ts';
+import { openMarkFiles } from './mark-files.ts';
+import { VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
+import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
 import { digest, measure, send } from './rsync.ts';
 import type { SpaceLimits } from './space.ts';
-import { digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
+import { adoptAnonymous, digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
@@ -28,6 +39,7 @@ type Reader<T> = (directory: string) => AsyncGenerator<Uint8Array, T> | Promise<
 
 /** Runs the operations that managers request on this node's volumes. They are documented in `transport/transport.ts`. */
 export class VolumeHost {
+  readonly marks: VolumeMarks;
   readonly #engines: HostEngines;
   readonly #clock: Clock;
   readonly #limits: SpaceLimits;
@@ -37,7 +49,8 @@ export class VolumeHost {
   readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
   #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
 
-  private constructor(engines: HostEngines, limits: SpaceLimits, pauses: Pauses, log: Log) {
+  private constructor(engines: HostEngines, limits: SpaceLimits, pauses: Pauses, marks: VolumeMarks, log: Log) {
+    this.marks = marks;
     this.#engines = engines;
     this.#clock = limits.clock;
     this.#limits = limits;
@@ -48,7 +61,8 @@ export class VolumeHost {
   static async open(engines: HostEngines, stateDirectory: string, limits: SpaceLimits, log: Log): Promise<VolumeHost> {
     const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
     await pauses.recover();
-    return new VolumeHost(engines, limits, pauses, log);
+    const marks = new VolumeMarks(await openMarkFiles(engines, join(stateDirectory, 'volume-marks')));
+    return new VolumeHost(engines, limits, pauses, marks, log);
   }
 
   close(): Promise<void> {
@@ -60,6 +74,17 @@ export class VolumeHost {
     switch (request.operation) {
       case 'list':
         return await this.#list(request.withSizes, signal);
+      case 'check':
+        return await Array.fromAsync(request.volumes, (volume) => this.marks.check(volume, signal));
+      case 'probe':
+        return await probeHostPath(engines, request.path);
+      case 'adopt':
+        return yield* this.#step(request.volume.Name, signal, (inner) => adoptAnonymous(engines, request, inner));
+      case 'supersede':
+        for (const volume of request.volumes) await this.marks.supersede(volume, signal);
+        return undefined;
+      case 'forget':
+        return await this.#forget(request.volume, request.deletesData, signal);
       case 'pause':
         return yield* this.#pause(request.volumes, input, signal);
       case 'read':
@@ -86,7 +111,7 @@ export class VolumeHost {
       case 'verify':
         return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
       case 'swap':
-        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, request, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, this.marks, request, inner));
       case 'discard':
         return yield* this.#step(request.operationId, signal, () => discard(engines, request));
       default:
@@ -120,12 +145,46 @@ export class VolumeHost {
     }
   }
 
+  /** A host path is never deleted. */
+  async #forget({ Name, Labels }: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
+    const { engine, volumes } = this.#engines;
+    const found = isHostPath(Name) ? undefined : await engine.findVolume(Name, signal);
+    if (
+      found !== undefined &&
+      Labels[VOLUME_CLAIM_LABEL] !== undefined &&
+      found.labels?.[STACK_LABEL] !== Labels[STACK_LABEL]
+    )
+      throw refused(`volume ${Name} does not belong to the stack ${Labels[STACK_LABEL]}`);
+    if (found !== undefined && deletesData) {
+      const users = await inspectUsers(this.#engines, Name, 'all', signal);
+      // The containers in the history of a service keep a volume in use long after the service has left it.
+      const user = users.find(({ State, Config }) => State.Running || taskIdOf(Config.Labels) === undefined);
+      if (user !== undefined) throw refused(`container ${user.Name.slice(1)} uses volume ${Name}`);
+      for (const { Id } of users) await engine.removeContainer(Id, signal);
+      await volumes.remove(Name);
+    }
+    await this.marks.forget(Name, signal);
+  }
+
+  /** See `pruneUnprotected`. */
+  prune(filters: PruneFilters, signal: AbortSignal): Promise<PruneReport | undefined> {
+    return pruneUnprotected(this.#engines.volumes, this.marks, filters, signal);
+  }
+
   async #list(withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
     const volumes = await this.#engines.volumes.list(signal);
     const sizes = withSizes && volumes.length > 0 ? await this.#measure() : undefined;
-    return volumes.map(({ Name, Driver, Labels }) => {
+    return await Array.fromAsync(volumes, async ({ Name, Driver, Labels, Options }) => {
+      const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;
       const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
-      return { Name, Driver, ...(Stack !== undefined && { Stack }), ...(SizeBytes >= 0 && { SizeBytes }) };
+      return {
+        Name,
+        Driver,
+        ...(Stack !== undefined && { Stack }),
+        ...(SizeBytes >= 0 && { SizeBytes }),
+        ...(!isNodeLocal(Driver, Options ?? {}) && { IsShared: true }),
+        ...(mark?.IsSuperseded && { IsSuperseded: true }),
+      };
     });
   }
 

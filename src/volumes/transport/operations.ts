@@ -1,7 +1,7 @@
 /** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
 import * as Type from 'typebox';
 import type { TaskImage } from '../../agent/index.ts';
-import { VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+import { VOLUME_NAME, type VolumeBinding, type VolumeReference } from '../../model/index.ts';
 
 /** A node resumes paused containers if it receives no heartbeat for this long. */
 export const PAUSE_LEASE_MS = 30_000;
@@ -33,10 +33,22 @@ export interface SyncRequest extends Staging {
   readonly sizeBytes?: number;
 }
 
+export interface AdoptionRequest {
+  readonly containerId: string;
+  /** Where the container has its anonymous volume. */
+  readonly path: string;
+  readonly volume: VolumeReference;
+  readonly isDryRun: boolean;
+}
+
 export type VolumeRequest =
+  | ({ readonly operation: 'adopt' } & AdoptionRequest)
+  | { readonly operation: 'probe'; readonly path: string }
   | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }
   | { readonly operation: 'send'; readonly volume: VolumeReference; readonly pass: SyncPass }
   | ({ readonly operation: 'receive' } & SyncRequest)
+  | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly VolumeBinding[] }
+  | { readonly operation: 'forget'; readonly volume: VolumeReference; readonly deletesData: boolean }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
   | { readonly operation: 'read'; readonly volume: VolumeReference }
@@ -75,10 +87,28 @@ const nodeVolume = Type.Object({
   Name: text,
   Driver: text,
   Stack: Type.Optional(text),
+  IsSuperseded: Type.Optional(Type.Boolean()),
+  IsShared: Type.Optional(Type.Boolean()),
   SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),
 });
 export type NodeVolume = Type.Static<typeof nodeVolume>;
 export const listResponseSchema = Type.Array(nodeVolume, { maxItems: MAX_LISTED_VOLUMES });
+
+/** Returns the schema of the result of a check of `count` volumes. */
+export const checkResponseSchema = (count: number) =>
+  Type.Array(
+    Type.Object({
+      problem: Type.Optional(
+        Type.Union([Type.Literal('missing'), Type.Literal('replaced'), Type.Literal('superseded')]),
+      ),
+      generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
+    }),
+    { minItems: count, maxItems: count },
+  );
+
+export const probeSchema = Type.Union([Type.Literal('missing'), Type.Literal('empty'), Type.Literal('filled')]);
+
+export const adoptionSchema = Type.Boolean();
 
 export const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}$' });
 

@@ -17,16 +17,28 @@ import { type Duplex, PassThrough } from 'node:stream';
 import type { Static, TSchema } from 'typebox';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
 import { VOLUME_TRANSFER_PATH } from '../../contract/index.ts';
-import { findViolation, type Node, type NodeId, nameOf, type VolumeReference } from '../../model/index.ts';
+import {
+  findViolation,
+  type Node,
+  type NodeId,
+  nameOf,
+  type VolumeBinding,
+  type VolumeCheck,
+  type VolumeReference,
+} from '../../model/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
+  type AdoptionRequest,
+  adoptionSchema,
+  checkResponseSchema,
   digestSchema,
   listResponseSchema,
   type NodeRequest,
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
+  probeSchema,
   type RunOperation,
   receiptSchema,
   type Staging,
@@ -47,6 +59,8 @@ type Bytes = AsyncIterable<Uint8Array>;
 const CONNECT_ATTEMPTS = 10;
 const CONNECT_RETRY_MS = 1_000;
 const CONNECT_TIMEOUT_MS = 20_000;
+/** It keeps a request below the size limit of a message. */
+const MAX_BINDINGS_PER_REQUEST = 100;
 const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
 
 export interface TransportOptions {
@@ -67,12 +81,54 @@ export class VolumeTransport {
   /** Lists a node's volumes. Sizes can be a few seconds old, and only plain local volumes have one. */
   async list(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
     const volumes = await this.#result(listResponseSchema, nodeId, { operation: 'list', withSizes }, signal);
-    return volumes.map(({ Name, Driver, Stack, SizeBytes }) => ({
+    return volumes.map(({ Name, Driver, Stack, SizeBytes, IsShared, IsSuperseded }) => ({
       Name: sanitizeLine(Name),
       Driver: sanitizeLine(Driver),
       ...(Stack !== undefined && { Stack: sanitizeLine(Stack) }),
       ...(SizeBytes !== undefined && { SizeBytes }),
+      ...(IsShared && { IsShared }),
+      ...(IsSuperseded && { IsSuperseded }),
     }));
+  }
+
+  /** Returns what a node has for each binding, in order. See `VolumeMarks`. */
+  async check(nodeId: NodeId, bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<VolumeCheck[]> {
+    const checks: VolumeCheck[] = [];
+    for (let at = 0; at < bindings.length; at += MAX_BINDINGS_PER_REQUEST) {
+      const volumes = bindings.slice(at, at + MAX_BINDINGS_PER_REQUEST);
+      checks.push(
+        ...(await this.#result(checkResponseSchema(volumes.length), nodeId, { operation: 'check', volumes }, signal)),
+      );
+    }
+    return checks;
+  }
+
+  /** Has a node mark its copies of these volumes as outdated. */
+  async supersede(nodeId: NodeId, bindings: readonly VolumeBinding[], signal: AbortSignal): Promise<void> {
+    for (const binding of bindings)
+      await resultOf(this.#call(nodeId, { operation: 'supersede', volumes: [binding] }, signal));
+  }
+
+  /** Returns those of some host paths that a node has. */
+  async findPaths(
+    nodeId: NodeId,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Array<{ Name: string; IsEmpty: boolean }>> {
+    const states = await Array.fromAsync(paths, (path) =>
+      this.#result(probeSchema, nodeId, { operation: 'probe', path }, signal),
+    );
+    return paths.flatMap((Name, at) => (states[at] === 'missing' ? [] : { Name, IsEmpty: states[at] === 'empty' }));
+  }
+
+  /** See `adoptAnonymous` in `host/staging.ts`. */
+  adoptAnonymous(nodeId: NodeId, request: AdoptionRequest, signal: AbortSignal): Promise<boolean> {
+    return this.#result(adoptionSchema, nodeId, { operation: 'adopt', ...request }, signal);
+  }
+
+  /** Has a node drop the mark of a volume, and optionally delete the volume. It succeeds if there is neither. */
+  async forget(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'forget', volume, deletesData }, signal));
   }
 
   /**

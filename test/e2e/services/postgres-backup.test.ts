@@ -151,9 +151,8 @@ describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 },
   test('restores the dump on another node after that node is destroyed too', async () => {
     const before = await runningTask('shop_db');
     await destroy(before.node);
-    await docker('service update --detach --label-add ruche.volume.affinity=prefer shop_db');
+    await ruche('volume reset shop_data --yes');
     await runningTask('shop_db', before.id);
-    await docker('service update --detach --label-add ruche.volume.affinity=require shop_db');
     expect(await sql("select to_regclass('pgbench_accounts') is null")).toBe('t');
     await restoreDump(join(directory, 'old.sql'));
   });

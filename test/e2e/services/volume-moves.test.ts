@@ -14,6 +14,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
+import { isSoak } from '../../support/tier.ts';
 
 const PHASES = ['copying', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 const WAIT_MS = 180_000;
@@ -122,8 +123,10 @@ describe('volume moves', { timeout: 400_000 }, () => {
     }, 400_000);
     afterAll(() => docker('service rm db'));
 
+    // The simulator's plan `data` interrupts moves in the other tiers.
+    const phases = PHASES.filter((phase) => isSoak || phase === 'finishing');
     for (const role of ['source', 'target', 'leader'] as const)
-      test.each(PHASES)(`lose no committed row if the ${role} is killed while %s`, async (phase) => {
+      test.each(phases)(`lose no committed row if the ${role} is killed while %s`, async (phase) => {
         // A short phase can pass between two polls.
         await waitFor(`the kill hits ${phase}`, async () => (await interrupt(role, phase)) === phase, 360_000);
       });

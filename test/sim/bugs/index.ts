@@ -3,6 +3,7 @@ import { defaultSeams, type Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { clockBugs } from './clock-bugs.ts';
 import { clusterBugs } from './cluster-bugs.ts';
+import { dataBugs } from './data-bugs.ts';
 import { engineBugs } from './engine-bugs.ts';
 import { jobBugs } from './job-bugs.ts';
 import { lifecycleBugs } from './lifecycle-bugs.ts';
@@ -31,6 +32,7 @@ export const bugs: readonly Bug[] = [
   ...clusterBugs,
   ...lifecycleBugs,
   ...stackBugs,
+  ...dataBugs,
 ];
 
 /** Returns the seams that inject the bug into the run with the given seed. */

@@ -5,6 +5,7 @@ import { brokenNodesContained } from './broken-nodes-contained.ts';
 import { canariesStaySmall } from './canaries-stay-small.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
+import { dataSurvives } from './data-survives.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
 import { dnsResolvesToRunningTasks } from './dns-resolves-to-running-tasks.ts';
 import { downNodesEvicted } from './down-nodes-evicted.ts';
@@ -58,6 +59,7 @@ export const invariants: readonly Invariant[] = [
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,
   tasksStayWithVolumes,
+  dataSurvives,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,

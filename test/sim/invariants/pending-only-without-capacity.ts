@@ -1,3 +1,4 @@
+import { findHold, slotKeyOf } from '../../../src/control/index.ts';
 import type { Node, NodeId, Task, TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
@@ -59,7 +60,7 @@ export const pendingOnlyWithoutCapacity: Invariant = {
 
 function findSuitableNode(view: View, task: Task, usageByNode: Map<NodeId, NodeUsage>): Node | undefined {
   const template = templateOf(view, task);
-  if (template === undefined) return undefined;
+  if (template === undefined || findHold(view, slotKeyOf(task)) !== undefined) return undefined;
   const dataNode = requiredDataNode(view, task);
   for (const node of view.list('node')) {
     if (dataNode !== undefined && (dataNode !== node.ID || isStoppingOn(view, node))) continue;

@@ -1,14 +1,17 @@
+import { dataQueryOf, findVolumeSite, locateData } from '../../../src/control/index.ts';
 import {
   isTerminal,
   type Node,
   type NodeId,
   runningSince,
+  STACK_LABEL,
   serviceModeKind,
   type Task,
   volumeAffinityOf,
   volumeLocationId,
 } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
+import { DATA_STACK } from '../workload/data.ts';
 import type { World } from '../world/world.ts';
 import { consumesResources, hasCapacityFor, isDesired, nodeUsage, templateOf } from './capacity.ts';
 import type { Invariant } from './invariant.ts';
@@ -56,6 +59,8 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   const service = view.get('service', task.ServiceID);
   const template = templateOf(view, task);
   if (service === undefined || template === undefined) return;
+  // Its volumes are moved on purpose, and `data-survives` checks their contents.
+  if (service.Spec.Labels?.[STACK_LABEL] === DATA_STACK) return;
   const affinity = volumeAffinityOf(service.Spec);
   // A spec that was accepted moments ago may have had another affinity.
   if (
@@ -110,7 +115,8 @@ function hasVolume(view: View, task: Task): boolean {
 /** Returns the only node that may currently accept a pending task because of its volume, if there is such a node. */
 export function requiredDataNode(view: View, task: Task): NodeId | undefined {
   const service = view.get('service', task.ServiceID);
-  const location = view.get('volumeLocation', volumeLocationId(task.ServiceID, task.Slot));
+  const data = locateData(view, dataQueryOf(view, task));
+  const location = data.kind === 'anywhere' ? findVolumeSite(view, task.ServiceID, task.Slot) : data.records[0];
   if (service === undefined || location === undefined || !hasVolume(view, task)) return undefined;
   const affinity = volumeAffinityOf(service.Spec);
   if (affinity !== 'prefer') return affinity === 'require' ? location.NodeID : undefined;

@@ -110,6 +110,22 @@ export const singleWriterPlan: Plan = {
   ],
 };
 
+/** A database with required data is renamed, scaled, moved and restored, while nodes are drained and nodes and leaders fail. */
+export const dataPlan: Plan = {
+  ...basePlan,
+  name: 'data',
+  cluster: { ...withWorkers(2), featureLevel: LEVEL_0_4 },
+  faultPhaseMs: 240_000,
+  workload: { everyMs: 20_000, services: 1, dataEveryMs: 4_000 },
+  faults: [
+    { kind: 'partition', everyMs: 70_000, on: 'any', forMs: [2_000, 40_000] },
+    { kind: 'crash', everyMs: 50_000, on: 'leader', forMs: [500, 5_000] },
+    { kind: 'crash', everyMs: 50_000, on: 'any', forMs: [500, 20_000] },
+    { kind: 'powerLoss', everyMs: 90_000, on: 'any', forMs: [2_000, 30_000] },
+    { kind: 'delay', everyMs: 90_000, on: 'workers', forMs: [2_000, 30_000], byMs: [20, 2_500] },
+  ],
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -127,6 +143,7 @@ export const namedPlans: readonly Plan[] = [
   { ...withoutMixes(clusterPlan(3)), name: 'all-faults-multi-manager' },
   lifecyclePlan,
   stackPlan,
+  dataPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

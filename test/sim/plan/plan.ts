@@ -2,7 +2,7 @@ import Type, { type Static } from 'typebox';
 import Value from 'typebox/value';
 import { messageOf } from '../../../src/base/index.ts';
 import { engineOperations, faultSchema, syncPoints } from './fault.ts';
-import { requestSchema, stackActionSchema } from './request.ts';
+import { dataActionSchema, requestSchema, stackActionSchema } from './request.ts';
 
 const range = Type.Tuple([Type.Integer(), Type.Integer()], { description: 'inclusive range [min, max]' });
 
@@ -53,6 +53,7 @@ const eventSchema = Type.Object(
     fault: Type.Optional(faultSchema),
     request: Type.Optional(requestSchema),
     stack: Type.Optional(stackActionSchema),
+    data: Type.Optional(dataActionSchema),
   },
   { additionalProperties: false },
 );
@@ -93,6 +94,8 @@ export const planSchema = Type.Object(
         hasAutomation: Type.Optional(Type.Boolean()),
         /** Average interval between deployments, rollbacks and removals of stacks. */
         stackEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Average interval between the operations on a stack with required data. */
+        dataEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

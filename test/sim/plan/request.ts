@@ -116,7 +116,13 @@ const stack = Type.String({ description: 'stack name' });
 
 /** A service of a stack. It waits for the service with the key `after` to be healthy, or to complete if that is a job. */
 const memberSchema = Type.Object(
-  { key: Type.String(), params: paramsSchema, after: Type.Optional(Type.String()) },
+  {
+    key: Type.String(),
+    params: paramsSchema,
+    after: Type.Optional(Type.String()),
+    /** The name of its volume, if it is not named after the service. */
+    volume: Type.Optional(Type.String()),
+  },
   { additionalProperties: false },
 );
 
@@ -128,5 +134,16 @@ export const stackActionSchema = Type.Union([
   request('remove', { stack }),
 ]);
 
+/** An operation on the data of the stack `bank`. `delete` removes the unused volumes of all hosts behind Ruche's back. */
+export const dataActionSchema = Type.Object(
+  {
+    kind: Type.Enum(['move', 'backup', 'restore', 'prune', 'delete', 'reset']),
+    host: Type.String(),
+    slot: Type.Integer(),
+  },
+  { additionalProperties: false },
+);
+
+export type DataAction = Static<typeof dataActionSchema>;
 export type StackMember = Static<typeof memberSchema>;
 export type StackAction = Static<typeof stackActionSchema>;

@@ -1,5 +1,6 @@
 import { drawFaults } from '../faults/draw.ts';
 import { randomBetween, randomStream } from '../virtual/index.ts';
+import { generateDataActions } from '../workload/data.ts';
 import { generateRequests } from '../workload/generate.ts';
 import { generateMembershipChanges } from '../workload/membership.ts';
 import { generateStackActions } from '../workload/stacks.ts';
@@ -23,6 +24,7 @@ export function generateScenario(plan: Plan, seed: number): Scenario {
     ...generateRequests(sized, hosts, seed),
     ...generateMembershipChanges(sized, hosts, seed),
     ...generateStackActions(sized, seed),
+    ...generateDataActions(sized, [...hosts.managers, ...hosts.workers], seed),
   ];
   return { seed, plan: sized, events: events.sort((a, b) => a.atMs - b.atMs) };
 }

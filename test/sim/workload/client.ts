@@ -37,6 +37,11 @@ export class Client {
     this.#options = options;
   }
 
+  /** Picks a manager for a request that the ledger does not track. */
+  server(): Server | undefined {
+    return this.#options.server();
+  }
+
   send(request: Request): void {
     const { server, trace, count } = this.#options;
     const requestNumber = ++this.#requestCount;

@@ -136,11 +136,14 @@ function candidateOf(view: View, action: StackAction, context: CandidateContext)
 function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
-  const Services = members.map(({ key, params, after }) => {
+  const Services = members.map(({ key, params, after, volume }) => {
     const spec = buildSpec(`${stack}_${key}`, params, 0);
     const container = spec.TaskTemplate?.ContainerSpec;
     const Secrets = (container?.Secrets ?? []).map((reference) => ({ ...reference, SecretName }));
-    const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets } };
+    const mounts = volume !== undefined && {
+      Mounts: [{ Type: 'volume', Source: volume, Target: '/data', VolumeOptions: { Labels } } as const],
+    };
+    const TaskTemplate = { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets, ...mounts } };
     const isAfterJob = members.some((other) => other.key === after && other.params.mode.endsWith('-job'));
     const Condition = isAfterJob ? 'completed' : 'healthy';
     return {

@@ -18,6 +18,7 @@ import type { Transaction } from '../../../src/store/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
 import { issueCertificate, SimulatedIdentity } from './certificates.ts';
+import type { ClusterData } from './cluster-data.ts';
 import { EngineLink } from './engine-link.ts';
 import type { Host } from './host.ts';
 import type { Caller, ManagerCalls } from './manager-calls.ts';
@@ -39,6 +40,7 @@ export interface DaemonOptions {
   readonly bootstrap: Transaction | undefined;
   readonly members: MemberNetwork;
   readonly calls: ManagerCalls;
+  readonly data: ClusterData;
   /** Called when this manager becomes the leader. */
   readonly onServing: (manager: Manager) => void;
   readonly onLeading: (term: number) => void;
@@ -275,6 +277,7 @@ export class Daemon {
         const Conditions = this.#conditions.conditions;
         return { Internal: { Ruche: host.version, ...(Conditions.length > 0 && { Conditions }) } };
       },
+      checkVolume: (binding, signal) => process.receive(host.data.marks.check(binding, signal)),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });

@@ -11,6 +11,7 @@ import { AgentFile } from './agent-disk.ts';
 import type { SimulatedCertificate } from './certificates.ts';
 import type { EventFilter } from './engine-link.ts';
 import { describeHardware } from './hardware.ts';
+import { HostVolumes, volumeNamesOf } from './host-volumes.ts';
 import { containerBehavior, fillRegistry } from './images.ts';
 import { healthyLink, type Link } from './link.ts';
 import { LoadBalancers } from './load-balancers.ts';
@@ -62,6 +63,7 @@ export class Host {
   files = new MemoryTaskFiles();
   engine: SimulatedEngine;
   agentFile = new AgentFile();
+  data = new HostVolumes();
   readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
   readonly eventFilter: EventFilter;
   readonly startGate = new StartGate();
@@ -112,7 +114,11 @@ export class Host {
         clock,
         behaviorFor: (create, container) => containerBehavior(create, container, seed),
         description: describeHardware(name),
-        onEvent: (event) => onContainer(this, event),
+        onEvent: (event) => {
+          if (event.kind === 'created')
+            for (const volume of volumeNamesOf(this.engine.container(event.id))) this.data.open(volume);
+          onContainer(this, event);
+        },
       });
       fillRegistry(engine);
       return engine;
@@ -173,6 +179,7 @@ export class Host {
     this.deleteRaftLog();
     this.engine = this.#newEngine();
     this.agentFile = new AgentFile();
+    this.data = new HostVolumes();
     this.endpointRecords = new Map();
     this.nodeId = nodeId;
     this.isManager = this.rejoinRole === 'manager';

@@ -1,5 +1,11 @@
 import { type Clock, type Random, sleep, wallTime, withTimeout } from '../../../src/base/index.ts';
-import { createLeaderJobs, type LeaderIo, type LeaderJob, type TaskUsage } from '../../../src/control/index.ts';
+import {
+  createLeaderJobs,
+  type LeaderIo,
+  type LeaderJob,
+  type TaskUsage,
+  type VolumeIo,
+} from '../../../src/control/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -16,7 +22,7 @@ const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
 
 /** Creates the leader's jobs with I/O that uses `simulatedCall`. */
-export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[] {
+export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): readonly LeaderJob[] {
   const issued = (host: string, validityMs: number) => {
     const expiresAt = wallTime(environment.clock) + validityMs;
     return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
@@ -44,6 +50,7 @@ export function simulatedJobs(environment: JobEnvironment): readonly LeaderJob[]
   return createLeaderJobs({
     certificates,
     images,
+    volumes,
     runCredentialHelper: (helper, _registry, signal) =>
       simulatedCall(environment, signal, () => ({ RegistryAuth: helper })),
     readLogTail: ({ ID }, _count, signal) => simulatedCall(environment, signal, () => [`log of ${ID}`]),

@@ -57,6 +57,7 @@ export class SimulatedComponent implements RunningComponent {
     const [channel, raftEnd] = localChannel<ClientMessage, ServerMessage>(process.nextTick, raftThread.nextTick);
     await this.#startRaft(raftEnd);
     const jobEnvironment = { nodeId: host.nodeId, clock, random };
+    const volumeIo = this.#options.data.leaderIo(jobEnvironment, () => this.manager.view());
     const manager = await startManager({
       nodeId: host.nodeId,
       runs: host.version,
@@ -71,7 +72,7 @@ export class SimulatedComponent implements RunningComponent {
       onQuarantined: ({ loop, key, error }) => onQuarantined(`${loop} ${key}`, error),
       nextTurn: process.nextTick,
       loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
-      jobs: seams.jobs(simulatedJobs(jobEnvironment), jobEnvironment),
+      jobs: seams.jobs(simulatedJobs(jobEnvironment, volumeIo), jobEnvironment),
       queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
       maxChunkTasks: MAX_CHUNK_TASKS,
     });

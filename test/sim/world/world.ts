@@ -8,6 +8,7 @@ import { type Micros, ms, type Process, pick, randomStream, Timeline, Trace } fr
 import { Client } from '../workload/client.ts';
 import { Ledger } from '../workload/ledger.ts';
 import { bootstrapTransaction } from './bootstrap.ts';
+import { ClusterData } from './cluster-data.ts';
 import { Daemon } from './daemon.ts';
 import { formatChange } from './format-change.ts';
 import { shortId } from './format-message.ts';
@@ -57,6 +58,9 @@ export class World {
   readonly hosts = new Map<string, Host>();
   readonly client: Client;
   readonly ledger = new Ledger();
+  readonly data = new ClusterData((nodeId) =>
+    [...this.#daemons.keys()].find((host) => host.nodeId === nodeId && host.link.partitionedUntil <= this.timeline.now),
+  );
   /** Coverage counters for faults, requests, responses, log events and rare branches. */
   readonly counts = new Map<string, number>();
   readonly observers: Observer[] = [];
@@ -228,6 +232,7 @@ export class World {
       bootstrap: host.isManager && !this.#isBootstrapped ? bootstrapTransaction(host, this.scenario.plan) : undefined,
       members: this.members,
       calls: this.#calls,
+      data: this.data,
       onStopping: (taskId) => {
         for (const observer of this.observers) observer.onTaskStopping?.(host, taskId);
       },

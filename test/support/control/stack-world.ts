@@ -20,7 +20,7 @@ import {
   type ImagePin,
   imageReferenceOf,
   isInProgress,
-  LEVEL_0_3,
+  LEVEL_0_4,
   type RevisionRecord,
   type Service,
   type ServiceSpec,
@@ -61,12 +61,10 @@ export function job(key: string, image: string, options: ServiceOptions = {}): R
  * `job:2` complete, `job:bad` and `crash:1` exit with 1, `missing:1` cannot be pulled, and `slow:1` takes a minute to start.
  */
 export class StackWorld extends World {
-  constructor(seed?: number) {
+  constructor(seed?: number, level: number = LEVEL_0_4) {
     super(seed);
     this.addNodes(3);
-    const cluster = this.view.cluster() ?? expect.unreachable('no cluster');
-    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_3 } };
-    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
+    this.setFeatureLevel(level);
     for (const image of ['job:1', 'job:2']) this.agents.setBehavior(image, { exitsAfterMs: 3_000 });
     for (const image of ['job:bad', 'crash:1']) this.agents.setBehavior(image, { exitsAfterMs: 1_000, exitCode: 1 });
     this.agents.setBehavior('missing:1', { missing: true });

@@ -151,6 +151,13 @@ export class World {
     this.setState(id, 'down');
   }
 
+  setFeatureLevel(FeatureLevel: number): void {
+    const cluster = this.store.cluster();
+    assert(cluster !== undefined, 'the world must have a cluster object');
+    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel } };
+    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
+  }
+
   changeSettings(settings: SwarmSpec): void {
     const cluster = this.store.cluster();
     assert(cluster !== undefined, 'the world must have a cluster object');

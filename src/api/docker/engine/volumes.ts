@@ -8,6 +8,8 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type Filters, parseFilters } from '../../http/filters.ts';
 import { flag } from '../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
+import type { Route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
 
 /** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
 const PRUNE_ANONYMOUS_API_MINOR = 42;
@@ -21,6 +23,18 @@ export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
     'DELETE /volumes/{name:.*}': async (exchange) => {
       await volumes.remove(exchange.param('name'), { force: flag(exchange.query, 'force') });
       return empty(204);
+    },
+  };
+}
+
+/** Makes a prune spare the volumes with required data, on either engine. */
+export function withPruneProtection({ volumes }: ApiPorts, route: Route): Route {
+  if (volumes === undefined || route.path !== '/volumes/prune') return route;
+  return {
+    ...route,
+    handle: async (exchange) => {
+      const report = await volumes.prune(pruneFilters(exchange), exchange.signal);
+      return report === undefined ? await route.handle(exchange) : json(report);
     },
   };
 }

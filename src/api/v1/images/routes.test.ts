@@ -18,6 +18,8 @@ let blog: RequestOptions;
 beforeAll(async () => {
   api = await startAccessApi(undefined, {
     imageCopies: () => ({
+      pathsWithFiles: async () => [],
+      volumePaths: async () => [],
       addLayer: async () => undefined,
       addImages: async () => ({ images: [image] }),
       replicate: async () => undefined,

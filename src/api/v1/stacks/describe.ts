@@ -6,7 +6,14 @@ import type {
   StackInfo,
   StackSummary,
 } from '../../../contract/index.ts';
-import { contentOf, latestRecord, matchesRevision, servicesOfStack, stackOf } from '../../../control/index.ts';
+import {
+  contentOf,
+  latestRecord,
+  matchesRevision,
+  servicesOfStack,
+  stackOf,
+  stackVolumeSites,
+} from '../../../control/index.ts';
 import {
   type Deployment,
   isJob,
@@ -41,12 +48,12 @@ function summarizeStack(view: View, Name: string): StackSummary {
 }
 
 export function describeStack(view: View, stack: StoredStack): StackInfo {
-  const { Spec, Current, History, Volumes } = stack;
+  const { Spec, Current, History } = stack;
   return {
     ...summarizeStack(view, Spec.Name),
     Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
     History: History.map(describeRecord),
-    Volumes: [...Volumes],
+    Volumes: [...stackVolumeSites(view, Spec.Name)],
   };
 }
 

@@ -1,11 +1,11 @@
 import { hash } from 'node:crypto';
 import type { FieldChange, Plan } from '../../../contract/index.ts';
 import {
-  anonymousVolumeWarnings,
   asRevisionService,
   type Candidate,
   contentOf,
   dataLeftBehind,
+  describePlannedData,
   manualChanges,
   type ServiceChange,
   type Submission,
@@ -83,8 +83,9 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
+    Data: describePlannedData(candidate.view, changes),
     DataWarnings: dataLeftBehind(view, candidate.stack, changes),
-    Warnings: [...candidate.warnings, ...submission.warnings, ...anonymousVolumeWarnings(changes)],
+    Warnings: [...candidate.warnings, ...submission.warnings],
   };
 }
 

@@ -20,6 +20,7 @@ import {
   latestRecord,
   removalCandidate,
   rollbackTarget,
+  withExistingVolumes,
 } from '../../../control/index.ts';
 import {
   clockOffsetMs,
@@ -45,6 +46,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import type { ApiPorts } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
 import { runInSlices } from '../slices.ts';
+import { prepareData } from './data.ts';
 import {
   describeDeployment,
   describeRevision,
@@ -178,13 +180,17 @@ async function deploy(ports: ApiPorts, submit: Submit, exchange: Exchange) {
   const { request, warnings } = isCheckOnly
     ? { request: accepted, warnings: [] }
     : await resolveTags(ports, accepted, exchange.signal);
+  const data = isCheckOnly ? undefined : await prepareData(ports, request, exchange);
   return submit(exchange, {
-    warnings,
+    warnings: [...warnings, ...(data?.warnings ?? [])],
+    dataWarnings: data?.questions,
+    beforeWrites: data?.adopt,
     skipsFit: isCheckOnly,
     timeoutSeconds: body.TimeoutSeconds,
     candidateOf(view, context) {
       authorizeNetworks(view, context.permissions, request.networks);
-      return candidateOfRequest(view, request, context);
+      const candidate = candidateOfRequest(view, data?.request ?? request, context);
+      return data === undefined ? candidate : withExistingVolumes(candidate, data.inventory, context);
     },
   });
 }

@@ -18,6 +18,9 @@ export interface SubmitRequest {
   /** Leaves the prediction out of a dry run. */
   readonly skipsFit?: boolean;
   readonly warnings?: readonly string[];
+  readonly dataWarnings?: readonly string[] | undefined;
+  /** Runs after the authorization, unless the request is a dry run. */
+  readonly beforeWrites?: (() => Promise<void>) | undefined;
 }
 
 /** Returns the name under which a request appears in the history of a stack. */
@@ -75,13 +78,18 @@ async function submit(
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
   const described = describePlan(planned, showsValues);
-  const plan = { ...described, Warnings: [...(request.warnings ?? []), ...described.Warnings] };
+  const plan = {
+    ...described,
+    Warnings: [...(request.warnings ?? []), ...described.Warnings],
+    DataWarnings: [...(request.dataWarnings ?? []), ...described.DataWarnings],
+  };
   const outdated = () => apiError('stack-plan-outdated', { name: plan.Stack });
   if ((exchange.query.get('plan') ?? plan.Fingerprint) !== plan.Fingerprint) throw outdated();
   if (isDryRun) return request.skipsFit ? plan : checkFit(plan, planned, signal);
 
   const { preparations } = planned.candidate;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
+  await request.beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   await commit(swarm, signal, 'the stack', (view, now) => {
     const decided = decide(view, now);

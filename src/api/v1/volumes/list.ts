@@ -1,6 +1,12 @@
 import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
 import { type ClusterVolumes, clusterVolumesSchema } from '../../../contract/index.ts';
-import { hasHiddenContainers, replicasWithVolumes, visibleView, volumeMountsOn } from '../../../control/index.ts';
+import {
+  hasHiddenContainers,
+  hasVolumeHost,
+  replicasWithVolumes,
+  visibleView,
+  volumeMountsOn,
+} from '../../../control/index.ts';
 import { nameOf, type Permissions } from '../../../model/index.ts';
 import { backupStatuses } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -42,8 +48,7 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
   const users = servicesByVolume(view, permissions);
   const backups = lastBackups(view, requireManager(ports.swarm).storeNow(), permissions);
   const result: ClusterVolumes = { Volumes: [], Missing: [] };
-  // The simulated workers of a lab have no volumes.
-  const nodes = [...view.list('node')].filter(({ Description }) => Description?.Engine?.EngineVersion !== 'simulated');
+  const nodes = [...view.list('node')].filter(hasVolumeHost);
   await Promise.all(
     nodes.map(async (node) => {
       const Hostname = nameOf('node', node);

@@ -7,12 +7,14 @@ import type { Operation } from '../openapi.ts';
 import { backupOperations } from './backups.ts';
 import { volumeListOperation } from './list.ts';
 import { moveOperations } from './moves.ts';
+import { recordOperations } from './records.ts';
 import { repositoryOperations } from './repository.ts';
 import { restoreOperations } from './restores.ts';
 
 export function volumeOperations(ports: ApiPorts): readonly Operation[] {
   return [
     volumeListOperation(ports),
+    ...recordOperations(ports),
     ...repositoryOperations(ports),
     ...backupOperations(ports),
     ...restoreOperations(ports),

@@ -15,6 +15,11 @@ let snapshots: BackupSnapshot[] = [];
 
 const volumes: VolumesPort = {
   serveTransfer: () => expect.unreachable(),
+  checkVolumes: async () => [{ problem: 'missing' }],
+  forgetVolume: async () => undefined,
+  findPaths: async () => [],
+  adoptAnonymous: async () => false,
+  prune: async () => undefined,
   listVolumes: async () => [
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
     { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
@@ -90,6 +95,19 @@ test("shows operators only their stacks' snapshots of this cluster, and viewers 
   const { body } = await api.send(operator, 'GET', '/ruche/v1/snapshots');
   expect(body.map(({ ID }: BackupSnapshot) => ID)).toEqual(['own', 'privileged', 'foreign-volume']);
   expect((await api.send(viewer, 'GET', '/ruche/v1/snapshots')).status).toBe(403);
+});
+
+test("lets an operator give up only the volumes of their stack's unprivileged services", async () => {
+  await expect.poll(() => view().count('volumeRecord')).toBe(3);
+  const plan = async (user: typeof operator, action: string, Name: string) =>
+    (await api.send(user, 'POST', `/ruche/v1/volume-records/${action}`, { Name })).status;
+  expect(await plan(viewer, 'reset', 'shop_data')).toBe(403);
+  expect(await plan(operator, 'reset', 'shop_data')).toBe(200);
+  expect(await plan(operator, 'remove', 'shop_data')).toBe(409);
+  for (const action of ['reset', 'remove']) {
+    for (const name of ['shop_keys', 'shop_shared']) expect(await plan(operator, action, name)).toBe(403);
+    for (const name of ['blog_data', 'loose']) expect(await plan(operator, action, name)).toBe(404);
+  }
 });
 
 test('exports a snapshot only to a user who could read the data from its task', async () => {

@@ -390,6 +390,7 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
   if (task.NodeID !== nodeId || compareStates(task.Status.State, 'assigned') < 0) return undefined;
   // The engine manages standalone containers. The node learns of their attachments through endpoint records.
   if (task.Internal.Attachment !== undefined) return undefined;
+  const Volumes = task.Internal.Volumes?.filter(({ IsRequired }) => IsRequired);
   return {
     ID: task.ID,
     ServiceID: task.ServiceID,
@@ -401,5 +402,6 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
     Status: task.Status,
     ...(task.NetworksAttachments === undefined ? {} : { NetworksAttachments: task.NetworksAttachments }),
     ...(task.GenericResources === undefined ? {} : { GenericResources: task.GenericResources }),
+    ...(Volumes?.length ? { Volumes } : {}),
   };
 }

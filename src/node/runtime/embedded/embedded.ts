@@ -6,14 +6,15 @@ import { toBuffers } from '../../../distribution/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
-import { type ImageEvent, type Images, openImages, proxyFromEnvironment } from '../../../images/index.ts';
-import { isListeningOn, readBoot, readRoutes } from '../../../os/index.ts';
+import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
+import { readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
 import { openLogArchive } from '../log-archive.ts';
 import type { HostEngine } from '../node-engine.ts';
 import { ownerName } from '../owner-name.ts';
+import { registrySettings } from '../registry-settings.ts';
 import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
 import { type EmbeddedNetworking, openNetworking } from './networking.ts';
@@ -22,7 +23,7 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
   const version = engineVersion(context.version);
-  const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
+  const { stateDirectory, sharedImages } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
   const publish = (event: ApiEvent) => {
     for (const watcher of watchers) watcher(event);
@@ -34,15 +35,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     ...(sharedImages === ''
       ? { directory: join(stateDirectory, 'images') }
       : { directory: sharedImages, sharedAs: ownerName(stateDirectory) }),
-    registries: {
-      insecureRegistries,
-      mirrors: registryMirrors,
-      allowedAddresses: configuration.registryAllowedAddresses,
-      isDaemonPort: isListeningOn,
-      readRoutes,
-      certificateDirectories: ['/etc/ruche/certs.d', '/etc/docker/certs.d'],
-      proxy: proxyFromEnvironment(process.env),
-    },
+    registries: registrySettings(configuration),
     clock,
     log,
     isRunning: (container) => opened.engine?.isContainerRunning(container) ?? true,

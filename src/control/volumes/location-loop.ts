@@ -12,11 +12,12 @@ import { eachInSteps } from '../runtime/steps.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { parseSlotKey, type SlotKey, slotKey, slotKeyOf } from '../tasks/index.ts';
-import { findVolumeSite, hasRun, hasUsedLocalVolumes } from './locate.ts';
+import { findLocation, hasRun } from './locate.ts';
+import { hasVolumeRecords } from './records.ts';
 
 /**
  * Creates the loop that records the node on which each slot last ran with local volumes, and deletes the records of
- * removed services. It runs before the loops that replace and delete tasks.
+ * removed services. It runs before the loops that replace and delete tasks, and only until the cluster has volume records.
  */
 export function volumeLocationLoop(): Loop {
   const slots = new Worklist<SlotKey>('volumes');
@@ -47,7 +48,7 @@ export function volumeLocationLoop(): Loop {
 
   function* initialScan(view: View) {
     const markTask = (task: Task) => {
-      if (hasUsedLocalVolumes(view, task)) slots.mark(slotKeyOf(task));
+      if (hasRun(task)) slots.mark(slotKeyOf(task));
     };
     yield* eachInSteps(view.list('volumeLocation'), ({ ServiceID }) => {
       tracked.add(ServiceID);
@@ -81,10 +82,10 @@ export function volumeLocationLoop(): Loop {
 
 function recordLocation(view: View, key: SlotKey, { now }: LoopContext): Decision {
   const { serviceId, slotRef } = parseSlotKey(key);
-  if (slotRef.kind !== 'slot' || view.get('service', serviceId) === undefined) return settled;
+  if (hasVolumeRecords(view) || slotRef.kind !== 'slot' || view.get('service', serviceId) === undefined) return settled;
   const ID = volumeLocationId(serviceId, slotRef.slot);
   const stored = view.get('volumeLocation', ID);
-  const site = findVolumeSite(view, serviceId, slotRef.slot);
+  const site = findLocation(view, serviceId, slotRef.slot);
   if (site === undefined || site === stored) return settled;
   const object: VolumeLocation = {
     ...site,

@@ -1,0 +1,73 @@
+import { posix } from 'node:path';
+import { Semaphore, withTimeout } from '../../../base/index.ts';
+import {
+  type AcceptedRequest,
+  anonymousPaths,
+  clusterCredentials,
+  describeResolutionFailure,
+  type ImagePaths,
+  implicitMounts,
+} from '../../../control/index.ts';
+import { imageReferenceOf, isMutableReference, pinnedReference } from '../../../model/index.ts';
+import { requireManager } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+
+const LOOKUP_TIMEOUT_MS = 30_000;
+const MAX_CONCURRENT_LOOKUPS = 8;
+/** An image can declare any number of volumes, and each one can become a line of the plan. */
+const MAX_PATHS_PER_IMAGE = 32;
+
+/** A path becomes the target of a mount, where braces would start a template. */
+const PLAIN_PATH = /^(?=.*[^/.])[^\p{Cc}\p{Cf}{}]{1,1024}$/u;
+
+export interface DeclaredVolumes {
+  /** By service name. A service whose image could not be read has no entry. */
+  readonly paths: ReadonlyMap<string, ImagePaths>;
+  readonly warnings: readonly string[];
+}
+
+/** Reads the volumes that the images of a request declare. Its tags must have been resolved. */
+export async function readImageVolumes(
+  { swarm, imageCopies, clock }: ApiPorts,
+  { stack, services, built }: AcceptedRequest,
+  signal: AbortSignal,
+): Promise<DeclaredVolumes> {
+  const images = imageCopies?.();
+  const paths = new Map<string, ImagePaths>();
+  const warnings: string[] = [];
+  const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
+  const deadline = { what: 'the lookup', timeoutMs: LOOKUP_TIMEOUT_MS, signal };
+  const read = async ({ Spec, Pin, Credentials }: AcceptedRequest['services'][number]) => {
+    const reference = imageReferenceOf(Spec);
+    const { Name = '' } = Spec;
+    if (images === undefined) return;
+    const warn = (reason: string) =>
+      void warnings.push(
+        `${Name}: the managers cannot read its image (${reason}); if it has a VOLUME, mount a named volume at exactly that path to keep the data`,
+      );
+    if (Pin === undefined && isMutableReference(reference)) return warn('the tag is not resolved');
+    const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
+    const credentials = Credentials ?? clusterCredentials(requireManager(swarm).view(), stack, reference);
+    try {
+      const declared = await withTimeout(clock, deadline, (inner) =>
+        permits.run(() => images.volumePaths(image, credentials, inner), inner),
+      );
+      if (declared.length > MAX_PATHS_PER_IMAGE) return warn(`it has more than ${MAX_PATHS_PER_IMAGE} volumes`);
+      if (declared.some((path) => !PLAIN_PATH.test(path))) return warn('a path of its volumes is not valid');
+      const volumes = declared.map((path) => posix.resolve('/', path));
+      const live = requireManager(swarm).view().byName('service', Name)[0];
+      const named = implicitMounts(live?.Spec).map(({ Target }) => Target);
+      const undecided = anonymousPaths(Spec, volumes).filter((path) => !named.includes(path));
+      const mayHaveCode = built.has(Name) && Pin?.Source === 'cluster' && undecided.length > 0;
+      const withBuiltFiles = mayHaveCode
+        ? await permits.run(() => images.pathsWithFiles(image, undecided, signal), signal)
+        : [];
+      paths.set(Name, { volumes, withBuiltFiles });
+    } catch (error) {
+      signal.throwIfAborted();
+      warn(describeResolutionFailure(error));
+    }
+  };
+  await Promise.all(services.map(read));
+  return { paths, warnings: warnings.sort() };
+}

@@ -1,0 +1,269 @@
+import { hash } from 'node:crypto';
+import { formatList, type Instant, withTimeout } from '../../../base/index.ts';
+import {
+  type DiscardPlan,
+  discardPlanSchema,
+  type VolumeRecordInfo,
+  type VolumeResetRequest,
+  volumeRecordsSchema,
+  volumeRemovalRequestSchema,
+  volumeResetRequestSchema,
+} from '../../../contract/index.ts';
+import {
+  allOf,
+  controlError,
+  describeRecordProblem,
+  describeVolumeRecord,
+  findVolumeRecord,
+  hostnameOfData,
+  isLeftBehind,
+  type Replica,
+  recordRemoval,
+  replicasWithVolumes,
+  requireNoOperation,
+  servicesOfRecord,
+  visibleView,
+  volumeMountsOn,
+  volumeReset,
+} from '../../../control/index.ts';
+import {
+  bindingOf,
+  describeVolumes,
+  isHostPath,
+  LEVEL_0_4,
+  type Node,
+  nameOf,
+  type Permissions,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import { requireFeature, storeError, type Transaction, type View } from '../../../store/index.ts';
+import { authorizeDiscard } from '../../access/backup-rules.ts';
+import { readRequest } from '../../access/requests.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { json } from '../../http/response.ts';
+import { route, unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+import { findVolumes } from './inventory.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+/** Deleting a volume visits every file. */
+const DELETE_TIMEOUT_MS = 30 * 60_000;
+
+const refused = (reason: string) => controlError('volume-refused', { reason });
+
+export function recordOperations(ports: ApiPorts): readonly Operation[] {
+  return [
+    {
+      id: 'listVolumeRecords',
+      summary: 'List the data that the cluster keeps track of, including that on unreachable nodes',
+      response: volumeRecordsSchema,
+      route: route('GET /ruche/v1/volume-records', 'volumeRecord', 'list', async (exchange) =>
+        json(listRecords(await consistentView(ports.swarm, exchange.signal), exchange.identity?.permissions)),
+      ),
+    },
+    {
+      id: 'removeVolume',
+      summary: 'Delete a volume that no service uses, or get the plan for that. A host path is only forgotten',
+      request: volumeRemovalRequestSchema,
+      response: discardPlanSchema,
+      route: unboundedRoute('POST /ruche/v1/volume-records/remove', 'volumeRecord', 'delete', async (exchange) =>
+        json(await removeVolume(ports, exchange, await readRequest(exchange, volumeRemovalRequestSchema))),
+      ),
+    },
+    {
+      id: 'resetVolume',
+      summary: 'Let the users of a volume continue without its recorded data, or get the plan for that',
+      request: volumeResetRequestSchema,
+      response: discardPlanSchema,
+      route: unboundedRoute('POST /ruche/v1/volume-records/reset', 'volumeRecord', 'update', async (exchange) =>
+        json(await resetVolume(ports, exchange, await readRequest(exchange, volumeResetRequestSchema))),
+      ),
+    },
+  ];
+}
+
+async function viewWithRecords({ swarm }: ApiPorts, { signal }: Exchange): Promise<View> {
+  const view = await consistentView(swarm, signal);
+  requireFeature(view, { name: 'volume records', level: LEVEL_0_4 });
+  return view;
+}
+
+function listRecords(view: View, permissions: Permissions | undefined): VolumeRecordInfo[] {
+  const visible = visibleView(view, permissions);
+  const records = [...view.list('volumeRecord')].filter(({ Stack }) => permissions?.views(Stack) ?? true);
+  return records.map((record) => {
+    const { ID, Name, NodeID, Stack, CreatedAt, Generation, IsRequired, Claims } = record;
+    const Replicas = Claims.flatMap(({ ServiceID, Slot = NodeID }) => {
+      const service = visible.get('service', ServiceID);
+      return service === undefined ? [] : `${service.Spec.Name}.${Slot}`;
+    });
+    const [Hostname, Problem] = [hostnameOfData(view, record), describeRecordProblem(view, record)];
+    return {
+      ID,
+      Name,
+      NodeID,
+      Hostname,
+      ...(Stack && { Stack }),
+      CreatedAt,
+      Generation,
+      IsRequired,
+      Replicas,
+      ...(Problem && { Problem }),
+    };
+  });
+}
+
+async function removeVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
+  const { signal, identity } = exchange;
+  const { Name } = request;
+  const view = await viewWithRecords(ports, exchange);
+  const volumes = isHostPath(Name) ? [] : (await findVolumes(ports, view, new Set([Name]), signal)).volumes;
+  const unrecorded = volumes.filter(({ NodeID }) => findVolumeRecord(view, NodeID, Name) === undefined);
+  const copies = [
+    ...view.find('volumeRecord', 'volume', Name),
+    ...unrecorded.map((volume) => ({ ...volume, Hostname: '' })),
+  ];
+  const copy = chooseCopy(view, copies, request, identity?.permissions);
+  const { NodeID } = copy;
+  const found = volumes.find((volume) => volume.NodeID === NodeID);
+  const record = findVolumeRecord(view, NodeID, Name);
+  const users = replicasWithVolumes(view)
+    .filter((replica) => mountsVolume(view, replica, copy))
+    .map(({ service }) => service);
+  const reference = authorizeDiscard(view, identity?.permissions, copy, [
+    ...users,
+    ...(record ? servicesOfRecord(view, record) : []),
+  ]);
+  // A task that waits because an outdated copy is in its way keeps its record, and then creates the volume.
+  const isInTheWay = record?.State === 'new' && found?.IsSuperseded === true;
+  const decide = (latest: View): Transaction => {
+    requireNoOperation(latest, NodeID, Name);
+    const current = isInTheWay ? undefined : findVolumeRecord(latest, NodeID, Name);
+    return allOf(current === undefined ? [] : [recordRemoval(latest, current)]);
+  };
+  decide(view);
+  if (users[0] !== undefined && !isInTheWay)
+    throw refused(`${users[0].Spec.Name} mounts ${Name}; remove the service or its mount first`);
+
+  const node = view.get('node', NodeID);
+  const what = `${describeVolumes([Name])} on ${hostnameOfData(view, copy)}`;
+  const isReachable = node !== undefined && node.Status.State !== 'down';
+  const step = found === undefined ? `Forget ${what}. No files are deleted.` : `Delete ${what} with all of its data.`;
+  const plan = planOf(exchange, request, { id: record?.ID, name: what }, [step]);
+  if (request.Plan === undefined) return plan;
+  // The record goes last, so that a service that claims it meanwhile waits instead of starting empty.
+  const deadline = { timeoutMs: DELETE_TIMEOUT_MS, what: `deleting ${what}`, signal };
+  if (isReachable)
+    await withTimeout(ports.clock, deadline, (inner) =>
+      requireVolumes(ports).forgetVolume(NodeID, reference, found !== undefined, inner),
+    );
+  await commit(ports.swarm, signal, 'the volume', decide);
+  return plan;
+}
+
+function mountsVolume(view: View, replica: Replica, { NodeID, Name }: Copy): boolean {
+  const node = replica.nodeId === NodeID ? view.get('node', NodeID) : undefined;
+  return node !== undefined && volumeMountsOn(replica, node).some(({ Source }) => Source === Name);
+}
+
+async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
+  const { swarm, clock, random } = ports;
+  const { signal, identity } = exchange;
+  const view = await viewWithRecords(ports, exchange);
+  const record = chooseCopy(view, resettableRecords(view, request), request, identity?.permissions);
+  const users = servicesOfRecord(view, record);
+  const reference = authorizeDiscard(view, identity?.permissions, record, users);
+  const home = view.get('node', record.NodeID);
+  const defaultTarget = home?.Status.State === 'down' ? undefined : home;
+  const target = request.To === undefined ? defaultTarget : findObject(view, 'node', request.To);
+  const decide = (latest: View, now: Instant) => {
+    const current = latest.get('volumeRecord', record.ID);
+    if (current?.Generation !== record.Generation) throw storeError('concurrent-update', { object: 'the volume' });
+    authorizeDiscard(latest, identity?.permissions, current, servicesOfRecord(latest, current));
+    return volumeReset(latest, current, target, { now, random });
+  };
+  decide(view, view.storeTime);
+
+  const what = describeVolumeRecord(view, record);
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'checking the volume', signal };
+  const steps = [
+    `Give up the recorded data of ${what}. No files are deleted, and its backups stay.`,
+    await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
+    ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
+  ];
+  const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
+  if (request.Plan === undefined) return plan;
+  if (target !== undefined)
+    await withTimeout(clock, deadline, (inner) =>
+      requireVolumes(ports).forgetVolume(target.ID, reference, false, inner),
+    );
+  await commit(swarm, signal, 'the volume', decide);
+  return plan;
+}
+
+/** Unless the request names a node, it means the copy that has a problem, or else the one that is in use. */
+function resettableRecords(view: View, { Name, Node }: VolumeResetRequest): VolumeRecord[] {
+  const all = [...view.find('volumeRecord', 'volume', Name)];
+  const current = all.filter((record) => !isLeftBehind(record));
+  const broken = current.filter((record) => describeRecordProblem(view, record) !== undefined);
+  return (Node === undefined && [broken, current].find((records) => records.length > 0)) || all;
+}
+
+/** Asks the target what the tasks would get. It throws if that is the recorded data itself. */
+async function describeReplacement(
+  ports: ApiPorts,
+  record: VolumeRecord,
+  target: Node | undefined,
+  signal: AbortSignal,
+): Promise<string> {
+  if (target === undefined) return 'Continue with an empty one on another node.';
+  const hostname = nameOf('node', target);
+  const isSameNode = target.ID === record.NodeID;
+  // The check of a new volume marks nothing.
+  const binding = { ...bindingOf(record), State: isSameNode ? record.State : 'new' } as const;
+  const [{ problem } = {}] = await requireVolumes(ports).checkVolumes(target.ID, [binding], signal);
+  if (problem === 'missing') return `Continue with an empty one on ${hostname}.`;
+  if (problem === 'superseded') return `Continue with the outdated copy on ${hostname}.`;
+  if (problem === undefined && isSameNode && !isLeftBehind(record))
+    throw refused(
+      `${hostname} has the data of ${record.Name}, so there is nothing to reset; to continue on another node without it, add --to NODE`,
+    );
+  return `Continue with the files that ${hostname} has under that name.`;
+}
+
+type Copy = Pick<VolumeRecord, 'Name' | 'NodeID' | 'Hostname' | 'Stack'>;
+
+/** A copy of a stack that the user does not operate counts as absent. The node may have been removed. */
+function chooseCopy<T extends Copy>(
+  view: View,
+  copies: readonly T[],
+  { Name, Node }: VolumeResetRequest,
+  permissions: Permissions | undefined,
+): T {
+  const isOnNode = (copy: T) => Node === undefined || Node === copy.NodeID || Node === hostnameOfData(view, copy);
+  const matching = copies.filter((copy) => isOnNode(copy) && (permissions?.operates(copy.Stack) ?? true));
+  const [first, second] = matching;
+  if (first === undefined)
+    throw controlError('object-not-found', { object: 'volume', id: Node === undefined ? Name : `${Name} on ${Node}` });
+  if (second === undefined) return first;
+  const nodes = matching.map((copy) => `${hostnameOfData(view, copy)} (${copy.NodeID})`).sort();
+  throw refused(`${Name} is on ${formatList(nodes)}; choose one with --node`);
+}
+
+/** Returns a plan. It throws if the request confirms another one. */
+function planOf(
+  exchange: Exchange,
+  { Plan }: VolumeResetRequest,
+  subject: { readonly id: string | undefined; readonly name: string },
+  Steps: string[],
+): DiscardPlan {
+  const Fingerprint = hash('sha256', JSON.stringify([subject, Steps])).slice(0, 32);
+  if (Plan !== undefined && Plan !== Fingerprint)
+    throw refused(`${subject.name} has changed since the plan was made; try again`);
+  exchange.subject = { ...subject, id: Plan === undefined ? undefined : subject.id };
+  return { Steps, Fingerprint };
+}

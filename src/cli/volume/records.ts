@@ -1,0 +1,51 @@
+import { fetchApi } from '../../client/index.ts';
+import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../contract/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { printJson, printPlain } from '../output.ts';
+import { confirm } from '../prompt.ts';
+import { usageError } from './errors.ts';
+
+const RECORDS = '/ruche/v1/volume-records';
+
+interface DiscardFlags extends ConnectionOptions {
+  readonly node?: string;
+  readonly to?: string;
+  readonly dryRun?: true;
+  readonly yes?: true;
+}
+
+/** Prints the records with these names, or all of them, as JSON. */
+export async function inspectVolumes(names: readonly string[], flags: ConnectionOptions): Promise<void> {
+  const records = await fetchApi<VolumeRecordInfo[]>(await resolveDaemon(flags), RECORDS, { since: '0.4' });
+  const unknown = names.find((name) => !records.some(({ Name }) => Name === name));
+  if (unknown !== undefined)
+    throw usageError(`the cluster has no record of a volume named ${unknown}; see: ruche volume ls`);
+  printJson(records.filter(({ Name }) => names.length === 0 || names.includes(Name)));
+}
+
+/** Plans the removal or the reset of all volumes, and asks once before it changes any of them. */
+export async function discardVolumes(
+  action: 'remove' | 'reset',
+  names: readonly string[],
+  flags: DiscardFlags,
+): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const nodes = {
+    ...(flags.node !== undefined && { Node: flags.node }),
+    ...(flags.to !== undefined && { To: flags.to }),
+  };
+  const submit = (request: VolumeResetRequest) =>
+    fetchApi<DiscardPlan>(daemon, `${RECORDS}/${action}`, {
+      body: { ...request, ...nodes },
+      since: '0.4',
+      timeoutMs: 0,
+    });
+  const plans = await Array.fromAsync(new Set(names), async (Name) => ({ Name, ...(await submit({ Name })) }));
+  printPlain(...plans.flatMap(({ Steps }) => Steps));
+  if (flags.dryRun) return;
+  if (!flags.yes) await confirm('Continue?');
+  for (const { Name, Fingerprint } of plans) {
+    await submit({ Name, Plan: Fingerprint });
+    printPlain(`${action === 'remove' ? 'Removed' : 'Reset'} ${Name}.`);
+  }
+}

@@ -1,0 +1,85 @@
+import { expect, test } from 'vitest';
+import { job, type RequestedService, StackWorld, service } from '../../../test/support/control/stack-world.ts';
+import { runToCompletion } from '../runtime/steps.ts';
+import { implicitMounts } from '../volumes/index.ts';
+import { type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
+import { acceptStackRequest } from './request.ts';
+
+const NAME = 'shop_db.var-lib-db';
+const declared: ImagePaths = { volumes: ['/var/lib/db'], withBuiltFiles: [] };
+
+/** Plans services whose images all have the given paths, or cannot be read. */
+function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths | 'unreadable' = declared) {
+  const accepted = runToCompletion(acceptStackRequest('shop', { Services }));
+  const images = new Map(image === 'unreadable' ? [] : Services.map(({ Spec }) => [Spec?.Name ?? '', image]));
+  const result = nameImplicitVolumes(world.view, accepted, images);
+  const specs = result.request.services.map(({ Spec }) => Spec);
+  const names = specs.flatMap(implicitMounts).map(({ Source }) => Source);
+  return { ...result, specs, names, deploy: () => world.deploy(specs.map((Spec) => ({ Spec }))) };
+}
+
+function deployed(): StackWorld {
+  const world = new StackWorld();
+  plan(world, [service('db', 'db:1')]).deploy();
+  return world;
+}
+
+test('names the volume of an image below a named volume, and makes updates stop-first', () => {
+  const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/var/lib' }] } as const;
+  const { names, specs } = plan(new StackWorld(), [
+    service('db', 'db:1', { container, UpdateConfig: { Order: 'start-first' } }),
+  ]);
+  expect(names).toEqual([NAME]);
+  expect(specs).toMatchObject([
+    { Labels: { 'ruche.volume.affinity': 'require' }, UpdateConfig: { Order: 'stop-first' } },
+  ]);
+});
+
+test.each([
+  ['a job', job('db', 'db:1'), '/data'],
+  ['global', service('db', 'db:1', { Mode: { Global: {} } }), '/data'],
+  ['several replicas', service('db', 'db:1', { Mode: { Replicated: { Replicas: 2 } } }), '/data'],
+  ['temporary files', service('db', 'db:1'), '/var/cache/app'],
+])('names scratch space in the plan: %s', (reason, requested, path) => {
+  const result = plan(new StackWorld(), [requested], { volumes: [path], withBuiltFiles: [] });
+  expect(result).toMatchObject({ names: [], warnings: [expect.stringContaining(reason)] });
+});
+
+test('asks once about a path at which a built image has files', () => {
+  const world = new StackWorld();
+  const built = () => plan(world, [service('db', 'db:1')], { ...declared, withBuiltFiles: declared.volumes });
+  expect(built()).toMatchObject({ names: [], questions: [expect.stringContaining('data:/var/lib/db')] });
+  built().deploy();
+  expect(built()).toMatchObject({ names: [], questions: [] });
+});
+
+test('keeps data at any number of replicas, and while the image cannot be read', () => {
+  const world = deployed();
+  expect(plan(world, [service('db', 'db:2', { Mode: { Replicated: { Replicas: 2 } } })]).names).toEqual([NAME]);
+  expect(plan(world, [service('db', 'db:2')], 'unreadable').names).toEqual([NAME]);
+});
+
+test('gives the volume to a renamed service, and not to a later service with the old name', () => {
+  const world = deployed();
+  plan(world, [service('pg', 'db:2')]).deploy();
+  world.remove();
+  expect(plan(world, [service('db', 'db:1'), service('pg', 'db:2')]).names).toEqual([`${NAME}.2`, NAME]);
+});
+
+test.each([
+  ['another repository', [service('pg', 'other:1')]],
+  ['two new services', [service('a', 'db:1'), service('b', 'db:1')]],
+])('asks instead of guessing the heir: %s', (_doubt, services) => {
+  const { names, questions } = plan(deployed(), services);
+  expect(names).not.toContain(NAME);
+  expect(questions).toContainEqual(expect.stringContaining(NAME));
+});
+
+test('refuses a rename while the data is still anonymous, and keeps the named volume in a rollback', () => {
+  const world = new StackWorld();
+  world.deploy([service('db', 'db:1')]);
+  expect(() => plan(world, [service('pg', 'db:1')])).toThrow('deploy once without the rename');
+  plan(world, [service('db', 'db:1')]).deploy();
+  world.rollBack(1);
+  expect(implicitMounts(world.named('db').Spec)).toMatchObject([{ Source: NAME }]);
+});

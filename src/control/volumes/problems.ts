@@ -1,0 +1,30 @@
+import {
+  type ClusterProblem,
+  describeVolumeProblem,
+  describeVolumes,
+  type Permissions,
+  type VolumeRecord,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { hostnameOfData, isLeftBehind } from './records.ts';
+
+/** Describes the data that is lost or was left behind, for `ruche status`. It scans the records. */
+export function volumeRecordProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
+  return [...view.list('volumeRecord')].flatMap((record) => {
+    const { ID, Stack } = record;
+    const Message = permissions?.views(Stack) === false ? undefined : describeRecordProblem(view, record);
+    return Message === undefined ? [] : [{ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }];
+  });
+}
+
+export function describeRecordProblem(view: View, record: VolumeRecord): string | undefined {
+  const { Name, NodeID, State, Problem } = record;
+  if (State === 'new') return undefined;
+  const host = hostnameOfData(view, record);
+  const volume = describeVolumes([Name]);
+  if (isLeftBehind(record))
+    return `a task has left the data in ${volume} behind on ${host}; return to it with "ruche volume reset ${Name} --to ${host}", or give it up with "ruche volume rm ${Name} --node ${host}"`;
+  if (view.get('node', NodeID) === undefined)
+    return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${Name}`;
+  return Problem && describeVolumeProblem(Name, host, Problem);
+}

@@ -1,0 +1,91 @@
+import { assert, type Clock } from '../base/index.ts';
+import type { Engine } from '../engine/index.ts';
+import {
+  type Digest,
+  fetchImageConfig,
+  findFilledPaths,
+  type ImageConfig,
+  isDigest,
+  parseImageConfig,
+  type RegistrySettings,
+  readContents,
+} from '../images/index.ts';
+import type { PullCredentials } from '../model/index.ts';
+import type { ImageReplicas } from './image-replicas.ts';
+
+/** Registries limit the rate of requests, and every deployment asks twice about each image. */
+const MAX_CACHED_IMAGES = 1_000;
+
+export interface ImageVolumesOptions {
+  readonly engine: Pick<Engine, 'findImage'>;
+  readonly replicas: ImageReplicas;
+  readonly settings: RegistrySettings;
+  readonly clock: Clock;
+}
+
+/** Reads the `VOLUME` instructions of images on a manager, without pulling them from a registry. */
+export class ImageVolumes {
+  readonly #options: ImageVolumesOptions;
+  readonly #cache = new Map<string, readonly string[]>();
+
+  constructor(options: ImageVolumesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the paths as the image spells them.
+   *
+   * @param image An image ID, or a name with a digest.
+   */
+  async pathsOf(
+    image: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const paths = this.#cache.get(image) ?? (await this.#read(image, credentials, signal));
+    if (this.#cache.size >= MAX_CACHED_IMAGES) this.#cache.clear();
+    this.#cache.set(image, paths);
+    return paths;
+  }
+
+  /** Returns those of some normalized directories in which an image of the cluster has files. It reads all layers. */
+  async pathsWithFiles(id: string, paths: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    const key = JSON.stringify([id, paths]);
+    const cached = this.#cache.get(key);
+    if (cached !== undefined) return cached;
+    assert(isDigest(id), 'an image of the cluster is named by its ID');
+    await this.#options.replicas.ensure(id, 'cluster', signal);
+    const source = this.#options.replicas.source(id);
+    const { layers } = await readContents(source, id, signal);
+    const found = await findFilledPaths(
+      layers.map(
+        ({ digest }) =>
+          () =>
+            source.read(digest, signal),
+      ),
+      paths,
+    );
+    this.#cache.set(key, found);
+    return found;
+  }
+
+  async #read(
+    image: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const { engine, settings, clock } = this.#options;
+    const local = await engine.findImage(image, signal);
+    if (local !== undefined) return local.volumes ?? [];
+    const config = isDigest(image)
+      ? await this.#readCopy(image, signal)
+      : await fetchImageConfig(image, { settings, clock, auth: credentials?.RegistryAuth, signal });
+    return Object.keys(config.run.Volumes ?? {});
+  }
+
+  async #readCopy(id: Digest, signal: AbortSignal): Promise<ImageConfig> {
+    const { replicas } = this.#options;
+    await replicas.ensure(id, 'cluster', signal);
+    return parseImageConfig((await readContents(replicas.source(id), id, signal)).config);
+  }
+}

@@ -1,0 +1,136 @@
+/** The identity of data on a node. See docs/decisions/80-volume-records.md. */
+// A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
+import * as Type from 'typebox';
+import { unreachable } from '../../base/index.ts';
+import { LEVEL_0_4 } from '../cluster/feature-level.ts';
+import type { NodeId, ServiceId } from '../ids.ts';
+import { distinctKeys, type Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import { describeVolumes } from '../service/local-volumes.ts';
+
+/**
+ * What a node must have before a task may use the volume.
+ *
+ * - `new`: nothing. No task is known to have run with it, so the node may create it.
+ * - `unmarked`: a volume of that name. It was adopted, moved or restored, and the node has yet to note its ID.
+ * - `marked`: the very volume for which the node has noted the ID.
+ */
+export const volumeStates = ['new', 'unmarked', 'marked'] as const;
+export type VolumeState = (typeof volumeStates)[number];
+
+/** Why a node does not have the data of a record. See `describeVolumeProblem`. */
+export const volumeProblems = ['missing', 'replaced', 'superseded'] as const;
+export type VolumeProblem = (typeof volumeProblems)[number];
+
+/** A replica that writes to a volume. */
+export interface VolumeClaim {
+  readonly ServiceID: ServiceId;
+  /** It is absent for a global service. */
+  readonly Slot?: number;
+  /** The replica has been assigned to the node, but has not run there. Its other claims stay until it has. */
+  readonly IsPending?: true;
+}
+
+/** How the last claim of a volume has ended. */
+export interface VolumeRelease {
+  /**
+   * - `unused`: the service was removed, or it no longer mounts the volume. The next service with that volume gets this copy.
+   * - `surplus`: the service continued with fewer replicas. Other copies are used first.
+   * - `left-behind`: the replica continued on another node without this data. No task follows it.
+   */
+  readonly Reason: 'unused' | 'surplus' | 'left-behind';
+  readonly Slot?: number;
+}
+
+/** The mount of a volume that a deployment has named for an anonymous volume or for a `VOLUME` of the image has this label. */
+export const IMPLICIT_VOLUME_LABEL = 'ruche.volume.implicit';
+
+/** Who has last used an implicit volume. A Compose file does not name it, so a later deployment finds it by these fields. */
+export interface VolumeOrigin {
+  readonly Service: string;
+  /** The image without its tag or digest. */
+  readonly Repository: string;
+  readonly Path: string;
+}
+
+/** One volume or host path with its own data. It outlives services and stacks. A node has at most one record for each name. */
+export interface VolumeRecord extends Meta {
+  readonly ID: string;
+  /** The engine's name for the volume, with its templates expanded, or the absolute path of a host path. */
+  readonly Name: string;
+  readonly NodeID: NodeId;
+  /** Messages use it after the node has been removed. */
+  readonly Hostname: string;
+  readonly Stack?: string;
+  /** It starts at 1, and each move or restore raises it. */
+  readonly Generation: number;
+  readonly State: VolumeState;
+  readonly Claims: readonly VolumeClaim[];
+  readonly Released?: VolumeRelease | undefined;
+  /** Whether its last users had `ruche.volume.affinity=require`. Only a user can then make the cluster forget it. */
+  readonly IsRequired: boolean;
+  /** A deployment has declared it as external, so further replicas share it instead of getting their own copies. */
+  readonly IsExternal?: true;
+  readonly Origin?: VolumeOrigin;
+  /** The ID of the record whose data was given up for this one. */
+  readonly Replaces?: string;
+  /** The nodes with an earlier generation that they have not marked as superseded yet. */
+  readonly OldCopies?: readonly NodeId[];
+  /** What the node has reported at its last check. */
+  readonly Problem?: VolumeProblem | undefined;
+  readonly Internal: InternalMeta;
+}
+
+/** Tells a node which data is expected under a name. A node enforces the binding of a task only if it is required. */
+export type VolumeBinding = Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired'>;
+
+export function bindingOf({ ID, Name, Generation, State, IsRequired }: VolumeRecord): VolumeBinding {
+  return { ID, Name, Generation, State, IsRequired };
+}
+
+/** What a node has found for a binding. */
+export interface VolumeCheck {
+  readonly problem?: VolumeProblem;
+  /** The generation on the node. It is ahead of the record's after an older state of the cluster has been restored. */
+  readonly generation?: number;
+}
+
+/** Returns the unique name of a record in the store. The store ignores the case of names, but engines do not. */
+export function volumeRecordName(nodeId: NodeId, name: string): string {
+  return `${nodeId}/${name.replaceAll(/[\p{Lu}^]/gu, '^$&')}`;
+}
+
+/** Returns the key of a claim's slot, which is the same as `slotKey` returns. */
+export function claimKey({ NodeID }: Pick<VolumeRecord, 'NodeID'>, { ServiceID, Slot }: VolumeClaim): string {
+  return Slot === undefined ? `${ServiceID}@${NodeID}` : `${ServiceID}#${Slot}`;
+}
+
+/** Says why a volume cannot be used, and what the user can do. `node` is a hostname or a phrase such as "this node". */
+export function describeVolumeProblem(name: string, node: string, problem: VolumeProblem): string {
+  const volume = describeVolumes([name]);
+  const reset = `ruche volume reset ${name}`;
+  switch (problem) {
+    case 'missing':
+      return `${volume} is missing on ${node}; restore it, or start without its data: ${reset}`;
+    case 'replaced':
+      return `${volume} on ${node} is not the one that had the data; restore it, or accept it as it is: ${reset}`;
+    case 'superseded':
+      return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", or choose the copy to use: ${reset} --to NODE`;
+    default:
+      return unreachable(problem);
+  }
+}
+
+export const volumeRecordKind: Kind<VolumeRecord, 'volume' | 'node' | 'oldCopy' | 'stack' | 'service' | 'slot'> = {
+  level: LEVEL_0_4,
+  nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
+  indexes: {
+    volume: ({ Name }) => Name,
+    node: ({ NodeID }) => NodeID,
+    oldCopy: ({ OldCopies }) => distinctKeys(OldCopies),
+    stack: ({ Stack }) => Stack,
+    service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),
+    slot: (record) => distinctKeys(record.Claims.map((claim) => claimKey(record, claim))),
+  },
+  requiredFields: Type.Object({ Name: Type.String(), NodeID: Type.String(), Claims: Type.Array(Type.Object({})) }),
+};

@@ -1,0 +1,49 @@
+import { hash } from 'node:crypto';
+import { mkdir, readFile, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { isHostPath } from '../../model/index.ts';
+import { replaceFile, statHostPath, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
+import type { HostEngines } from './directories.ts';
+import type { MarkStorage, VolumeMark } from './marks.ts';
+import { identityOf } from './staging.ts';
+
+/** The fingerprint of data of which only the existence can be checked. */
+const EXISTS = 'exists';
+
+/** Opens the directory that has one file for each marked volume. */
+export async function openMarkFiles(engines: HostEngines, directory: string): Promise<MarkStorage> {
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await syncDirectory(dirname(directory));
+  const fileOf = (name: string) => join(directory, `${hash('sha256', name)}.json`);
+  return {
+    async read(name) {
+      const text = await readFile(fileOf(name), 'utf8').catch(undefinedIfNotFound);
+      return text === undefined ? undefined : (JSON.parse(text) as VolumeMark); // Only `write` creates these files.
+    },
+    write: (mark) => replaceFile(fileOf(mark.Name), JSON.stringify(mark)),
+    async remove(name) {
+      await rm(fileOf(name), { force: true });
+      await syncDirectory(directory);
+    },
+    fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
+  };
+}
+
+/**
+ * Both engines create a directory for each volume, with the data in a subdirectory. The outer one identifies the volume, because nothing is
+ * mounted on it. A host path can be on any file system, and editors replace files, so its inode means nothing.
+ */
+async function fingerprintOfData(
+  { engine, volumes, locatePath }: HostEngines,
+  name: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const isRoot = process.getuid?.() === 0;
+  if (isHostPath(name))
+    return !isRoot || (await statHostPath(locatePath?.(name) ?? name)) !== undefined ? EXISTS : undefined;
+  const volume = await engine.findVolume(name, signal);
+  if (volume === undefined) return undefined;
+  if (volume.driver !== 'local' || !isRoot) return EXISTS;
+  // The daemon cannot see the directories of an engine that is in a container.
+  return (await identityOf(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;
+}

@@ -1,0 +1,90 @@
+import { Semaphore } from '../../base/index.ts';
+import { equalCanonical, type VolumeBinding, type VolumeCheck } from '../../model/index.ts';
+
+const UNKNOWN_ID = '';
+
+/** What a node has noted about one of its volumes. It is not a label, because engines cannot add one to an existing volume. */
+export interface VolumeMark extends Omit<VolumeBinding, 'State'> {
+  /** It differs for a volume that was deleted and created again. */
+  readonly Fingerprint: string;
+  /** A later generation is on another node. */
+  readonly IsSuperseded?: true;
+}
+
+/** The I/O of `VolumeMarks`. A write is durable when it resolves. */
+export interface MarkStorage {
+  read(name: string): Promise<VolumeMark | undefined>;
+  write(mark: VolumeMark): Promise<void>;
+  remove(name: string): Promise<void>;
+  /** Returns `undefined` if there is no such volume or host path. */
+  fingerprint(name: string, signal: AbortSignal): Promise<string | undefined>;
+}
+
+/** Decides whether this node has the data that a volume record stands for. See docs/decisions/80-volume-records.md. */
+export class VolumeMarks {
+  readonly #storage: MarkStorage;
+  /** Guards each read of a mark with the write that follows. Fingerprints are taken outside of it, because a host path can hang. */
+  readonly #lock = new Semaphore(1);
+
+  constructor(storage: MarkStorage) {
+    this.#storage = storage;
+  }
+
+  /** Compares a volume with a binding, and marks it if the binding is `unmarked`. A `new` volume that does not exist is `missing` too. */
+  async check({ State, ...expected }: VolumeBinding, signal: AbortSignal): Promise<VolumeCheck> {
+    const Fingerprint = await this.#storage.fingerprint(expected.Name, signal);
+    return await this.#lock.run(async (): Promise<VolumeCheck> => {
+      const mark = await this.#storage.read(expected.Name);
+      const isMarkedVolume = mark !== undefined && mark.Fingerprint === Fingerprint;
+      const isKnown = mark?.ID === expected.ID && mark.Generation >= expected.Generation;
+      const hasReturned = mark?.ID === expected.ID && !isKnown;
+      if (Fingerprint === undefined) return { problem: 'missing' };
+      if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
+      if (State === 'new') return {};
+      if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };
+      const current = { ...expected, Fingerprint, Generation: isKnown ? mark.Generation : expected.Generation };
+      if (!equalCanonical(current, mark)) await this.#storage.write(current);
+      return { generation: current.Generation };
+    }, signal);
+  }
+
+  /** Marks this node's copy as older than `current`, which is on another node. */
+  async supersede(current: VolumeBinding, signal: AbortSignal): Promise<void> {
+    const { ID, Name, Generation } = current;
+    const found = await this.#storage.fingerprint(Name, signal);
+    await this.#lock.run(async () => {
+      const mark = await this.#storage.read(Name);
+      const Fingerprint = mark?.Fingerprint ?? found;
+      // A late request must not affect data that has arrived since.
+      const isNewer = mark !== undefined && mark.ID !== UNKNOWN_ID && (mark.ID !== ID || mark.Generation >= Generation);
+      if (Fingerprint === undefined || isNewer) return;
+      await this.#storage.write({ ID, Name, Generation, Fingerprint, IsRequired: false, IsSuperseded: true });
+    }, signal);
+  }
+
+  /** Keeps a prune from deleting data that has just arrived, until the leader has sent its ID. */
+  async protect(Name: string, signal: AbortSignal): Promise<void> {
+    const Fingerprint = await this.#storage.fingerprint(Name, signal);
+    if (Fingerprint === undefined) return;
+    await this.#lock.run(
+      () => this.#storage.write({ ID: UNKNOWN_ID, Name, Generation: 0, Fingerprint, IsRequired: true }),
+      signal,
+    );
+  }
+
+  /** Drops the mark of a volume whose data has been replaced, deleted or accepted as it is. */
+  forget(name: string, signal: AbortSignal): Promise<void> {
+    return this.#lock.run(() => this.#storage.remove(name), signal);
+  }
+
+  /** Reports whether a prune must spare a volume. */
+  async isProtected(name: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.markOf(name, signal))?.IsRequired === true;
+  }
+
+  /** Returns the mark of a volume, unless it belongs to an earlier volume of that name. */
+  async markOf(name: string, signal: AbortSignal): Promise<VolumeMark | undefined> {
+    const mark = await this.#storage.read(name);
+    return mark && mark.Fingerprint === (await this.#storage.fingerprint(name, signal)) ? mark : undefined;
+  }
+}

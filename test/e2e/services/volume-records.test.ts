@@ -1,0 +1,195 @@
+// This test follows docs/guides/stateful-services.md.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { hostPaths } from '../../../src/lab/index.ts';
+import { apiCall } from '../../support/api-call.ts';
+import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { importBusybox } from '../../support/busybox.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
+import { labOk } from '../../support/lab.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+
+const WAIT_MS = 180_000;
+
+let swarm: LabSwarm;
+let directory: string;
+const { ruche, tryRuche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+const dockerOn = (node: string) => commandsOn(() => swarm.socketOf(node)).docker;
+const inside = (service: string, script: string) => ruche(`exec -n ${service} sh -c`, [script]);
+const pinnedTo = (node: string) => ({ deploy: { placement: { constraints: [`node.hostname==${node}`] } } });
+const waitForStatus = (text: string) =>
+  waitFor(`the status says "${text}"`, async () => (await tryRuche('status')).stdout.includes(text), WAIT_MS);
+const waitForError = (service: string, text: string) =>
+  waitFor(
+    `${service} reports "${text}"`,
+    async () => (await docker(`service ps --no-trunc ${service}`)).includes(text),
+    WAIT_MS,
+  );
+
+/** Deploys a stack with one service, which mounts the volume `data` unless `keys` says otherwise. */
+async function deploy(stack: string, name: string, keys: object = {}, data: object = {}): Promise<string> {
+  const service = {
+    image: 'busybox',
+    command: 'sleep 86400',
+    stop_grace_period: '1s',
+    volumes: ['data:/data'],
+    ...keys,
+  };
+  const file = join(directory, `${stack}.json`);
+  await writeFile(file, JSON.stringify({ services: { [name]: service }, volumes: { data } }));
+  return await ruche(`deploy --name ${stack} -f ${file} --pull never --yes`);
+}
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'ruche-records-'));
+  await writeFile(join(directory, 'password'), 'example-password');
+  swarm = await LabSwarm.up('records', { managers: 1, workers: 2 });
+  await docker('swarm update --dispatcher-heartbeat 5s');
+}, 400_000);
+afterAll(async () => {
+  await swarm?.down();
+  await rm(directory, { recursive: true, force: true });
+}, 120_000);
+
+for (const [engine, node, options] of [
+  ['embedded', 'node2', {}],
+  ['docker', 'node3', requiresDockerd],
+] as const)
+  describe(`on the ${engine} engine`, { timeout: 400_000, ...options }, () => {
+    const volume = `${engine}_data`;
+    beforeAll(async () => {
+      if (engine !== 'docker') return;
+      await swarm.switchToDockerEngine(node);
+      await importBusybox({ socket: swarm.socketOf(node) });
+    }, 400_000);
+
+    test('a renamed service gets the data after its predecessor has stopped', async () => {
+      const writer = (name: string) => ({
+        command: ['sh', '-c', `while :; do echo ${name} >> /data/log; sleep 0.1; done`],
+      });
+      await deploy(engine, 'old', { ...writer('old'), ...pinnedTo(node) });
+      await deploy(engine, 'db', writer('db'));
+      expect(await inside(`${engine}_db`, 'cat /data/log')).toMatch(/^(old\n)+(db\n?)+$/);
+    });
+
+    test('an anonymous volume is adopted from a running task, and survives a failed release', async () => {
+      const stack = `${engine}-anon`;
+      const keys = { volumes: ['/data'] };
+      await deploy(stack, 'db', {
+        ...keys,
+        deploy: { ...pinnedTo(node).deploy, labels: ['ruche.volume.ignore=/data'] },
+      });
+      await docker(`service update -d --label-rm ruche.volume.ignore ${stack}_db`);
+      await inside(`${stack}_db`, 'echo orders > /data/table');
+      await expect(deploy(stack, 'db', { ...keys, command: 'false' })).rejects.toThrow();
+      expect(await inside(`${stack}_db`, 'cat /data/table')).toBe('orders');
+      expect(await deploy(stack, 'renamed', keys)).toContain(`/data is the volume ${stack}_db.data on ${node}`);
+      expect(await inside(`${stack}_renamed`, 'cat /data/table')).toBe('orders');
+      await ruche(`stack rm ${stack} --volumes --yes`);
+    });
+
+    test('a host path is created, and is found again on its node', async () => {
+      const [stack, path] = [`${engine}-path`, `/srv/${engine}`];
+      const keys = { volumes: [`${path}:/data`] };
+      await deploy(stack, 'db', { ...keys, ...pinnedTo(node) });
+      await inside(`${stack}_db`, 'echo orders > /data/table');
+      await ruche(`stack rm ${stack} --volumes --yes`);
+      expect(await ruche(`volume rm ${path} --yes`)).toContain('No files are deleted');
+      expect(await deploy(stack, 'db', keys)).toContain(`/data is the host path ${path} on ${node}`);
+      expect(await inside(`${stack}_db`, 'cat /data/table')).toBe('orders');
+      const read = (host: string) => labOk(['exec', '--lab', swarm.lab.name, host, 'cat', `${path}/table`]);
+      await read(node);
+      await expect(read('node1')).rejects.toThrow('No such file');
+      await ruche(`stack rm ${stack}`);
+      await ruche(`volume rm ${path} --yes`);
+    });
+
+    test('a prune spares the volume, and a task waits for one that was deleted until it is reset', async () => {
+      await docker(`service scale -d ${engine}_db=0`);
+      await waitFor(
+        'the containers are gone',
+        async () => (await dockerOn(node)(`ps -aq -f volume=${volume}`)) === '',
+        WAIT_MS,
+      );
+      await dockerOn(node)('volume create junk');
+      const pruned = await apiPrune(node);
+      expect(pruned).toMatchObject({ VolumesDeleted: ['junk'] });
+      expect((await tryRuche(`volume rm ${volume} --yes`)).stderr).toContain(`is used by ${engine}_db`);
+      expect((await tryRuche(`volume reset ${volume} --yes`)).stderr).toContain('nothing to reset');
+
+      await dockerOn(node)(`volume rm ${volume}`);
+      await docker(`service scale -d ${engine}_db=1`);
+      await waitForError(`${engine}_db`, `${volume} is missing`);
+      await dockerOn(node)(`volume create ${volume}`);
+      await waitForError(`${engine}_db`, 'is not the one that had the data');
+      expect((await tryRuche(`volume reset ${volume}`)).stderr).toContain('--yes');
+      await ruche(`volume reset ${volume} --yes`);
+      await runningTask(`${engine}_db`);
+
+      expect(await ruche(`stack rm ${engine}`)).toContain(`The volume ${volume} stays on ${node}.`);
+      expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Delete volume ${volume} on ${node}`);
+      expect([await dockerOn(node)('volume ls -q'), await ruche('volume inspect')]).toEqual(['', '[]']);
+    });
+  });
+
+/** Older versions of the docker CLI have no option `--all`. */
+async function apiPrune(node: string): Promise<unknown> {
+  return (await apiCall(swarm.socketOf(node), 'POST', '/v1.41/volumes/prune')).body;
+}
+
+describe('in a cluster', { timeout: 400_000 }, () => {
+  test('an external volume is looked up on the nodes', async () => {
+    const external = { external: true, name: 'orders' };
+    await expect(deploy('ext', 'db', {}, external)).rejects.toThrow('the external volume orders is on no node');
+    await dockerOn('node2')('run --rm --network none -v orders:/data busybox sh -c', ['echo orders > /data/table']);
+    await deploy('ext', 'db', {}, external);
+    expect(await inside('ext_db', 'cat /data/table')).toBe('orders');
+    await ruche('stack rm ext');
+  });
+
+  test('a deployment finds a volume that was restored before it', requiresRestic, async () => {
+    await ruche(`backup repository set ${directory}/backups --password-file ${directory}/password`);
+    await deploy('shop', 'db', pinnedTo('node1'));
+    await inside('shop_db', 'echo orders > /data/table');
+    await ruche('volume backup shop_db');
+    const [{ ID }] = JSON.parse(await ruche('volume inspect shop_data'));
+    await ruche('stack rm shop --volumes --yes');
+    await ruche('volume restore shop_data --snapshot latest --node node2 --yes');
+    await deploy('shop', 'db');
+    expect(await inside('shop_db', 'cat /data/table')).toBe('orders');
+    expect(JSON.parse(await ruche('volume inspect shop_data'))).toMatchObject([{ ID, Hostname: 'node2' }]);
+    await ruche('stack rm shop --volumes --yes');
+  });
+
+  test('an older state on an empty manager starts no task on an empty or an outdated volume', async () => {
+    const stateBackup = `${directory}/swarm.backup --passphrase-file ${directory}/password`;
+    for (const [name, node] of [
+      ['lost', 'node1'],
+      ['moved', 'node2'],
+    ])
+      await docker(
+        `service create --no-resolve-image --name ${name} --stop-grace-period 0s --mount src=${name},dst=/data`,
+        `--label ruche.volume.affinity=require --label ruche.volume.nodes=${node} busybox sleep 86400`,
+      );
+    await ruche(`backup ${stateBackup}`);
+    await ruche('volume move moved node3 --yes');
+    await inside('moved', 'echo new > /data/table');
+
+    const address = await docker('info -f {{.Swarm.NodeAddr}}');
+    const { configuration } = hostPaths(swarm.lab, { name: 'node1' });
+    await labOk(['wipe', '--lab', swarm.lab.name, '--yes', 'node1']);
+    const restore = `dist/ruche.mjs restore ${stateBackup} --config ${configuration} --advertise-addr ${address}`;
+    await succeed('env', [...swarm.nsenterPrefix('node1'), process.execPath, ...restore.split(' ')]);
+    await swarm.start('node1');
+
+    await waitForStatus('volume lost is missing on node1');
+    await waitForError('lost', 'volume lost is missing');
+    await waitForError('moved', 'is an outdated copy');
+    await ruche('volume reset moved --to node3 --yes');
+    await runningTask('moved');
+    expect(await inside('moved', 'cat /data/table')).toBe('new');
+  });
+});

@@ -1,0 +1,58 @@
+import { taskIdOf } from '../../../src/model/index.ts';
+import { LEDGER, SHARER } from '../workload/data.ts';
+import type { Host } from '../world/host.ts';
+import { volumeNamesOf } from '../world/host-volumes.ts';
+import type { Invariant } from './invariant.ts';
+
+const name = 'data-survives';
+
+/**
+ * Checks the disks and the containers themselves, without the volume records. Each running database appends to its volume once a second.
+ * An entry counts as acknowledged if the task could have had traffic.
+ */
+export const dataSurvives: Invariant = {
+  name,
+  description:
+    'a database and its successor never write together, and a task has every acknowledged entry unless the user has given it up',
+  observe: (world) => {
+    const { acknowledged } = world.data;
+    return {
+      onContainerEvent: (host, { kind, id }) => {
+        if (kind !== 'started') return;
+        const databases = ledgerUsers(host).filter(({ isDatabase }) => isDatabase);
+        const started = databases.find((user) => user.id === id);
+        if (databases.some((other) => other !== started && other.volume === started?.volume))
+          world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
+      },
+      onCommit: ({ changes }) => {
+        for (const { table, after } of changes)
+          if ((table === 'volumeMove' || table === 'volumeRestore') && after?.Status.Phase === 'complete')
+            world.count(`branch ${table} complete`);
+      },
+      onTick: (view) => {
+        if (world.scenario.plan.workload.dataEveryMs === undefined) return;
+        for (const host of world.hosts.values())
+          for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
+            const { entries } = host.data.open(volume);
+            if (isDatabase) entries.push(world.timeline.now);
+            const task = view?.get('task', taskId);
+            if (task?.DesiredState !== 'running' || task.Status.State !== 'running') continue;
+            const expected = acknowledged.get(volume) ?? [];
+            const lost = new Set(expected).difference(new Set(entries));
+            if (lost.size > 0)
+              world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
+            if (isDatabase) acknowledged.set(volume, [...expected, world.timeline.now]);
+          }
+      },
+    };
+  },
+};
+
+function ledgerUsers({ engine }: Host) {
+  return engine.containers().flatMap((container) => {
+    const { id, isRunning, create } = container;
+    const volume = isRunning ? volumeNamesOf(container).find((each) => each.startsWith(LEDGER)) : undefined;
+    if (volume === undefined) return [];
+    return { id, volume, taskId: taskIdOf(create.Labels) ?? '', isDatabase: !container.name.includes(SHARER) };
+  });
+}

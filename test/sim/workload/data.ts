@@ -1,0 +1,72 @@
+import type { Random } from '../../../src/base/index.ts';
+import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
+import type { ServiceParams, StackMember } from '../plan/request.ts';
+import { pick, randomStream, withProbability } from '../virtual/index.ts';
+import { imageReference } from '../world/images.ts';
+
+export const DATA_STACK = 'bank';
+/** Each slot of the database has a volume with this prefix. */
+export const LEDGER = `${DATA_STACK}_ledger`;
+/** The service that shares the first volume with the database. */
+export const SHARER = 'audit';
+
+const RESET_INTERVAL_MS = 20_000;
+/** A deleted volume is noticed by the next check of its node. */
+const RESET_AFTER_FAULTS_MS = 200_000;
+
+/** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
+export function generateDataActions(
+  { workload, faultPhaseMs }: SizedPlan,
+  hosts: readonly string[],
+  seed: number,
+): ScenarioEvent[] {
+  const { dataEveryMs } = workload;
+  if (dataEveryMs === undefined) return [];
+  const random = randomStream(seed, 'data');
+  const events: ScenarioEvent[] = [];
+  for (let atMs = 500; atMs < faultPhaseMs; atMs += 1 + random.below(2 * dataEveryMs)) {
+    const roll = events.length === 0 ? 0 : random.below(100);
+    if (roll < 35) events.push({ atMs, stack: { kind: 'deploy', stack: DATA_STACK, services: drawServices(random) } });
+    else if (roll < 47)
+      events.push({
+        atMs,
+        stack: { kind: pick(random, ['rollback', 'cancel', 'remove'] as const) ?? 'remove', stack: DATA_STACK },
+      });
+    else {
+      const kind = pick(random, ['move', 'move', 'backup', 'restore', 'prune', 'delete'] as const) ?? 'move';
+      events.push({
+        atMs,
+        data: { kind, host: pick(random, hosts) ?? '', slot: withProbability(random, 0.8) ? 1 : 2 },
+      });
+    }
+  }
+  for (let atMs = RESET_INTERVAL_MS; atMs < faultPhaseMs + RESET_AFTER_FAULTS_MS; atMs += RESET_INTERVAL_MS)
+    events.push({ atMs, data: { kind: 'reset', host: '', slot: 0 } });
+  return events;
+}
+
+function drawServices(random: Random): StackMember[] {
+  const params: ServiceParams = {
+    mode: 'replicated',
+    image: imageReference('steady', 0),
+    replicas: 1,
+    order: 'stop-first',
+    parallelism: 1,
+    updateDelayMs: 0,
+    monitorMs: 1_000,
+    failureAction: 'pause',
+    condition: 'any',
+    restartDelayMs: 1_000,
+    maxAttempts: 0,
+    graceMs: 5_000,
+    milliCpus: 0,
+    volume: 'require',
+  };
+  const image = imageReference(withProbability(random, 0.15) ? 'missing' : 'steady', random.below(2));
+  const database = {
+    key: pick(random, ['db', 'postgres']) ?? 'db',
+    params: { ...params, image, replicas: 1 + random.below(2) },
+    volume: `${LEDGER}{{.Task.Slot}}`,
+  };
+  return withProbability(random, 0.4) ? [database, { key: SHARER, params, volume: `${LEDGER}1` }] : [database];
+}

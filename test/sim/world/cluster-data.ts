@@ -1,0 +1,136 @@
+import { baseError, sleep } from '../../../src/base/index.ts';
+import {
+  type BackupIo,
+  type MoveIo,
+  planBackup,
+  type RestoreIo,
+  type SwapResult,
+  type VolumeCheckIo,
+  type VolumeIo,
+} from '../../../src/control/index.ts';
+import { type BackupSnapshot, type NodeId, nameOf, STACK_LABEL } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
+import { requireRecordedData } from '../../../src/volumes/index.ts';
+import type { Host } from './host.ts';
+import { volumeNamesOf } from './host-volumes.ts';
+import type { JobEnvironment } from './leader-jobs.ts';
+
+const MAX_LATENCY_MS = 500;
+
+/** Runs some work on a node. The request or the response is lost if the node is unreachable at that time. */
+type Call = <T>(nodeId: NodeId, signal: AbortSignal, work: (host: Host) => T | Promise<T>) => Promise<T>;
+
+/** The data of a simulated cluster, and the I/O of the real jobs that check, move, back up and restore it. */
+export class ClusterData {
+  /** The entries of each volume that clients have seen. Only a restore or a reset removes any. */
+  readonly acknowledged = new Map<string, readonly number[]>();
+  readonly snapshots: Array<BackupSnapshot & { readonly entries: readonly number[] }> = [];
+  /** Returns the host of a node if its daemon runs and can be reached. */
+  readonly reach: (nodeId: NodeId) => Host | undefined;
+
+  constructor(reach: ClusterData['reach']) {
+    this.reach = reach;
+  }
+
+  leaderIo({ clock, random }: JobEnvironment, view: () => View): VolumeIo {
+    const connect = async (nodeId: NodeId, signal: AbortSignal) => {
+      await sleep(clock, 1 + random.below(MAX_LATENCY_MS), signal);
+      signal.throwIfAborted();
+      const host = this.reach(nodeId);
+      if (host === undefined)
+        throw baseError('deadline-exceeded', { what: 'the connection', timeoutMs: MAX_LATENCY_MS });
+      return host;
+    };
+    const call: Call = async (nodeId, signal, work) => {
+      const result = await work(await connect(nodeId, signal));
+      await connect(nodeId, signal);
+      return result;
+    };
+    const transport = {
+      check: (nodeId, volumes, signal) =>
+        call(nodeId, signal, ({ data }) => Array.fromAsync(volumes, (volume) => data.marks.check(volume, signal))),
+      supersede: (nodeId, volumes, signal) =>
+        call(nodeId, signal, async ({ data }) => {
+          for (const volume of volumes) await data.marks.supersede(volume, signal);
+        }),
+    } satisfies VolumeCheckIo;
+    const read = async (nodeId: NodeId, name: string, signal: AbortSignal) => {
+      const entries = await call(nodeId, signal, ({ data }) => [...(data.volumes.get(name)?.entries ?? [])]);
+      const records = await requireRecordedData({ clock, transport }, view(), nodeId, [name], signal);
+      return { entries, VolumeIDs: records.map(({ ID }) => ID) };
+    };
+    const stage = (nodeId: NodeId, key: string, entries: readonly number[], signal: AbortSignal) =>
+      call(nodeId, signal, ({ data }) => {
+        data.staged.set(key, entries);
+        return key;
+      });
+    const discard = async () => undefined;
+
+    const moves: MoveIo = {
+      copy: ({ Spec }, signal) => call(Spec.Source.NodeID, signal, () => 1),
+      finish: ({ ID, Spec: { Source, Target, Volumes } }, _bytes, signal) =>
+        Array.fromAsync(Volumes, async ({ Name }) => {
+          if (await call(Source.NodeID, signal, (host) => isInUse(host, Name))) throw new Error(`${Name} is in use`);
+          return await stage(Target.NodeID, `${ID}/${Name}`, (await read(Source.NodeID, Name, signal)).entries, signal);
+        }),
+      swap: ({ Spec }, receipts, signal) =>
+        call(Spec.Target.NodeID, signal, (host) => swapStaged(host, receipts, signal)),
+      discard,
+    };
+    const restores: RestoreIo = {
+      stage: ({ ID, Spec }, signal) =>
+        Array.fromAsync(Spec.Volumes, ({ Volume, Snapshot }) =>
+          stage(Spec.NodeID, `${ID}/${Volume.Name}`, this.snapshots[Number(Snapshot.ID)]?.entries ?? [], signal),
+        ),
+      swap: ({ Spec }, receipts, signal) =>
+        call(Spec.NodeID, signal, (host) =>
+          swapStaged(host, receipts, signal, (name, entries) => this.acknowledged.set(name, entries)),
+        ),
+      discard,
+    };
+    const backups: BackupIo = {
+      maintain: discard,
+      backUp: async (subject, _copiesFiles, signal) => {
+        const startedAt = view().storeTime;
+        const service = view().get('service', subject);
+        if (service === undefined) throw new Error('the service was removed');
+        const { targets, errors } = planBackup(view(), service, true);
+        const origin = { Service: nameOf('service', service), Stack: service.Spec.Labels?.[STACK_LABEL] ?? '' };
+        const unused = { Time: '', ClusterID: '', Hostname: '', Path: '', SizeBytes: 1 };
+        for (const { node, slot: Slot, volumes } of targets)
+          for (const { Name: Volume } of volumes) {
+            const content = await read(node.ID, Volume, signal);
+            const ID = String(this.snapshots.length);
+            this.snapshots.push({ ID, Kind: 'files', NodeID: node.ID, Slot, Volume, ...origin, ...unused, ...content });
+          }
+        return { startedAt, snapshots: [], errors };
+      },
+    };
+    return { ready: Promise.resolve(), checks: transport, moves, restores, backups };
+  }
+}
+
+function isInUse({ engine }: Host, name: string): boolean {
+  return engine.containers().some((container) => container.isRunning && volumeNamesOf(container).includes(name));
+}
+
+/** Like the real swap, it can be repeated. */
+async function swapStaged(
+  host: Host,
+  receipts: readonly string[],
+  signal: AbortSignal,
+  onSwapped?: (name: string, entries: readonly number[]) => void,
+): Promise<SwapResult> {
+  const { data } = host;
+  const pending = [...data.staged]
+    .filter(([key]) => receipts.includes(key))
+    .map(([key, entries]) => ({ key, entries, name: key.slice(key.indexOf('/') + 1) }));
+  if (pending.some(({ name }) => isInUse(host, name))) return { refusal: 'a container still uses the volume' };
+  for (const { key, name, entries } of pending) {
+    data.open(name).entries = [...entries];
+    data.staged.delete(key);
+    onSwapped?.(name, entries);
+    await data.marks.protect(name, signal);
+  }
+  return { keptVolumes: [] };
+}

@@ -1,0 +1,36 @@
+import type { ContainerCreate } from '../../../src/engine/index.ts';
+import { type VolumeMark, VolumeMarks } from '../../../src/volumes/index.ts';
+
+/** A simulated volume. Its tasks append numbers to it. */
+export interface SimulatedVolume {
+  readonly fingerprint: string;
+  entries: number[];
+}
+
+/** The volumes on the disk of one host, with the real `VolumeMarks`. Every write is durable. */
+export class HostVolumes {
+  readonly volumes = new Map<string, SimulatedVolume>();
+  /** The data that moves and restores have prepared, by operation and volume. */
+  readonly staged = new Map<string, readonly number[]>();
+  readonly #files = new Map<string, VolumeMark>();
+  #created = 0;
+  readonly marks = new VolumeMarks({
+    read: async (name) => this.#files.get(name),
+    write: async (mark) => void this.#files.set(mark.Name, mark),
+    remove: async (name) => void this.#files.delete(name),
+    fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
+  });
+
+  /** Like an engine, it creates an empty volume on demand. */
+  open(name: string): SimulatedVolume {
+    const volume = this.volumes.get(name) ?? { fingerprint: String(++this.#created), entries: [] };
+    this.volumes.set(name, volume);
+    return volume;
+  }
+}
+
+export function volumeNamesOf(container: { readonly create: ContainerCreate } | undefined): string[] {
+  return (container?.create.HostConfig?.Mounts ?? []).flatMap(
+    ({ Type, Source }) => (Type === 'volume' && Source) || [],
+  );
+}
