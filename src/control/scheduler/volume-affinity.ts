@@ -71,13 +71,22 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   if (service.Internal.Run !== undefined) return undefined;
   const site = findVolumeSite(view, service.ID, task.Slot);
   const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
-  if (declared !== undefined) {
+  if (declared !== undefined && !hasDataMoved(view, task)) {
     const records = declared.Volumes.flatMap((name) => findVolumeRecord(view, declared.NodeID, name) ?? []);
     return afterFormerWriters(view, query, records, planForDeclaredSite(view, query, declared));
   }
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
   const plan = hasVolumeRecords(view) ? planForRecords(view, query) : site && planForSite(view, query, site);
   return plan ?? planForStartingSite(view, query);
+}
+
+/** The label `ruche.volume.nodes` tends to stay in a file. It must not send a renamed service to the node that its data has since left. */
+function hasDataMoved(view: View, task: Task): boolean {
+  const data = locateData(view, dataQueryOf(view, task));
+  return (
+    data.kind !== 'anywhere' &&
+    data.records.some(({ Generation, Replaces }) => Generation > 1 || Replaces !== undefined)
+  );
 }
 
 /** Returns the nodes that a pending task may be waiting for. */

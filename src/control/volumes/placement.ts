@@ -116,20 +116,20 @@ function availableCopies(view: View, query: DataQuery, use: VolumeUse): VolumeRe
     // No copy of a global service is better than another.
     if (sharers.length > 0 && sharers.every(({ Slot }) => Slot === undefined)) return false;
     // Services that are kept on different nodes can use the same path for different data.
-    if (isHostPath(use.name) && sharers.length > 0 && !satisfiesConstraints(view, spec, record)) return false;
+    const isOfOthers = sharers.length > 0 || record.Stack !== use.stack;
+    if (isHostPath(use.name) && isOfOthers && !satisfiesConstraints(view, spec, record)) return false;
     return mayHaveData(view, record);
   });
 }
 
-/** A host path is shared with the paths above and below it, but only within a stack. */
+/** A host path is shared with the paths above and below it in its own stack, and otherwise with the same path in another stack. */
 export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[] {
   const namesakes = [...view.find('volumeRecord', 'volume', name)];
   if (!isHostPath(name)) return namesakes;
   const own = namesakes.filter(({ Stack }) => Stack === stack);
-  if (stack === undefined || own.length > 0) return own;
-  return [...view.find('volumeRecord', 'stack', stack)].filter(
-    ({ Name }) => isWithinPath(name, Name) || isWithinPath(Name, name),
-  );
+  const ofStack = stack === undefined ? [] : [...view.find('volumeRecord', 'stack', stack)];
+  const nested = ofStack.filter(({ Name }) => isWithinPath(name, Name) || isWithinPath(Name, name));
+  return [own, nested].find((records) => records.length > 0) ?? namesakes;
 }
 
 /** A task that has ended without ever running ties nothing to its node, where it may be unable to start. One that has not ended may be running. */

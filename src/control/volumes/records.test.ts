@@ -8,6 +8,7 @@ import {
   type Mount,
   type Node,
   nameOf,
+  STACK_LABEL,
   type VolumeCheck,
   type VolumeRecord,
 } from '../../model/index.ts';
@@ -15,6 +16,7 @@ import { volumeCheckJob } from './check-job.ts';
 import { recordRemoval, volumeReset } from './discard.ts';
 import { volumeRecordProblems } from './problems.ts';
 import { tasksOfRecord } from './records.ts';
+import { dataRelocation } from './relocation.ts';
 
 const volume = (name: string): Mount => ({
   Type: 'volume',
@@ -85,6 +87,29 @@ describe.each([
     world.deploy([stateful('a', { Mounts: [mount] }), stateful('b', { Mounts: [shared] })]);
     expect([...world.hostsOf('a'), ...world.hostsOf('b')]).toEqual(Array(2).fill(world.records[0]?.Hostname));
   });
+});
+
+test.each(['host1', 'host2', 'host3'])('a host path on %s is found by a stack with another name', (on) => {
+  const world = new DataWorld();
+  const Mounts = [hostPath('/srv/app')];
+  const { Spec } = stateful('old', { Mounts, on });
+  const { ID } = world.createService({ ...Spec, Labels: { ...Spec?.Labels, [STACK_LABEL]: 'former' } });
+  world.run(10);
+  world.removeService(ID);
+  world.deploy([stateful('db', { Mounts })]);
+  expect(world.hostsOf('db')).toEqual([on]);
+});
+
+test('a redeployed service follows data that has left the node in its label ruche.volume.nodes', () => {
+  const world = new DataWorld();
+  const { Spec } = stateful('db');
+  const declared = { Spec: { ...Spec, Labels: { ...Spec?.Labels, 'ruche.volume.nodes': 'host1' } } };
+  world.deploy([declared]);
+  world.remove();
+  const arrivals = [{ volume: { Name: 'shop_data', Labels }, record: world.records[0] }];
+  world.apply([dataRelocation(world.view, { node: world.host('host2'), arrivals, slots: [] }, world.context)]);
+  world.deploy([declared]);
+  expect(world.hostsOf('db')).toEqual(['host2']);
 });
 
 describe('a successor', () => {
