@@ -11,6 +11,16 @@ export const engineError = defineErrors({
     kind: 'conflict',
     message: ({ name }: { name: string }) => `Container ${name} is paused: unpause it first (docker unpause ${name})`,
   },
+  'mount-target-unsafe': {
+    kind: 'invalid',
+    message: ({ target, reason }: { target: string; reason: string }) =>
+      `cannot mount at ${target}: ${reason}; choose another target, or correct the image or the volume`,
+  },
+  'engine-too-many-links': {
+    kind: 'invalid',
+    message: () =>
+      "the image has too many symbolic links to check the container's mounts; upgrade the Docker Engine's runc to 1.3.3 or newer",
+  },
   'engine-closed': { kind: 'unavailable', retryable: true, message: () => 'the engine has been closed' },
   'engine-address-invalid': {
     kind: 'invalid',

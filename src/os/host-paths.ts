@@ -13,6 +13,7 @@ const PATH_TIMEOUT_MS = 8_000;
 /** The C locale makes the error messages predictable. */
 const ENVIRONMENT = { PATH: '/usr/local/bin:/usr/bin:/bin', LC_ALL: 'C' };
 const MISSING = /: (No such file or directory|Not a directory)( \(os error \d+\))?\n$/;
+const NOT_A_LINK = /: Invalid (argument|input)( \(os error \d+\))?\n$/;
 
 /** The commands that are running. Callers with the same command share one process. */
 const running = new Map<string, Promise<ExecResult>>();
@@ -50,6 +51,13 @@ export async function requireResponsivePath(path: string): Promise<void> {
 export async function resolveHostPath(path: string): Promise<string | undefined> {
   const result = await run('realpath', ['-e', '--', path], path);
   return isMissing(result) ? undefined : outputOf(result, path).replace(/\n$/, '');
+}
+
+/** Returns the content of a symlink, or `undefined` if the path is missing or is another kind of file. */
+export async function readHostLink(path: string): Promise<string | undefined> {
+  const result = await run('readlink', ['-v', '-n', '--', path], path);
+  const isOtherFile = result.code !== 0 && NOT_A_LINK.test(result.stderr);
+  return isOtherFile || isMissing(result) ? undefined : outputOf(result, path);
 }
 
 /** Creates a directory and its parents, unless it exists. */

@@ -51,6 +51,7 @@ export {
   isEmptyHostDirectory,
   makeHostDirectory,
   readHostFile,
+  readHostLink,
   requireResponsivePath,
   resolveHostPath,
   statHostPath,

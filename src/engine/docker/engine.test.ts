@@ -115,7 +115,9 @@ describe('engine responses', () => {
 
 describe('an unresponsive engine', () => {
   test('a slow response exceeds the deadline', async () => {
-    stub = await StubEngine.start({ handle: () => undefined });
+    stub = await StubEngine.start({
+      handle: ({ method }, response) => (method === 'GET' ? sendJson(response, 200, {}) : undefined),
+    });
     const engine = await DockerEngine.connect(stub.connection(), never, { queryMs: 5_000, startMs: 20 });
     const started = engine.startContainer(id, never);
     await expect(started).rejects.toMatchObject({ code: 'deadline-exceeded', kind: 'unavailable' });

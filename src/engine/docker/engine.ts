@@ -34,6 +34,7 @@ import type { ListedContainer } from './list-inspector.ts';
 import { ListInspector } from './list-inspector.ts';
 import { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
 import { framedRecords, logQuery, terminalRecords } from './log-stream.ts';
+import { MountGuard } from './mount-guard.ts';
 import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
 
 /**
@@ -58,6 +59,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   readonly #deadlines: Deadlines;
   readonly #liveness: LivenessOptions;
   readonly #listInspector: ListInspector;
+  readonly #mountGuard: MountGuard;
   #resolveBindSource: ResolveBindSource = async (source) => source;
   #beforeRemoval: ((id: ContainerId, signal: AbortSignal) => Promise<void>) | undefined;
 
@@ -66,6 +68,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     this.#deadlines = deadlines;
     this.#liveness = liveness;
     this.#listInspector = new ListInspector((id, signal) => this.inspectContainer(id, signal), deadlines.listInspectMs);
+    this.#mountGuard = new MountGuard(connection, deadlines.queryMs);
     this.startParallelism = Math.min(MAX_CONCURRENT_STARTS, STARTS_PER_CORE * Math.max(1, cores));
   }
 
@@ -304,6 +307,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   }
 
   async startContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
+    await this.#mountGuard.check(id, signal);
     await this.#post(id, 'start', {}, this.#deadlines.startMs, signal);
   }
 

@@ -22,6 +22,7 @@ export {
   rejectUnsupportedFields,
 } from './field-versions.ts';
 export { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
+export { MountGuard } from './mount-guard.ts';
 export {
   type EngineEndpoint,
   type EngineLink,

@@ -53,6 +53,11 @@ test('an image whose /dev is a symlink does not change the host', async () => {
   await host.expectUnchanged();
 });
 
+test.each(['proc', 'sys'])('an image whose /%s is a symlink does not start', async (name) => {
+  await importWithLinks(`${name}-link`, { [name]: '/tmp' });
+  await expect(docker('run', '--rm', `${name}-link`, 'true')).rejects.toThrow('ordinary directory');
+});
+
 test('a copy cannot replace /dev of a stopped container with a symlink', async () => {
   const id = await docker('create', 'busybox', 'true');
   await symlink(directory, join(directory, 'dev'));
@@ -64,14 +69,23 @@ test.each(['/dev', '/alias'])('a volume at %s cannot redirect the masks of /proc
   await importWithLinks(image, { alias: '/dev' });
   await docker('run', '--rm', '-v', `${image}:/v`, image, 'ln', '-s', '/proc/sys/kernel/domainname', '/v/null');
   await expect(docker('run', '--rm', '-v', `${image}:${target}:nocopy`, image, 'true')).rejects.toThrow(
-    /unprotected at \/proc\/|\/dev\/null/,
+    'the container runtime uses',
   );
 });
 
 test('an image cannot move the terminals out from under a volume at /dev', async () => {
   await importWithLinks('pts-link', { 'dev/pts': '/terminals' });
   await docker('run', '--rm', '-v', 'devices:/v', 'pts-link', 'mknod', '/v/null', 'c', '1', '3');
-  const mounts = await docker('run', '--rm', '-v', 'devices:/dev:nocopy', 'pts-link', 'cat', '/proc/mounts');
+  const mounts = await docker(
+    'run',
+    '--rm',
+    '--privileged',
+    '-v',
+    'devices:/dev:nocopy',
+    'pts-link',
+    'cat',
+    '/proc/mounts',
+  );
   expect(mounts).toContain(' /dev ');
   expect(mounts).not.toContain('/terminals');
 });

@@ -5,6 +5,7 @@ import {
   type EngineConnection,
   formatApiVersion,
   type LivenessOptions,
+  MountGuard,
   type RawRequest,
   readText,
   withLivenessCheck,
@@ -31,6 +32,8 @@ const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
 /** The limit for the engine's response when it declines an upgrade. */
 const MAX_DECLINED_BYTES = 1024 * 1024;
 
+const START_ENDPOINTS = ['POST /containers/{id}/start', 'POST /containers/{id}/restart'];
+
 export interface ProxyOptions {
   readonly probing?: LivenessOptions;
   /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
@@ -44,6 +47,9 @@ interface Upstream {
   readonly nameServerFor: NameServerFor | undefined;
   readonly resolveBindSource: ResolveBindSource;
   readonly networkIds: ClusterNetworkIds;
+  readonly mountGuard: MountGuard;
+  /** The engine's side of each upgraded connection, with the container or exec that its request named. */
+  readonly attachments: Map<Readable, string | undefined>;
 }
 
 /**
@@ -61,7 +67,15 @@ export function createDockerProxy(
   { probing = defaultLivenessOptions, nameServerFor, resolveBindSource = async (source) => source }: ProxyOptions = {},
 ): EngineBackend {
   const networkIds = new ClusterNetworkIds(connection);
-  const upstream = { connection, probing, nameServerFor, resolveBindSource, networkIds };
+  const upstream = {
+    connection,
+    probing,
+    nameServerFor,
+    resolveBindSource,
+    networkIds,
+    mountGuard: new MountGuard(connection),
+    attachments: new Map(),
+  };
   return {
     handlersFor(endpoint, { verb, response }) {
       if (verb === 'unknown') return undefined;
@@ -112,11 +126,23 @@ async function translateRequest(
   return { request: { method: exchange.route.method, path, headers, body }, options };
 }
 
+async function checkMounts(upstream: Upstream, { params, signal }: Exchange): Promise<void> {
+  const { connection, probing, mountGuard, attachments } = upstream;
+  try {
+    await withLivenessCheck(connection, probing, signal, (alive) => mountGuard.check(params.id ?? '', alive));
+  } catch (error) {
+    // `docker run` reports a failed start only after its attached stream has ended.
+    for (const [socket, id] of attachments) if (id === params.id) socket.destroy();
+    throw error;
+  }
+}
+
 /** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits midway. */
 async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
   const { connection, probing, networkIds } = upstream;
   const read = await adaptContainerRead(translation, exchange.target.query, networkIds, exchange.signal);
   const { request } = await translateRequest(upstream, translation, exchange, read?.query);
+  if (START_ENDPOINTS.includes(translation.endpoint)) await checkMounts(upstream, exchange);
   const reply = await withLivenessCheck(connection, probing, exchange.signal, (signal) =>
     connection.forwardBuffered({ ...request, signal }),
   );
@@ -163,7 +189,7 @@ async function* streamBody(connection: EngineConnection, body: Readable, signal:
 }
 
 async function proxyUpgrade(
-  { connection, probing }: Upstream,
+  { connection, probing, attachments }: Upstream,
   translation: Translation,
   exchange: Exchange,
   body: Buffer,
@@ -192,6 +218,8 @@ async function proxyUpgrade(
     signal,
     reply.socket.on('error', () => reply.socket.destroy()),
   );
+  attachments.set(reply.socket, exchange.params.id);
+  reply.socket.once('close', () => attachments.delete(reply.socket));
   const resizePath = resizeAfterStart(translation, target.path, body);
   if (resizePath !== undefined)
     await withLivenessCheck(connection, probing, signal, (attemptSignal) =>

@@ -1,9 +1,13 @@
 // runc trusts a container's /dev while it sets the container up, but an image or a volume can choose what is there.
 import { lstat, mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readHostLink } from '../../../os/index.ts';
+import { engineError } from '../../errors.ts';
+import { layerLinks } from '../../mount-targets/layer-links.ts';
+import { isKernelPath, resolveMountTargets } from '../../mount-targets/resolve.ts';
 import { embeddedError } from '../errors.ts';
 import { ignoreMissing, pathExists } from '../host/path-exists.ts';
-import { inspectProcMounts } from '../security/proc-mounts.ts';
+import { findMissingMount, inspectProcMounts } from '../security/proc-mounts.ts';
 import type { ContainerRecord } from './record.ts';
 
 /**
@@ -30,18 +34,52 @@ export async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> 
 }
 
 /**
- * Throws if a volume has defeated the protection of a container's /proc. runc binds /dev/null and a terminal by their
- * paths, which a volume can redirect (CVE-2025-31133 and CVE-2025-52565). Any volume can end up at /dev through a
- * symlink, so this function checks the result instead of the targets. Call it between `runc create` and `runc start`.
+ * Returns the mount points that runc will use. Call it after the volumes are mounted on the host.
+ *
+ * @throws {RucheError} `mount-target-unsafe`.
+ */
+export function checkMountTargets(bundle: string, { create, image, mounts }: ContainerRecord): Promise<string[]> {
+  return resolveMountTargets({
+    mounts,
+    isPrivileged: create.HostConfig?.Privileged === true,
+    hasInit: create.HostConfig?.Init === true,
+    readRootLink: layerLinks([join(bundle, 'upper'), ...image.layers]),
+    readHostLink,
+  });
+}
+
+/**
+ * Throws unless the mounts are where `checkMountTargets` expected them. Another container may have replaced a directory of a shared
+ * volume with a symlink since. Call it between `runc create` and `runc start`, when no code of the image has run yet.
  *
  * @param pid The host PID of the container's init process.
  */
-export async function checkProcMounts(pid: number, { create, mounts }: ContainerRecord): Promise<void> {
+export async function verifyMounts(
+  pid: number,
+  record: ContainerRecord,
+  mountPoints: readonly string[],
+): Promise<void> {
+  const { create, mounts } = record;
+  if (mounts.length === 0) return;
+  const mountInfo = await readFile(`/proc/${pid}/mountinfo`, 'utf8');
+  // The kernel's symlinks can move a mount within /proc and /sys.
+  const expected = mountPoints.filter((path) => !isKernelPath(path));
+  // The engine's own /dev/shm must not stand in for a mount that a symlink was expected to put there.
+  if (create.HostConfig?.IpcMode !== 'none' && !mounts.some(({ target }) => target === '/dev/shm'))
+    expected.push('/dev/shm');
+  const target = findMissingMount(mountInfo, expected);
+  if (target !== undefined)
+    throw engineError('mount-target-unsafe', { target, reason: 'its path changed while the container was starting' });
+  await checkProcMounts(mountInfo, record);
+}
+
+/** runc protects /proc by binding /dev/null and a terminal by their paths (CVE-2025-31133 and CVE-2025-52565). This checks the result. */
+async function checkProcMounts(mountInfo: string, { create, mounts }: ContainerRecord): Promise<void> {
   const { Privileged, PidMode, MaskedPaths, ReadonlyPaths } = create.HostConfig ?? {};
   if (Array.isArray(MaskedPaths) || Array.isArray(ReadonlyPaths)) return;
   const hasChosenProc = mounts.some(({ kind, target }) => kind === 'bind' && target === '/proc');
   if (Privileged || PidMode || hasChosenProc || !mounts.some(({ kind }) => kind === 'volume')) return;
-  const { exposed, uncovered } = inspectProcMounts(await readFile(`/proc/${pid}/mountinfo`, 'utf8'));
+  const { exposed, uncovered } = inspectProcMounts(mountInfo);
   const exists = await Promise.all(uncovered.map((path) => pathExists(path)));
   const path = exposed[0] ?? uncovered[exists.indexOf(true)];
   if (path !== undefined)

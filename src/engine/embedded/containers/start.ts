@@ -17,7 +17,7 @@ import { hasHostAccess } from './host-access.ts';
 import { foreignSources, requireResponsiveMounts } from './mounts.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
-import { checkProcMounts, ensureDevDirectory } from './runtime-guards.ts';
+import { checkMountTargets, ensureDevDirectory, verifyMounts } from './runtime-guards.ts';
 import { prepareSandbox } from './sandbox.ts';
 import { applyTmpfsModes } from './tmpfs-modes.ts';
 
@@ -154,9 +154,10 @@ async function run(
   await context.volumes.mount(container.record);
   await requireResponsiveMounts(context, container.record.mounts);
   await ensureDevDirectory(container.bundle, container.record.image.layers);
+  const mountPoints = await checkMountTargets(container.bundle, container.record);
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
-  await checkProcMounts(outcome.pid, container.record);
+  await verifyMounts(outcome.pid, container.record, mountPoints);
   await applyTmpfsModes(context, outcome.pid, container.record.mounts);
   // The monitor has created the log file by now.
   await startLogRotation(context, container);

@@ -2,8 +2,8 @@
 
 import type { Stats } from 'node:fs';
 import { type FileHandle, open, readlink } from 'node:fs/promises';
-import { describeExit, osError, runCommand } from '../../../os/index.ts';
 import { systemErrorCode } from '../../errors.ts';
+import { isOpaque } from '../../opaque-directories.ts';
 import { embeddedError } from '../errors.ts';
 import { descriptorPath, MAX_LINKS, O_PATH, OPEN_ENTRY, pathAt, splitPath, toRawName } from './descriptors.ts';
 
@@ -36,17 +36,6 @@ async function openIfExists(path: string | Buffer, flags: number): Promise<Layer
 
 async function closeAll(entries: readonly LayerEntry[]): Promise<void> {
   await Promise.all(entries.map(({ handle }) => handle.close()));
-}
-
-/** Uses tar, because Node.js cannot read extended attributes. tar gets only a descriptor, and it reads no entry of the directory. */
-async function isOpaque({ handle }: LayerEntry): Promise<boolean> {
-  const xattrs = ['--xattrs', '--xattrs-include=trusted.overlay.opaque'];
-  const args = ['-C', descriptorPath(3), ...xattrs, '--no-recursion', '-cf', '-', '.'];
-  const result = await runCommand('tar', args, { inheritFds: [handle.fd] });
-  // tar exits with 1 if a running container changes the directory.
-  if (result.code !== 0 && result.code !== 1)
-    throw osError('engine-tool-failed', { tool: 'tar', reason: describeExit(result) });
-  return result.stdout.includes('trusted.overlay.opaque=y');
 }
 
 /**

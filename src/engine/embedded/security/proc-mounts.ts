@@ -14,13 +14,7 @@ export interface ProcMountReport {
  * @param mountInfo The contents of `/proc/PID/mountinfo` for a container with its own PID namespace.
  */
 export function inspectProcMounts(mountInfo: string): ProcMountReport {
-  const mounts = mountInfo
-    .trim()
-    .split('\n')
-    .map((line) => {
-      const [, , device, root = '', mountPoint = '', options = ''] = line.split(' ');
-      return { device, root, mountPoint, isReadOnly: options.split(',').includes('ro') };
-    });
+  const mounts = parseMountInfo(mountInfo);
   const proc = mounts.find(({ mountPoint }) => mountPoint === '/proc');
   // Each PID namespace has its own instance of procfs, so a bind mount of the host's /proc has another device.
   const parts = mounts.filter((mount) => mount !== proc && mount.device === proc?.device);
@@ -30,4 +24,22 @@ export function inspectProcMounts(mountInfo: string): ProcMountReport {
     exposed: exposed.map(({ mountPoint }) => mountPoint),
     uncovered: [...maskedPaths, ...readonlyPaths].filter((path) => path.startsWith('/proc/') && !mountPoints.has(path)),
   };
+}
+
+/** Returns a path that has fewer mounts in `/proc/PID/mountinfo` than it has entries in `expected`. */
+export function findMissingMount(mountInfo: string, expected: readonly string[]): string | undefined {
+  const unmatched = Map.groupBy(parseMountInfo(mountInfo), ({ mountPoint }) => mountPoint);
+  return expected.find((path) => unmatched.get(path)?.pop() === undefined);
+}
+
+function parseMountInfo(mountInfo: string) {
+  const decode = (field: string) =>
+    field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+  return mountInfo
+    .trim()
+    .split('\n')
+    .map((line) => {
+      const [, , device, root = '', mountPoint = '', options = ''] = line.split(' ').map(decode);
+      return { device, root, mountPoint, isReadOnly: options.split(',').includes('ro') };
+    });
 }

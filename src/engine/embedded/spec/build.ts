@@ -1,4 +1,5 @@
 import type { OciHooks } from '../../interface/engine.ts';
+import { INIT_TARGET } from '../../mount-targets/resolve.ts';
 import type { Capability } from '../security/capabilities.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -63,7 +64,6 @@ export interface ContainerPlan {
   readonly initPath?: string;
 }
 
-const INIT_TARGET = '/sbin/docker-init';
 /** Docker's default size for /dev/shm. */
 const SHM_BYTES = 67_108_864;
 

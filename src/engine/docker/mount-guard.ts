@@ -1,0 +1,147 @@
+import { existsSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { posix } from 'node:path';
+import { readTar } from '../../images/tar/index.ts';
+import { readHostLink } from '../../os/index.ts';
+import { abortable } from '../abortable.ts';
+import { engineError } from '../errors.ts';
+import type { ContainerInspect } from '../interface/container.ts';
+import { layerLinks } from '../mount-targets/layer-links.ts';
+import { type PlannedMount, type ReadLink, resolveMountTargets } from '../mount-targets/resolve.ts';
+import { type EngineConnection, encodePathSegment } from './connection.ts';
+
+const REQUEST_TIMEOUT_MS = 30_000;
+const EXPORT_TIMEOUT_MS = 600_000;
+const MAX_CACHED_IMAGES = 16;
+/** Limits the names and the content of an image's symlinks. It allows about 100,000 ordinary ones. */
+const MAX_LINK_CHARACTERS = 16 * 1024 * 1024;
+
+/** The parts of `GET /containers/{id}/json` that decide where mounts land. */
+interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
+  readonly Mounts?: ReadonlyArray<{ Type: string; Source?: string; Destination: string; RW: boolean }> | null;
+  readonly HostConfig?: { Privileged?: boolean; Init?: boolean | null; AutoRemove?: boolean; Tmpfs?: object | null };
+  readonly GraphDriver?: { Name: string; Data?: { UpperDir?: string; LowerDir?: string } | null } | null;
+}
+
+/** Checks where the mounts of a Docker Engine's containers will land. */
+export class MountGuard {
+  readonly #connection: EngineConnection;
+  readonly #timeoutMs: number;
+  /** The symlinks of the images whose layers are not accessible, by image ID. */
+  readonly #imageLinks = new Map<string, Promise<ReadonlyMap<string, string>>>();
+
+  /** @param timeoutMs The deadline of each request, except for an export. */
+  constructor(connection: EngineConnection, timeoutMs = REQUEST_TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
+    this.#connection = connection;
+  }
+
+  /**
+   * Call this before a container starts. As after any failed start, a refused container with `--rm` is removed.
+   *
+   * @throws {RucheError} `mount-target-unsafe`, or the engine's error if the container does not exist.
+   */
+  async check(idOrName: string, signal: AbortSignal): Promise<void> {
+    const path = `/containers/${encodePathSegment(idOrName)}`;
+    const container = await this.#get<Inspected>(`${path}/json`, signal);
+    const mounts = plannedMounts(container);
+    if (mounts.length === 0 || container.State.Running) return;
+    const { Privileged: isPrivileged = false, Init, AutoRemove } = container.HostConfig ?? {};
+    const readRootLink = await this.#rootLinks(container, signal);
+    try {
+      await resolveMountTargets({
+        mounts,
+        isPrivileged,
+        hasInit: Init === true,
+        readRootLink,
+        readHostLink: readSourceLink,
+      });
+    } catch (cause) {
+      const removal = { method: 'DELETE', path, query: { v: '1' }, timeoutMs: this.#timeoutMs, signal } as const;
+      if (AutoRemove) await this.#connection.call(removal);
+      throw cause;
+    }
+  }
+
+  /** The archive endpoints are of no use here. They show a container with its mounts, which can hide the links that placed them. */
+  async #rootLinks(container: Inspected, signal: AbortSignal): Promise<ReadLink> {
+    const layers = await accessibleLayers(container);
+    if (layers !== undefined) return layerLinks(layers);
+    // An export reads the whole image, which is too slow where runc defends itself.
+    if (await this.#hasHardenedRunc(signal)) return async () => undefined;
+    const { Id, Image, State } = container;
+    const exported = State.Status === 'created' ? this.#linksOfImage(Image, Id) : this.#exportLinks(Id);
+    const links = await abortable(exported, signal);
+    return async (path) => links.get(path);
+  }
+
+  async #hasHardenedRunc(signal: AbortSignal): Promise<boolean> {
+    const version = await this.#get<{ Components?: Array<{ Name: string; Version: string }> }>('/version', signal);
+    return isHardenedRunc(version.Components?.find(({ Name }) => Name === 'runc')?.Version ?? '');
+  }
+
+  #linksOfImage(image: string, container: string): Promise<ReadonlyMap<string, string>> {
+    const known = this.#imageLinks.get(image);
+    if (known !== undefined) return known;
+    if (this.#imageLinks.size >= MAX_CACHED_IMAGES) this.#imageLinks.clear();
+    const links = this.#exportLinks(container);
+    this.#imageLinks.set(image, links);
+    // The callers receive the error, and the next one tries again.
+    links.catch(() => this.#imageLinks.delete(image));
+    return links;
+  }
+
+  async #exportLinks(id: string): Promise<ReadonlyMap<string, string>> {
+    const deadline = { timeoutMs: EXPORT_TIMEOUT_MS, signal: AbortSignal.timeout(EXPORT_TIMEOUT_MS) };
+    const { body } = await this.#connection.open({ method: 'GET', path: `/containers/${id}/export`, ...deadline });
+    const decode = (rawName: string) => Buffer.from(rawName, 'latin1').toString();
+    const pathOf = (rawName: string) => posix.resolve('/', decode(rawName));
+    const links = new Map<string, string>();
+    let characters = 0;
+    for await (const { header } of readTar(body)) {
+      const { kind, name, linkName } = header;
+      if (kind !== 'symlink' && kind !== 'hardLink') continue;
+      const link = kind === 'symlink' ? decode(linkName) : links.get(pathOf(linkName));
+      if (link === undefined) continue;
+      links.set(pathOf(name), link);
+      characters += name.length + link.length;
+      if (characters > MAX_LINK_CHARACTERS) throw engineError('engine-too-many-links');
+    }
+    return links;
+  }
+
+  async #get<T>(path: string, signal: AbortSignal): Promise<T> {
+    // The Engine API defines the shape.
+    return (await this.#connection.call({ method: 'GET', path, timeoutMs: this.#timeoutMs, signal })) as T;
+  }
+}
+
+/** Reports whether a version of runc has the fixes for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881. */
+export function isHardenedRunc(version: string): boolean {
+  const [major = 0, minor = 0, patch = 0] = /^(\d+)\.(\d+)\.(\d+)(?![-~]rc)/.exec(version)?.slice(1).map(Number) ?? [];
+  if (major !== 1) return major > 1;
+  return minor > 3 || (minor === 3 && patch >= 3) || (minor === 2 && patch >= 8);
+}
+
+/** A daemon without root cannot look into the engine's volumes. */
+async function readSourceLink(path: string): Promise<string | undefined> {
+  return process.getuid?.() === 0 ? await readHostLink(path) : undefined;
+}
+
+function plannedMounts({ Mounts, HostConfig }: Inspected): PlannedMount[] {
+  const tmpfs = Object.keys(HostConfig?.Tmpfs ?? {}).map((target): PlannedMount => ({ kind: 'tmpfs', target }));
+  const others = (Mounts ?? []).map(({ Type, Source, Destination, RW }): PlannedMount => {
+    const kind = Type === 'bind' || Type === 'tmpfs' ? Type : 'volume';
+    return { kind, source: Source, target: Destination, readOnly: !RW };
+  });
+  return [...tmpfs, ...others];
+}
+
+/** Returns a container's layers, topmost first, if they are overlay directories on this machine that the daemon can interpret. */
+async function accessibleLayers({ GraphDriver }: Inspected): Promise<string[] | undefined> {
+  const { UpperDir, LowerDir } = GraphDriver?.Data ?? {};
+  if (GraphDriver?.Name !== 'overlay2' || !UpperDir || !LowerDir) return undefined;
+  if (process.getuid?.() !== 0 || !existsSync(UpperDir)) return undefined;
+  // A rootless engine marks opaque directories in another way.
+  return (await stat(UpperDir)).uid === 0 ? [UpperDir, ...LowerDir.split(':')] : undefined;
+}
