@@ -6,10 +6,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node
 import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 
-const imageTools = [
-  ['buildah', 'builds images', ['/usr/bin/buildah']],
-  ['docker-registry', 'receives pushed images', ['/usr/bin/docker-registry']],
-];
+const imageTools = [['docker-registry', 'receives pushed images', ['/usr/bin/docker-registry']]];
 
 /**
  * The Debian and Ubuntu packages for each purpose, as `[name, description, files]`. A package counts as installed if

@@ -37,6 +37,7 @@ export const bench: Bench = {
     };
     const cases: Record<string, (socket: string) => Promise<number>> = {
       'cached rebuild': build,
+      'uncached build': (socket) => docker(socket, 'build', '--no-cache', context),
       push: async (socket) => (await release(socket)).pushMs,
       'build and push': (socket) => release(socket).then(({ buildMs, pushMs }) => buildMs + pushMs),
     };

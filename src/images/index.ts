@@ -19,12 +19,11 @@ export {
   parseImageConfig,
   type RunConfig,
 } from './documents/image-config.ts';
-export { integer, invalidDocument, list, parseDocument, struct, text, textMap } from './documents/json.ts';
-export { encodeDockerManifest, MEDIA_TYPES, parseManifest } from './documents/manifest.ts';
+export { integer, list, parseDocument, struct, text, textMap } from './documents/json.ts';
 export { hostPlatform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
 export { imageError, invalidArchive } from './errors.ts';
 export { type Images, openImages } from './images.ts';
-export { blobPath, writeArchive } from './operations/archive-writer.ts';
+export { writeArchive } from './operations/archive-writer.ts';
 export type { BuildStore } from './operations/build-store.ts';
 export { type Change, CONFIG_INSTRUCTIONS, parseCommand, variablesOf } from './operations/changes.ts';
 export { fetchImageConfig } from './operations/distribution.ts';

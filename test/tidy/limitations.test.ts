@@ -111,7 +111,6 @@ function expandPlaceholder(feature: string): string | string[] {
       'creating a local network with a driver other than bridge, or with --config-from, --ipv4=false, --ipam-opt or an --opt other than the MTU',
     '--mount type=…': '--mount with a type other than bind, volume and tmpfs',
     'the IPv6 host address … in --publish': 'an IPv6 host address in --publish',
-    '--network …': '--network container:NAME',
     '--platform …': "--platform other than the node's",
     '… --…': 'other flags of instructions, such as RUN --network, COPY --link and ADD --checksum',
     'RUN --mount=type=…': 'RUN --mount with a type other than cache',

@@ -6,13 +6,6 @@ import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { requireImage, withNamedImage } from './find.ts';
 
-/** The stored archive of a layer. It may be compressed. */
-export interface LayerArchive {
-  readonly path: string;
-  readonly digest: Digest;
-  readonly sizeBytes: number;
-}
-
 /** One build's access to the image store. No layer that the build has used is deleted before it is disposed of. */
 export class BuildStore implements Disposable {
   readonly #content: ContentStore;
@@ -60,12 +53,6 @@ export class BuildStore implements Disposable {
   /** Returns the directories of unpacked layers, topmost first. */
   directories(diffIds: readonly Digest[]): string[] {
     return this.#content.lowerDirectories({ diffIds });
-  }
-
-  archive(diffId: Digest): LayerArchive {
-    const { blobs } = this.#content;
-    const digest = this.#content.layer(diffId).blob;
-    return { path: blobs.pathOf(digest), digest, sizeBytes: blobs.sizeOf(digest) ?? 0 };
   }
 
   /** Stores and names an image whose layers this build uses, and returns its ID. An ID stands for an unchanged base image. */

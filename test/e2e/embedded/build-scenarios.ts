@@ -182,7 +182,7 @@ ENV DIRECTORY=/variable
 VOLUME /data §DIRECTORY
 VOLUME ["/json", "§{DIRECTORY}2"]
 COPY a /data/
-RUN (stat -c %u:%g /data; cat /data/*) > /seen; echo after > /data/file; touch /json/new
+RUN (stat -c %u:%g /data; cat /data/*) > /seen; mkdir -p /json §DIRECTORY §{DIRECTORY}2
 CMD cat /data/*`,
   ),
   scenario(

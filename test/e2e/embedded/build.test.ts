@@ -1,6 +1,5 @@
 // Builds images and pushes them to Debian's docker-registry. The tests build on each other.
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
@@ -11,7 +10,6 @@ import { REGISTRY, startRegistry } from '../../support/docker-registry.ts';
 import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { cliOf } from '../../support/local-networks.ts';
-import { MountNamespace } from '../../support/mount-namespace.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 
 const APP = `${REGISTRY}/app:v1`;
@@ -29,7 +27,6 @@ HEALTHCHECK CMD true
 describe('docker build and docker push on the embedded engine', requiresDockerd, () => {
   let fixture: DaemonFixture;
   let network: NetworkNamespace;
-  let mounts: MountNamespace;
   let stopRegistry: () => Promise<void>;
   let app: string;
   const path = (...names: string[]) => join(fixture.daemon.directory, ...names);
@@ -71,17 +68,15 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
 
   async function expectNoLeftovers(): Promise<void> {
     await waitFor('the build is cleaned up', async () => (await readdir(path('state/build/work'))).length === 0);
-    const containers = path('state/build/cache/root/overlay-containers/containers.json');
-    if (existsSync(containers)) expect(await readFile(containers, 'utf8')).toBe('[]');
+    expect(await docker('ps -aq')).toBe('');
     expect(await readdir(path('state/images/tmp'))).toEqual([]);
-    expect(await mounts.run('cat', '/proc/mounts')).not.toContain(path('state/build'));
+    expect(await readFile(`/proc/${fixture.daemon.pid}/mounts`, 'utf8')).not.toContain(path('state/build'));
     expect((await run('pgrep', ['-f', 'sleep 4321'])).stdout).toBe('');
   }
 
   beforeAll(async () => {
     network = await NetworkNamespace.create();
-    mounts = await MountNamespace.create('/usr/bin');
-    fixture = await createDaemonFixture('embedded', { network, mounts });
+    fixture = await createDaemonFixture('embedded', { network });
     stopRegistry = await startRegistry(network, 'password');
     app = await context(DOCKERFILE, { '.dockerignore': 'secret\nDockerfile', secret: '', kept: '' });
   });
@@ -89,7 +84,6 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
   afterAll(async () => {
     await stopRegistry?.();
     await fixture?.dispose();
-    await mounts?.dispose();
   });
 
   test('builds from local images with arguments, labels and .dockerignore', async () => {
@@ -151,7 +145,7 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     expect(await build('--add-host outside:host-gateway', 'wget -qO- outside:8080')).toMatch(/^mirror$/m);
     expect(await build('--network host', 'wget -qO- 127.0.0.1:8080')).toMatch(/^mirror$/m);
     const isolated = await build(
-      '--network none -m 64m --shm-size 1m --ulimit nofile=77',
+      '--network none -m 64m --memory-swap -1 --shm-size 1m --ulimit nofile=77',
       'ls /sys/class/net; ulimit -n',
     );
     expect(isolated).toMatch(/^77$/m);
@@ -181,18 +175,49 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     await expect(docker(`build ${await context('FROM trigger')}`)).rejects.toThrow(/RUN --mount.* is not supported/);
   });
 
-  test('does not run a step in an image whose /dev is a symlink to the host', async () => {
+  test('a step in an image whose /dev is a symlink does not change the host', async () => {
     const [root, host] = [await context(''), await mkdtemp(path('host-'))];
     await symlink(host, join(root, 'dev'));
     await succeed('docker', ['import', '-', 'dev-link'], { env: env(), input: await archive(root) });
-    await expect(docker(`build ${await context('FROM dev-link\nRUN true')}`)).rejects.toThrow('is not a directory');
+    await expect(docker(`build ${await context('FROM dev-link\nRUN true')}`)).rejects.toThrow('exec: "/bin/sh"');
     expect(await readdir(host)).toEqual([]);
   });
 
-  test('gives RUN steps the capabilities of a container', async () => {
-    const command = 'grep CapEff /proc/self/status';
+  test('gives RUN steps the capabilities and the seccomp filter of a container', async () => {
+    const command = 'grep -e CapEff -e Seccomp /proc/self/status';
     const expected = await docker(`run --rm --network none busybox ${command}`);
     expect(await docker(`build ${await context(`FROM busybox\nRUN ${command}`)}`)).toContain(expected);
+  });
+
+  test.each([
+    '/z/y/link',
+    '/dev',
+  ])('a trigger cannot write a kernel setting through a cache mount at %s', async (target) => {
+    // The setting belongs to the step's own network namespace.
+    const base = await context(`FROM busybox
+RUN mkdir -p /z/y && ln -s /dev /z/y/link
+ONBUILD RUN --mount=type=cache,id=devices,target=/c ln -sf /proc/sys/net/ipv4/ip_default_ttl /c/null
+ONBUILD RUN --mount=type=cache,id=devices,target=${target} echo 77`);
+    await docker(`build -t hostile ${base}`);
+    await expect(docker(`build ${await context('FROM hostile')}`)).rejects.toThrow(`cannot mount at ${target}:`);
+    await expectNoLeftovers();
+  });
+
+  test('keeps what a step writes to a volume or beside a mount, but no mount point', async () => {
+    const directory = await context(`FROM busybox
+RUN mkdir /data && ln -s /data /link
+VOLUME /data
+RUN --mount=type=cache,target=/link/a/cache --mount=type=cache,target=/link/b/cache touch /data/a/kept`);
+    const id = await docker(`build -q ${directory}`);
+    expect(await docker(`run --rm --network none ${id} find /data`)).toBe('/data\n/data/a\n/data/a/kept');
+  });
+
+  test('fails a build whose container is removed', async () => {
+    const body = await archive(await context('FROM busybox\nRUN echo ready | rev; sleep 4321'));
+    const { output } = await startUntil('ydaer', '/build', body);
+    await docker(`rm -f ${await docker('ps -q')}`);
+    expect(await output).toContain('non-zero code: 137');
+    await expectNoLeftovers();
   });
 
   test('keeps a cache mount between builds and out of the image', async () => {
@@ -201,7 +226,7 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     );
     await docker(`build ${directory}`);
     const id = await docker(`build -q --no-cache ${directory}`);
-    expect(await docker(`run --rm --network none ${id} sh -c cat</tmp/log;ls\t/cache`)).toBe('x\nx');
+    expect(await docker(`run --rm --network none ${id} sh -c cat</tmp/log;test\t!\t-e\t/cache`)).toBe('x\nx');
   });
 
   test('builds here-documents and --chmod, and warns about --cache-from', async () => {
@@ -344,10 +369,10 @@ CMD cat /text/*`);
   test('prunes the cache and keeps the images', async () => {
     const prune = (...flags: string[]) =>
       succeed('docker', ['builder', 'prune', '-f', ...flags], { env: { ...env(), DOCKER_BUILDKIT: '0' } });
-    expect(await docker('system df')).toMatch(/Build Cache +1 +0 +[\d.]+MB/);
+    expect(await docker('system df')).toMatch(/Build Cache +1 +0 +[\d.]+[kM]B/);
     expect(await prune('--filter=until=1h')).toContain(' 0B');
     expect(await prune('--keep-storage=1GB')).toContain(' 0B');
-    expect(await prune()).toMatch(/[\d.]+MB/);
+    expect(await prune()).toMatch(/[\d.]+[kM]B/);
     expect(await readdir(path('state/build'))).toEqual(['work']);
     expect(await docker(`run --rm ${APP}`)).toBe('hello');
   });
@@ -360,13 +385,9 @@ CMD cat /text/*`);
     expect(await readdir(path('state/build'))).toEqual(['work']);
   });
 
-  test('advertises the classic builder, and explains how to install buildah', async () => {
+  test('advertises the classic builder', async () => {
     expect(await succeed('curl', ['-si', '--unix-socket', fixture.daemon.socket, 'http://localhost/_ping'])).toMatch(
       /Builder-Version: 1/i,
-    );
-    await mounts.run('rm', '/usr/bin/buildah');
-    await expect(fixture.daemon.dockerOk(['build', app], { env: { DOCKER_BUILDKIT: '0' } })).rejects.toThrow(
-      'apt-get install buildah',
     );
   });
 });

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import {
   buildArchive,
@@ -276,6 +277,110 @@ test('no operation on hostile images, volumes and containers reads, changes or r
     ['created', 'running', 'stopped'].map((state) => `${operation} ${state}`),
   );
   expect([...succeeded]).toEqual(expect.arrayContaining([...fileOperations, 'size', 'remove image']));
+});
+
+/** A setting of the container's own network namespace. */
+const SETTING = '/proc/sys/net/ipv4/ip_default_ttl';
+/** Writes to all that the runtime may have mistaken for /dev/null. Exits with 77 after an escape, and otherwise with 42. */
+const ESCAPE = [
+  `for file in /dev/null /proc/keys /proc/timer_list ${SETTING}; do (echo 77 >$file); done`,
+  '(echo 77); (echo 77 >&0)',
+  `grep -q 77 ${SETTING} && exit 77`,
+  `for file in /dev/own /sys/own /own ../../../../../../../..${host}/a; do test -e $file && exit 77; done`,
+  'exit 42',
+].join('; ');
+
+const redirection = fc.oneof(
+  fc.constantFrom('/dev', '../../dev', '/', '/dev/pts', '/proc', '/proc/self/cwd/dev', '/sys'),
+  fc.constantFrom('/a', '/b/a', '/v', '/v/a', '/tmp', '/dev/shm', 'new'),
+  linkTarget,
+);
+const mountScenario = fc.record({
+  imageLinks: fc.dictionary(fc.constantFrom('a', 'b/a', 'v/a', 'dev', 'etc/hosts'), redirection, { minKeys: 1 }),
+  volumeLinks: fc.dictionary(fc.constantFrom('a', 'dev', 'pts', 'ptmx', 'console'), redirection),
+  mounts: fc.uniqueArray(
+    fc.record({
+      target: fc.constantFrom('/a', '/a/dev', '/b', '/b/a', '/v', '/v/a', '/v/a/dev'),
+      readOnly: fc.boolean(),
+    }),
+    { minLength: 1, maxLength: 3, selector: ({ target }) => target },
+  ),
+  execDirectory: fc.constantFrom('/', '/a', '/v/a', '/proc/self/fd/7', '/proc/self/fd/8'),
+});
+
+test('no mount target or volume content lets a task, a container, an exec or a build step reach the host', {
+  timeout: RUNS * 60_000,
+}, async () => {
+  await fixture.daemon.initSwarm();
+  const confined = new Set<string>();
+  const check = async (way: string, exitCode: number) => {
+    expect(exitCode, `${way} has escaped`).not.toBe(77);
+    expect(await hostState(), `after ${way}`).toEqual(initialState);
+    if (exitCode === 42) confined.add(way);
+  };
+  const statusOf = async (...args: string[]) => (await fixture.daemon.docker(args)).status;
+  let runs = 0;
+  const property = fc.asyncProperty(mountScenario, async ({ imageLinks, volumeLinks, mounts, execDirectory }) => {
+    const id = `mounts${runs++}`;
+    const links = Object.entries(imageLinks).map(([path, target]) => member(`${path} -> ${target}`));
+    await call(
+      'POST',
+      '/images/load',
+      dockerSaveArchive([`${id}:latest`], [busyboxLayer, buildArchive(links)]).archive,
+    );
+    const makeLinks = Object.entries({ ...volumeLinks, null: SETTING })
+      .map(([path, target]) => `ln -sfn ${target} ${path}`)
+      .join('; ');
+    const fill = `cd /fill; touch own; ${makeLinks}`;
+    await docker('run', '--rm', '--network=none', '-v', `${id}:/fill`, 'busybox', 'sh', '-ec', fill);
+    const mountFlags = (source: string) =>
+      mounts.map(({ target, readOnly }) => `--mount=${source},target=${target},readonly=${readOnly}`);
+    const shell = [...mountFlags(`source=${id}`), id, '/bin/sh', '-c'];
+
+    await check('run', await statusOf('run', '--rm', '--network=none', ...shell, ESCAPE));
+
+    if ((await statusOf('run', '-d', '--name', id, '--network=none', ...shell, 'sleep 999')) === 0) {
+      await statusOf('exec', '-w', '/dev', id, '/bin/sh', '-c', makeLinks);
+      await check('exec', await statusOf('exec', '-w', execDirectory, id, '/bin/sh', '-c', ESCAPE));
+    }
+    await docker('rm', '-f', id);
+
+    await docker(
+      'service',
+      'create',
+      '-d',
+      '--no-resolve-image',
+      '--name',
+      id,
+      '--restart-condition=none',
+      ...shell,
+      ESCAPE,
+    );
+    const error = await waitFor(
+      'the task has failed',
+      async () => (await docker('service', 'ps', '--no-trunc', '--format={{.Error}}', id)) || false,
+    );
+    await check('task', Number(/non-zero exit \((\d+)\)/.exec(error)?.[1]));
+    await docker('service', 'rm', id);
+
+    const cache = `type=cache,id=${id}`;
+    const body = `FROM busybox\nRUN --mount=${cache},target=/fill ${fill}\nFROM ${id}\nRUN ${mountFlags(cache).join(' ')} ${ESCAPE}`;
+    const built = await call('POST', '/build?networkmode=none', buildArchive([{ name: 'Dockerfile', body }]));
+    await check('build', Number(/non-zero code: (\d+)/.exec(built.body.toString())?.[1]));
+  });
+  const linkedTo = (a: string) => ({
+    imageLinks: { a },
+    volumeLinks: {},
+    mounts: [{ target: '/a' as const, readOnly: false }],
+    execDirectory: '/' as const,
+  });
+  await fc.assert(property, {
+    numRuns: RUNS + 3,
+    examples: [[linkedTo('/tmp')], [linkedTo('/dev')], [linkedTo('/sys')]],
+    endOnFailure: true,
+    ...(process.env.SEED && { seed: Number(process.env.SEED) }),
+  });
+  expect([...confined]).toEqual(['run', 'exec', 'task', 'build']);
 });
 
 test('a file name with backslash escapes names only that file', async () => {

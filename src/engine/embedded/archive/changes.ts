@@ -5,6 +5,7 @@ import type { Container } from '../containers/container.ts';
 import { pauseContainer, unpauseContainer } from '../containers/stop.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
+import { toRawName } from '../rootfs/descriptors.ts';
 import { imageMount } from '../rootfs/overlay.ts';
 import { dataOf } from './copy.ts';
 import type { LayerRoots } from './helper/protocol.ts';
@@ -17,6 +18,7 @@ const LAYER_ROOTS: LayerRoots = { image: '/image', writable: '/writable' };
  * Streams what a container has changed in its own files, without its mounts. `list` is the response body of
  * `GET /containers/{id}/changes`, and `layer` is a layer archive.
  *
+ * @param mountPoints Resolved paths that are no change if they are empty. The same goes for the parents that were created for them.
  * @throws {RucheError} `container-removed-meanwhile` after the last chunk, because the removal may have hidden changes.
  */
 export async function* readChanges(
@@ -24,6 +26,7 @@ export async function* readChanges(
   container: Container,
   format: 'list' | 'layer',
   signal: AbortSignal,
+  mountPoints: readonly string[] = [],
 ): AsyncGenerator<Uint8Array> {
   await using root = await openRoot(context, container, 'bare');
   const { bundle, record } = container;
@@ -33,7 +36,8 @@ export async function* readChanges(
     { kind: 'bind', source: join(bundle, 'upper'), target: LAYER_ROOTS.writable, readOnly: true },
   ];
   const confined = { ...root, jail: { ...root.jail, mounts, workingDirectory: bundle } };
-  yield* dataOf(runArchiveHelper(confined, { kind: 'changes', format, roots: LAYER_ROOTS }, { signal }));
+  const roots = { ...LAYER_ROOTS, mountPoints: mountPoints.map(toRawName) };
+  yield* dataOf(runArchiveHelper(confined, { kind: 'changes', format, roots }, { signal }));
   if (container.isRemoved || container.record.state.kind === 'removing')
     throw embeddedError('container-removed-meanwhile', { name: record.name });
 }

@@ -9,7 +9,7 @@ import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
 import { checksumOf, writeCopyLayer } from './copy-step.ts';
 import type { BuildBackend, MakeLayer, Snapshot, StepResult } from './interpreter.ts';
-import { StepRunner } from './run-step.ts';
+import { writeRunLayer } from './run-step.ts';
 import type { CopyStep, RunStep } from './steps.ts';
 
 /** The parts of a request that pulls need. */
@@ -25,7 +25,6 @@ export class Backend implements BuildBackend {
   readonly #build: Build;
   readonly #context: BuildContext;
   readonly #client: BuildClient;
-  readonly #runner: StepRunner;
   /** A name means the same image throughout the build, even if its tag moves. */
   readonly #images = new Map<string, Snapshot>();
   /** The archives that `prepareCopy` has written for the current step. */
@@ -35,7 +34,6 @@ export class Backend implements BuildBackend {
     this.#build = build;
     this.#context = context;
     this.#client = client;
-    this.#runner = new StepRunner(build);
   }
 
   print(line: string): void {
@@ -74,8 +72,7 @@ export class Backend implements BuildBackend {
   }
 
   async run(layers: readonly Digest[], step: RunStep): Promise<Digest | undefined> {
-    const layer = await this.#runner.run(layers, step);
-    return 'diffId' in layer ? layer.diffId : await this.#addLayer(layer.archive);
+    return await this.#addLayer(await writeRunLayer(this.#build, layers, step));
   }
 
   async prepareCopy(layers: readonly Digest[], step: CopyStep) {

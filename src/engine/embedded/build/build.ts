@@ -1,14 +1,11 @@
 import type { Semaphore } from '../../../base/index.ts';
 import type { BuildStore, Images } from '../../../images/index.ts';
-import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import type { BuildCache } from './cache.ts';
 import type { BuildOptions } from './options.ts';
 
 /** What the steps of one build share. */
 export interface Build {
-  /** Names the build's directory, cgroup and network sandbox. */
-  readonly id: ContainerId;
   /** The directory for temporary files. It is on the same file system as the cache. */
   readonly directory: string;
   readonly options: BuildOptions;
@@ -17,8 +14,6 @@ export interface Build {
   readonly images: Images;
   readonly store: BuildStore;
   readonly cache: BuildCache;
-  /** Serializes the copying of layers to buildah's storage among all builds. */
-  readonly storageLock: Semaphore;
   /** Serializes the steps that have an exclusive cache mount among all builds. */
   readonly mountLock: Semaphore;
   /** Sends output to the client, and resolves when the client has read it. */

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { Images } from '../../../images/index.ts';
 import { type Digest, pruneCutoff, shortId } from '../../../images/index.ts';
-import type { ContainerId } from '../../../model/index.ts';
 import { removeTree } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
 import { engineError } from '../../errors.ts';
@@ -12,7 +11,6 @@ import { ignoreMissing } from '../host/path-exists.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import { Backend, type BuildClient } from './backend.ts';
 import type { Build } from './build.ts';
-import { requireBuildah } from './buildah.ts';
 import { BuildCache } from './cache.ts';
 import { BuildContext } from './context.ts';
 import { interpret } from './interpreter.ts';
@@ -21,7 +19,9 @@ import { type BuildOptions, parseBuildOptions } from './options.ts';
 const MAX_CONCURRENT_BUILDS = 8;
 /** How much of the end of its output a quiet build shows if it fails. */
 const MAX_QUIET_OUTPUT_CHARACTERS = 64 * 1024;
-const CACHE_ID = 'buildah';
+const CACHE_ID = 'build-cache';
+/** Version 0.3 kept a second copy of all layers in these directories of the cache. */
+const OBSOLETE_DIRECTORIES = ['root', 'run'];
 
 export interface BuildRequest extends BuildClient {
   /** The parameters of `POST /build`. */
@@ -33,7 +33,7 @@ export interface BuildRequest extends BuildClient {
   readonly signal: AbortSignal;
 }
 
-/** Serves `docker build` and manages the build cache. See docs/decisions/42-buildah.md for the parts of a build. */
+/** Serves `docker build` and manages the build cache. See docs/decisions/42-builder.md for the parts of a build. */
 export class Builder {
   readonly #context: EngineContext;
   readonly #images: Images;
@@ -43,7 +43,7 @@ export class Builder {
   readonly #slots = new Semaphore(MAX_CONCURRENT_BUILDS);
   /** Keeps builds from starting while the cache is being deleted. */
   readonly #lock = new Semaphore(1);
-  readonly #stepLocks = { storageLock: new Semaphore(1), mountLock: new Semaphore(1) };
+  readonly #mountLock = new Semaphore(1);
   readonly #closing = new AbortController();
   readonly #requests = new Set<Promise<void>>();
   #running = 0;
@@ -60,8 +60,9 @@ export class Builder {
     try {
       for (const id of (await ignoreMissing(readdir(this.#work))) ?? []) {
         await removeTree(this.#cache);
-        await this.#removeFiles(id);
+        await removeTree(join(this.#work, id));
       }
+      for (const name of OBSOLETE_DIRECTORIES) await removeTree(join(this.#cache, name));
     } catch (cause) {
       this.#context.log.warn({ cause }, 'failed to clean up interrupted builds');
     }
@@ -70,8 +71,7 @@ export class Builder {
   /** Builds and tags an image. It settles after the build's processes, network and temporary files are gone. */
   async build(request: BuildRequest): Promise<void> {
     const options = parseBuildOptions(request.query);
-    requireBuildah();
-    const id = Buffer.from(this.#context.random.bytes(32)).toString('hex') as ContainerId;
+    const id = Buffer.from(this.#context.random.bytes(32)).toString('hex');
     const signal = AbortSignal.any([request.signal, this.#closing.signal]);
     let heldOutput = '';
     const hold = (line: object) => {
@@ -140,7 +140,7 @@ export class Builder {
     await Promise.allSettled(this.#requests);
   }
 
-  async #run(id: ContainerId, options: BuildOptions, request: BuildRequest): Promise<Digest> {
+  async #run(id: string, options: BuildOptions, request: BuildRequest): Promise<Digest> {
     const { signal, emit } = request;
     const directory = join(this.#work, id);
     for (const path of [directory, this.#cache]) await mkdir(path, { recursive: true, mode: 0o700 });
@@ -151,8 +151,8 @@ export class Builder {
       emit({ stream });
       return abortable(request.drained(), signal);
     };
-    const shared = { engine: this.#context, images: this.#images, ...this.#stepLocks };
-    const build: Build = { ...shared, id, directory, options, signal, store, cache, write };
+    const shared = { engine: this.#context, images: this.#images, mountLock: this.#mountLock };
+    const build: Build = { ...shared, directory, options, signal, store, cache, write };
     const context = await BuildContext.receive(request.archive, directory, options.dockerfile, signal);
     const backend = new Backend(build, context, request);
     for (const warning of options.warnings) backend.print(`[Warning] ${warning}`);
@@ -160,15 +160,10 @@ export class Builder {
     return await this.#images.addBuilt(store, result.isStored ? result.id : result.config, options.tags);
   }
 
-  async #cleanUp(id: ContainerId): Promise<void> {
-    const { networking, log } = this.#context;
-    await networking?.release(id);
-    await this.#removeFiles(id).catch((cause: unknown) => log.warn({ build: id, cause }, 'failed to clean up build'));
+  async #cleanUp(id: string): Promise<void> {
+    await removeTree(join(this.#work, id)).catch((cause: unknown) =>
+      this.#context.log.warn({ build: id, cause }, 'failed to clean up build'),
+    );
     this.#running--;
-  }
-
-  async #removeFiles(id: string): Promise<void> {
-    await this.#context.cgroups.removeContainer(id);
-    await removeTree(join(this.#work, id));
   }
 }

@@ -7,12 +7,11 @@ import { pathExists } from '../host/path-exists.ts';
 import type { CacheMount } from './steps.ts';
 
 /** Increase this when the same inputs start to give another result, so that older records are no longer found. */
-const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 2;
 
 // <root>/records/<key>: JSON values, such as the results of steps
 // <root>/layers/<diff ID>: the layer archives of steps
 // <root>/mounts/<key>: the directories of cache mounts
-// <root>/root, <root>/run: buildah's storage
 /** The build cache. Nothing is synced to disk, so a file may be incomplete after a power failure. */
 export class BuildCache {
   readonly root: string;

@@ -18,10 +18,6 @@ export const buildError = defineErrors({
     message: ({ command, exitCode }: { command: string; exitCode: number }) =>
       `The command '${command}' returned a non-zero code: ${exitCode}`,
   },
-  'build-tool-failed': {
-    kind: 'internal',
-    message: ({ reason }: { reason: string; exitCode: number | null }) => `buildah: ${reason}`,
-  },
 });
 
 declare module '../../../base/index.ts' {

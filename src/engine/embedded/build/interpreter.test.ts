@@ -68,7 +68,7 @@ test.each([
   ['run \\\n --mount=type=secret,id=x true', 'type=secret is not supported'],
   ['RUN --mount=type=cache,type=bind,target=/x true', 'type=bind is not supported'],
   ['RUN --mount=type=cache,source=../..,target=/x true', 'the option source'],
-  ['RUN --mount=type=cache,target=/x:rshared true', 'without a colon'],
+  ['RUN --mount=type=cache,target=/x/.. true', 'needs a valid target other than /'],
   ['RUN --security=insecure true', 'RUN --security is not supported'],
 ])('rejects %j in a Dockerfile and as a trigger of a base image', async (step, message) => {
   await expect(build(`FROM a\n${step}`)).rejects.toThrow(message);

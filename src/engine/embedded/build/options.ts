@@ -14,6 +14,7 @@ import {
   textMap,
   withDefaultTag,
 } from '../../../images/index.ts';
+import type { HostConfig } from '../../interface/container.ts';
 import { buildError } from './errors.ts';
 
 /** The validated parameters of `POST /build`. */
@@ -25,28 +26,15 @@ export interface BuildOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
-  /** The network of `RUN` steps, or `default`. */
-  readonly network: string;
-  /** Entries for /etc/hosts, each `NAME:ADDRESS`. */
-  readonly extraHosts: readonly string[];
   readonly isQuiet: boolean;
   readonly alwaysPull: boolean;
   readonly usesCache: boolean;
   /** Explains the options that are accepted without effect. */
   readonly warnings: readonly string[];
-  /** The resource limits of `RUN` steps, as flags of buildah. */
-  readonly flags: readonly string[];
+  /** The network and the resource limits of `RUN` steps. */
+  readonly hostConfig: HostConfig;
 }
 
-const LIMIT_FLAGS = {
-  memory: 'memory',
-  memswap: 'memory-swap',
-  cpushares: 'cpu-shares',
-  cpuperiod: 'cpu-period',
-  cpuquota: 'cpu-quota',
-  shmsize: 'shm-size',
-};
-const TEXT_FLAGS = { cpusetcpus: 'cpuset-cpus', cpusetmems: 'cpuset-mems' };
 /** The query parameters that are rejected, and their names in the CLI. */
 export const UNSUPPORTED = {
   remote: 'a context URL',
@@ -69,6 +57,7 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
   const get = (name: string) => query.get(name) ?? '';
   const isSet = (name: string) => !/^(|0|no|false|none|null|\[\])$/i.test(get(name));
   const json = (name: string, fallback: string) => (isSet(name) ? get(name) : fallback);
+  const limit = (name: string) => parseDocument(integer, json(name, '0'), name);
   for (const [name, what] of Object.entries(UNSUPPORTED))
     if (isSet(name)) throw buildError('build-unsupported', { what });
   const host = hostPlatform();
@@ -82,21 +71,27 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
     args,
     labels: parseDocument(textMap, json('labels', '{}'), 'labels'),
     target,
-    network: get('networkmode') || 'default',
-    extraHosts: query.getAll('extrahosts').filter(Boolean),
     isQuiet: isSet('q'),
     alwaysPull: isSet('pull'),
     usesCache: !isSet('nocache'),
     warnings: isSet('cachefrom')
       ? ["--cache-from has no effect: the embedded engine uses only this node's build cache"]
       : [],
-    flags: [
-      ...Object.entries(LIMIT_FLAGS).flatMap(([name, flag]) => (isSet(name) ? `--${flag}=${get(name)}` : [])),
-      ...Object.entries(TEXT_FLAGS).flatMap(([name, flag]) => (get(name) ? `--${flag}=${get(name)}` : [])),
-      ...parseDocument(ulimitsSchema, json('ulimits', '[]'), 'ulimits').map(
-        ({ Name, Soft = 0, Hard = 0 }) => `--ulimit=${Name}=${Soft}:${Hard}`,
+    hostConfig: {
+      NetworkMode: get('networkmode') || 'default',
+      ExtraHosts: query.getAll('extrahosts').filter(Boolean),
+      Memory: limit('memory'),
+      MemorySwap: limit('memswap'),
+      CpuShares: limit('cpushares'),
+      CpuPeriod: limit('cpuperiod'),
+      CpuQuota: limit('cpuquota'),
+      CpusetCpus: get('cpusetcpus'),
+      CpusetMems: get('cpusetmems'),
+      ShmSize: limit('shmsize'),
+      Ulimits: parseDocument(ulimitsSchema, json('ulimits', '[]'), 'ulimits').map(
+        ({ Name = '', Soft = 0, Hard = 0 }) => ({ Name, Soft, Hard }),
       ),
-    ],
+    },
   };
 }
 

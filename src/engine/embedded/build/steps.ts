@@ -91,9 +91,7 @@ function parseMount(text: string, { WorkingDir = '/' }: RunConfig): CacheMount {
   };
   const path = options.get('target') ?? options.get('dst') ?? options.get('destination') ?? '/';
   const target = posix.resolve('/', WorkingDir, path);
-  // buildah separates the fields of a volume with colons.
-  if (target === '/' || /[:\\\0]/.test(target))
-    throw new Error('--mount needs a target other than /, without a colon or a backslash');
+  if (target === '/' || target.includes('\0')) throw new Error('--mount needs a valid target other than /');
   return {
     id: options.get('id') ?? target,
     target,

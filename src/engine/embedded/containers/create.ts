@@ -147,29 +147,32 @@ async function createBundle(
   return created;
 }
 
+/** What a build provides for the container of a step. The build keeps the layers and the sources until it has removed the container. */
+export interface BuildStepInputs {
+  readonly image: ResolvedImage;
+  readonly mounts: readonly ResolvedMount[];
+}
+
 /** Creates a container's directory and journal record without starting any process. */
 export async function createContainer(
   context: EngineContext,
   requestedName: string,
   create: ContainerCreate,
   options: CreateOptions,
+  buildStep?: BuildStepInputs,
 ): Promise<ContainerId> {
   options.signal.throwIfAborted();
   const id = Buffer.from(context.random.bytes(32)).toString('hex') as ContainerId;
   const name = requestedName === '' ? `ruche_${id.slice(0, 12)}` : requestedName;
   validateName(name);
-  const image = await context.images.resolve(options.imageId ?? create.Image);
-  if (image === undefined || !context.images.retain(image.id, id))
-    throw imageError('image-unknown', { name: options.imageId ?? create.Image });
+  const image = buildStep?.image ?? (await retainImage(context, options.imageId ?? create.Image, id));
   let container: Container | undefined;
-  const mounts: ResolvedMount[] = [];
+  const mounts = [...(buildStep?.mounts ?? [])];
   try {
     context.containers.reserveName(name, id);
     validateRequest(context, create, image);
-    container = new Container(
-      await newRecord(context, id, name, checkHostAccess(context, create), image),
-      context.journal,
-    );
+    const record = await newRecord(context, id, name, checkHostAccess(context, create), image);
+    container = new Container({ ...record, ...(buildStep && { isBuildStep: true }) }, context.journal);
     const created = await createBundle(context, container, options, mounts);
     context.containers.add(new Container(created, context.journal));
     context.events.emit(created, 'create');
@@ -180,6 +183,12 @@ export async function createContainer(
     if (container !== undefined) await rollBackCreate(context, id);
     throw cause;
   }
+}
+
+async function retainImage({ images }: EngineContext, name: string, id: ContainerId): Promise<ResolvedImage> {
+  const image = await images.resolve(name);
+  if (image === undefined || !images.retain(image.id, id)) throw imageError('image-unknown', { name });
+  return image;
 }
 
 /** Rolls back a failed create. It only logs failures, so the caller sees the original error. Recovery does the rest. */

@@ -49,7 +49,7 @@ export async function pruneContainers(
 }
 
 function isPrunable({ record, isBeingRemoved }: Container): boolean {
-  if (isBeingRemoved || isRestarting(record)) return false;
+  if (isBeingRemoved || isRestarting(record) || record.isBuildStep) return false;
   // A task container that has been created but has not run is about to be started.
   return record.state.kind === 'exited' || (record.state.kind === 'created' && !isTaskContainer(record));
 }

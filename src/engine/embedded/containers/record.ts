@@ -56,6 +56,8 @@ export interface ContainerRecord {
   readonly restartCount?: number;
   /** Whether a user stopped the container. This suspends its restart policy until the next start. */
   readonly isStopped?: boolean;
+  /** Set if the container runs a step of a build, which also removes it. Its image is not in the image store. */
+  readonly isBuildStep?: true;
   readonly state: ContainerPhase;
 }
 

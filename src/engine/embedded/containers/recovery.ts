@@ -80,6 +80,8 @@ export const MONITOR_LOST = "exit code unknown: the container's monitor was kill
  * idempotent and covers every state that a crash can leave.
  */
 export function decideRecovery(record: ContainerRecord, observed: ObservedState, bootId: string): RecoveryDecision {
+  // The build has ended with the previous daemon.
+  if (record.isBuildStep) return { kind: 'discard' };
   const decision = decidePhase(record, observed, bootId);
   const isRunning = decision.kind !== 'discard' && decision.phase.kind === 'running';
   // The client that created an auto-remove container has lost its connection and will neither start nor remove it.

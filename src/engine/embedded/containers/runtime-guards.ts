@@ -23,7 +23,7 @@ export async function ensureDevDirectory(bundle: string, layers: readonly string
 }
 
 /** Reports whether the layers, topmost first, have a symlink or another file in place of the directory /dev. */
-export async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> {
+async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> {
   for (const layer of layers) {
     const stats = await ignoreMissing(lstat(join(layer, 'dev')));
     if (stats === undefined) continue;

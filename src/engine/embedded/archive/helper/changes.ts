@@ -13,8 +13,7 @@ const CHANGE_KINDS = { modified: 0, added: 1, deleted: 2 } as const;
 /** The list of changes is sent in pieces of about this size. */
 const CHUNK_CHARACTERS = 64 * 1024;
 /** The runtime creates these for the mounts of every container if the image does not have them. They are not the container's changes. */
-const RUNTIME_DIRECTORIES: ReadonlySet<string> = new Set(['/dev', '/etc', '/proc', '/sys']);
-const RUNTIME_FILES: ReadonlySet<string> = new Set(['/etc/hostname', '/etc/hosts', '/etc/resolv.conf']);
+const MOUNT_POINTS = ['/dev', '/proc', '/sys', '/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
 
 interface Change {
   readonly kind: keyof typeof CHANGE_KINDS;
@@ -42,6 +41,7 @@ class Comparison {
   readonly #container: FileTree;
   readonly #image: FileTree;
   readonly #writable: FileTree;
+  readonly #mountPoints: readonly string[];
   readonly #onChange: (change: Change) => Promise<void> | void;
   /** The ancestors of the current file that are reported only once something in them has changed, from the root down. */
   readonly #unreported: Change[] = [];
@@ -50,6 +50,7 @@ class Comparison {
     this.#container = container;
     this.#image = new FileTree(roots.image);
     this.#writable = new FileTree(roots.writable);
+    this.#mountPoints = [...MOUNT_POINTS, ...(roots.mountPoints ?? [])];
     this.#onChange = onChange;
   }
 
@@ -81,11 +82,12 @@ class Comparison {
     }
     if (written === undefined && original !== undefined && isSameFile(entry.stats, original.stats)) return;
     if (!entry.stats.isDirectory()) {
-      const isMountPoint = RUNTIME_FILES.has(entry.path) && entry.stats.isFile() && entry.stats.size === 0n;
+      const isMountPoint = this.#mountPoints.includes(entry.path) && entry.stats.isFile() && entry.stats.size === 0n;
       if (!isMountPoint) await this.#report({ kind: original ? 'modified' : 'added', parent, name, entry });
       return;
     }
-    const isRuntimeDirectory = original === undefined && RUNTIME_DIRECTORIES.has(entry.path);
+    const isRuntimeDirectory =
+      original === undefined && this.#mountPoints.some((path) => `${path}/`.startsWith(`${entry.path}/`));
     const isNew = original === undefined && !isRuntimeDirectory;
     const change: Change = { kind: isNew ? 'added' : 'modified', parent, name, entry };
     // As in Docker, a new modification time alone does not make a directory a change.

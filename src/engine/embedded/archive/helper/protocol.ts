@@ -52,6 +52,8 @@ export interface CopyOperation {
 export interface LayerRoots {
   readonly image: string;
   readonly writable: string;
+  /** Paths in the container that the runtime may have added to the writable layer, apart from those of every container. */
+  readonly mountPoints?: readonly string[];
 }
 
 export type Operation =
