@@ -113,6 +113,16 @@ describe('engine responses', () => {
   });
 });
 
+test('does not start a container again whose earlier start has just completed', async () => {
+  const methods: string[] = [];
+  const { engine } = await connectWithHandler(({ method }, response) => {
+    methods.push(method);
+    sendJson(response, 200, { State: { Status: 'running', Running: true } });
+  });
+  await engine.startContainer(id, never);
+  expect(new Set(methods)).toEqual(new Set(['GET']));
+});
+
 describe('an unresponsive engine', () => {
   test('a slow response exceeds the deadline', async () => {
     stub = await StubEngine.start({

@@ -307,7 +307,9 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   }
 
   async startContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
-    await this.#mountGuard.check(id, signal);
+    const state = await this.#mountGuard.check(id, signal);
+    // The check may have waited for an earlier start. A short command could exit now, and it must not run twice.
+    if (state?.Status === 'running') return;
     await this.#post(id, 'start', {}, this.#deadlines.startMs, signal);
   }
 

@@ -5,7 +5,7 @@ import { readTar } from '../../images/tar/index.ts';
 import { readHostLink } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
-import type { ContainerInspect } from '../interface/container.ts';
+import type { ContainerInspect, ContainerState } from '../interface/container.ts';
 import { layerLinks } from '../mount-targets/layer-links.ts';
 import { type PlannedMount, type ReadLink, resolveMountTargets } from '../mount-targets/resolve.ts';
 import { type EngineConnection, encodePathSegment } from './connection.ts';
@@ -39,13 +39,14 @@ export class MountGuard {
   /**
    * Call this before a container starts. As after any failed start, a refused container with `--rm` is removed.
    *
+   * @returns The state that the engine has reported. A running container is not checked.
    * @throws {RucheError} `mount-target-unsafe`, or the engine's error if the container does not exist.
    */
-  async check(idOrName: string, signal: AbortSignal): Promise<void> {
+  async check(idOrName: string, signal: AbortSignal): Promise<ContainerState | undefined> {
     const path = `/containers/${encodePathSegment(idOrName)}`;
     const container = await this.#get<Inspected>(`${path}/json`, signal);
     const mounts = plannedMounts(container);
-    if (mounts.length === 0 || container.State.Running) return;
+    if (mounts.length === 0 || container.State.Running) return container.State;
     const { Privileged: isPrivileged = false, Init, AutoRemove } = container.HostConfig ?? {};
     const readRootLink = await this.#rootLinks(container, signal);
     try {
@@ -56,6 +57,7 @@ export class MountGuard {
         readRootLink,
         readHostLink: readSourceLink,
       });
+      return container.State;
     } catch (cause) {
       const removal = { method: 'DELETE', path, query: { v: '1' }, timeoutMs: this.#timeoutMs, signal } as const;
       if (AutoRemove) await this.#connection.call(removal);
