@@ -568,7 +568,7 @@ services:
     restart: on-failure:2
     healthcheck: {disable: true}
     extra_hosts: {b: 192.0.2.1, a: 192.0.2.2}
-    deploy: {mode: global, endpoint_mode: dnsrr, update_config: {}}
+    deploy: {mode: global, endpoint_mode: dnsrr, update_config: {order: stop-first}}
   host: {image: app, networks: [node]}
   job: {image: app, deploy: {mode: replicated-job, replicas: 2}}
 networks:

@@ -80,6 +80,7 @@ function conditionOf(word: string | undefined): RestartPolicy['Condition'] {
 
 interface RolloutInputs {
   readonly isJob: boolean;
+  readonly isExclusive: boolean;
   readonly mounts: readonly Mount[];
   readonly ports: readonly PortConfig[];
   readonly usesHostNetwork: boolean;
@@ -93,7 +94,8 @@ export function translateRollouts(service: ComposeService, facts: RolloutInputs,
     if (update_config) place.key('deploy', 'update_config').note('This key has no effect on a job.');
     return compact<ServiceSpec>({ RollbackConfig });
   }
-  const UpdateConfig = update_config ? translateRollout(update_config) : defaultUpdate(facts, place);
+  const defaults = update_config?.order === undefined ? defaultUpdate(facts, place) : undefined;
+  const UpdateConfig = update_config ? { ...defaults, ...translateRollout(update_config) } : defaults;
   return compact<ServiceSpec>({ UpdateConfig, RollbackConfig });
 }
 
@@ -111,6 +113,10 @@ function translateRollout(rollout: ComposeRollout): UpdateConfig {
 
 /** An update starts the new task first, unless two tasks would compete for the same files, port or device. */
 function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undefined {
+  if (facts.isExclusive) {
+    place.note('An update stops the old task first, because the service has ruche.unreachable.action=stop.');
+    return undefined;
+  }
   const { mounts, ports, usesHostNetwork, usesDevices } = facts;
   const writable = mounts.find(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);

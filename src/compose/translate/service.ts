@@ -2,6 +2,7 @@ import { compareText } from '../../base/index.ts';
 import {
   dataMounts,
   type EndpointSpec,
+  isExclusive,
   isIgnoredMount,
   recordedMounts,
   type ServiceSpec,
@@ -90,6 +91,7 @@ export function translateService(
     mounts: Mounts.filter((mount) => !isIgnoredMount({ Labels: deploy?.labels ?? {} }, mount)),
     ports,
     usesHostNetwork: Networks.some(({ Target }) => Target === 'host'),
+    isExclusive: isExclusive(deploy?.labels),
     // The file can also set these labels by itself, as it must for `docker stack deploy`.
     usesDevices: DEVICE_LABELS.some((label) => own(TaskTemplate.ContainerSpec?.Labels, label) !== undefined),
   };

@@ -58,7 +58,10 @@ describe('services', () => {
     ['volumes: [/a:/a]', undefined],
     ['ports: [{target: 80, published: 80, mode: host}]', undefined],
     ['network_mode: host', undefined],
-    ['deploy: {update_config: {delay: 1s}}', undefined],
+    ['deploy: {update_config: {failure_action: rollback}}', 'start-first'],
+    ['deploy: {update_config: {order: stop-first}}', 'stop-first'],
+    ['volumes: [data:/a]\ndeploy: {update_config: {delay: 1s}}', undefined],
+    ['deploy: {update_config: {delay: 1s}, labels: {ruche.unreachable.action: stop}}', undefined],
   ])('chooses the update order for %j', (keys, order) => {
     expect(specOf(keys).UpdateConfig?.Order).toBe(order);
   });
