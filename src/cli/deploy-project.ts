@@ -8,10 +8,12 @@ import {
   type Stack,
   type StackPayload,
   type StackService,
+  selectServices,
   translateProject,
 } from '../compose/index.ts';
 import type { Plan } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
+import { cliError } from './errors.ts';
 import { alignColumns, paint } from './output.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 import type { LocalNotes } from './stack/format-plan.ts';
@@ -31,8 +33,8 @@ export function printTranslation(stack: Stack, flags: ProjectFlags): void {
   process.stdout.write(`${flags.json ? formatJson(stack) : formatStack(stack).join('\n')}\n`);
 }
 
-/** Loads and translates the project in the working directory. */
-export async function readStack(flags: ProjectFlags): Promise<Stack> {
+/** Loads and translates the project in the working directory. With `keys`, it has only those services and what they need. */
+export async function readStack(flags: ProjectFlags, keys: readonly string[] = []): Promise<Stack> {
   const workingDirectory = projectPath(process.cwd());
   const files = flags.file?.includes('-')
     ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
@@ -46,7 +48,11 @@ export async function readStack(flags: ProjectFlags): Promise<Stack> {
     profiles: flags.profile,
     name: flags.name,
   });
-  return translateProject(project, files);
+  const stack = translateProject(project, files);
+  const known = stack.services.map(({ key }) => key);
+  const unknown = keys.find((key) => !known.includes(key));
+  if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
+  return keys.length === 0 ? stack : selectServices(stack, keys);
 }
 
 /**

@@ -21,6 +21,7 @@ export function registerDeploy(program: Command): void {
     .description(
       'Plan and deploy a Compose project, and roll it back if it fails. Exits with 0 only if the new revision runs',
     )
+    .argument('[service...]', 'Deploy only these services and what they depend on, and keep the others as they are')
     .option(
       '-f, --file <file>',
       'Compose file, or - for stdin (repeatable; default: compose.yaml and its override)',
@@ -41,12 +42,12 @@ export function registerDeploy(program: Command): void {
   withConnection(withSubmitOptions(command)).action(deploy);
 }
 
-async function deploy(flags: DeployFlags): Promise<void> {
+async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
   // The YAML library and the Compose schema would slow down the start of every other command.
   const { notesForPlan, printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const timeout = timeoutField(flags);
-  const stack = await readStack(flags);
+  const stack = await readStack(flags, services);
   if (flags.offline) return printTranslation(stack, flags);
   const daemon = await resolveDaemon(flags);
 
@@ -56,5 +57,9 @@ async function deploy(flags: DeployFlags): Promise<void> {
   const request = { ...stackRequestOf(built, flags.pull), ...timeout };
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const notesFor = (plan: Plan) => notesForPlan(stack, plan, flags);
-  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor }, flags);
+  await planAndApply(
+    daemon,
+    { name: stack.name, action: 'deploy', body, notesFor, isPartial: services.length > 0 },
+    flags,
+  );
 }

@@ -268,6 +268,15 @@ export const cliError = defineErrors({
       `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
   },
   'change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
+  'stack-service-unknown': {
+    kind: 'invalid',
+    message: ({ name, known }: { name: string; known: string }) =>
+      `the project has no service ${name}, or its profile is not enabled; it has ${known}`,
+  },
+  'stack-partial-unsupported': {
+    kind: 'invalid',
+    message: () => 'this manager cannot deploy single services; upgrade it to version 0.4, or deploy the whole project',
+  },
   'stack-revision-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `"${text}" is not a revision; "ruche stack history" lists their numbers`,

@@ -78,6 +78,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
   'ruche deploy': [
     'ruche deploy',
+    'ruche deploy web worker',
     'ruche deploy --yes --timeout 30m',
     'ruche deploy --dry-run -f compose.yaml -f production.yaml --name shop',
     'ruche deploy --offline --json',

@@ -9,5 +9,6 @@ export { formatDiagnostic, type Location, type Note, type Problem, problemsOf } 
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
 export { loadProject, type ProjectRequest } from './load/project.ts';
 export { stackRequestOf } from './translate/request.ts';
+export { selectServices } from './translate/select.ts';
 export type { Stack, StackBuild, StackPayload, StackService, StackVolume } from './translate/stack.ts';
 export { translateProject } from './translate/translate.ts';

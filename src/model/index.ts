@@ -415,7 +415,7 @@ export {
   withDecision,
   withScalingRecord,
 } from './service/autoscale.ts';
-export { canarySize, specVersionOfSlot } from './service/canary.ts';
+export { canarySize, desiredSlots, specVersionOfSlot } from './service/canary.ts';
 export { canonicalServiceSpec } from './service/canonical.ts';
 export type {
   ContainerSpec,
@@ -489,6 +489,7 @@ export {
   forwardsPackets,
   grantsNetAdmin,
   hasNetAdmin,
+  healthStartPeriodMs,
   limits,
   maxConcurrent,
   maxReplicasPerNode,

@@ -29,6 +29,7 @@ interface Request {
   readonly name: string;
   readonly action: 'deploy' | 'rollback';
   readonly body: object;
+  readonly isPartial?: boolean;
   /** Returns the notes about the Compose files that belong in this plan. */
   readonly notesFor?: (plan: Plan) => LocalNotes;
 }
@@ -59,6 +60,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const print = (...lines: readonly string[]) => screenOf(flags).write(`${lines.join('\n')}\n`);
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
   const plan = await send(daemon, request, { 'dry-run': 'true', 'show-values': String(flags.showValues === true) });
+  // A manager of version 0.3 takes the selected services for the whole stack.
+  if (request.isPartial && plan.Changes.some(({ Action }) => Action === 'remove'))
+    throw cliError('stack-partial-unsupported');
   print(...formatPlan(plan, request.notesFor?.(plan)));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');

@@ -9,7 +9,10 @@ const CHUNK_BYTES = 8_192;
  *
  * @param pull Overrides the `pull_policy` of all services.
  */
-export function stackRequestOf({ services, networks, secrets, configs }: Stack, pull?: PullPolicy): StackRequest {
+export function stackRequestOf(
+  { services, networks, secrets, configs, isPartial }: Stack,
+  pull?: PullPolicy,
+): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
     Services: services.map(({ spec, dependsOn, pullPolicy, build }) => ({
@@ -26,6 +29,7 @@ export function stackRequestOf({ services, networks, secrets, configs }: Stack, 
     Networks: networks.flatMap((network) => (network.kind === 'managed' ? network.spec : [])),
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),
+    ...(isPartial && { Partial: true }),
   };
 }
 

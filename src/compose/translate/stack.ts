@@ -8,6 +8,8 @@ import type { ComposeBuild } from '../load/schema.ts';
  */
 export interface Stack {
   readonly name: string;
+  /** Set if this is a selection of the project's services. Its deployment removes no service. */
+  readonly isPartial?: true;
   /** Each service follows the services that it depends on. */
   readonly services: readonly StackService[];
   /** The other lists are sorted by name. They contain only objects that a service uses. */

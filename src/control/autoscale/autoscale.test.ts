@@ -182,8 +182,8 @@ test('growth neither restarts a rolling update nor survives only until its autom
   expect([world.web.UpdateStatus?.State, world.replicas]).toEqual(['rollback_completed', 8]);
 });
 
-test('a waiting canary keeps its size while the service grows and shrinks', () => {
-  const canary = { Labels: { 'ruche.update.canary': '1' } };
+test('a waiting canary keeps its size and a stable replica while the service grows and shrinks', () => {
+  const canary = { Labels: { 'ruche.update.canary': '1', 'ruche.autoscale.min': '1' } };
   const world = new ScalingWorld({}, 'web:1', canary);
   world.send(web({}, 'web:2', canary).Spec ?? {});
   const canaries = () =>

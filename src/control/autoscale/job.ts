@@ -116,7 +116,9 @@ function decide(
   const recommendation = recommend(policy, observation);
   // The usage of two versions says little about either, and removing replicas could remove the ones being monitored.
   const mayShrink = !isRolling(service) || service.Internal.Canary?.IsWaiting === true;
-  const wanted = Math.max(recommendation?.replicas ?? replicas, mayShrink ? 0 : replicas);
+  const { Canary } = service.Internal;
+  const canaryMinimum = Canary === undefined ? 0 : Math.min(replicas, Canary.Slots.length + 1);
+  const wanted = Math.max(recommendation?.replicas ?? replicas, mayShrink ? canaryMinimum : replicas);
   const earlier = memory.peaks.filter((peak) => peak.at > now - policy.windowMs && peak.replicas > wanted);
   memory.peaks = [...earlier, { at: now, replicas: wanted }];
   memory.observedAt = now;

@@ -1,4 +1,4 @@
-import { desiredReplicas, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
+import { desiredSlots, type Service, type ServiceId, type TaskId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
@@ -28,7 +28,7 @@ export interface Plan {
  */
 function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): Generator<undefined, Plan> {
   const obsolete = yield* index.refresh(reader, service);
-  const missing = desiredReplicas(service.Spec) - index.occupied.size;
+  const missing = desiredSlots(service) - index.occupied.size;
   const surplus = missing < 0 ? yield* chooseSurplus(reader, service, index.occupied, -missing) : [];
   return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
 }

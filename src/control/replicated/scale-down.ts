@@ -1,4 +1,5 @@
 import {
+  canarySize,
   hasHttpRoutes,
   hasRequiredData,
   isReady,
@@ -8,7 +9,7 @@ import {
 } from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { isLive, slotKey } from '../tasks/index.ts';
+import { isDirty, isLive, slotKey } from '../tasks/index.ts';
 import { hasVolumeRecords } from '../volumes/index.ts';
 import type { SlotReader } from './occupied-slots.ts';
 
@@ -29,7 +30,18 @@ export function chooseSurplus(
   const keepsServing = hasHttpRoutes(service.Spec.Labels) && localVolumeMounts(service.Spec.TaskTemplate).length === 0;
   return hasRequiredData(service.Spec) && hasVolumeRecords(reader.view)
     ? slotsWithNewestData(reader, service, occupied, surplus)
-    : surplusSlots(reader, occupied, surplus, service.Internal.Canary?.Slots, keepsServing);
+    : surplusSlots(reader, occupied, surplus, sparedSlots(reader, service, occupied), keepsServing);
+}
+
+/** Returns the slots of a canary. When that of a single replica has ended, returns the slot whose version remains. */
+function sparedSlots(reader: SlotReader, service: Service, occupied: OffsetSet): readonly number[] {
+  const { Canary } = service.Internal;
+  if (Canary !== undefined) return Canary.Slots;
+  const hasCanaryLabel = [service.Spec, service.PreviousSpec ?? {}].some((spec) => canarySize(spec) !== undefined);
+  if (!hasCanaryLabel || occupied.size !== 2) return [];
+  return [...occupied.values()].filter((slot) =>
+    reader.tasksOf(slot).some((task) => isLive(task) && isReady(task.Status) && !isDirty(reader.view, service, task)),
+  );
 }
 
 /**
@@ -61,7 +73,7 @@ function* slotsWithNewestData(
 /**
  * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
  * Within a node, tasks that are not ready go first, then the highest slot numbers. This keeps one replica per node
- * for as long as possible. The slots of a canary go last.
+ * for as long as possible. The `spared` slots go last.
  *
  * @param keepsServing Spares one slot with a ready task, which that order can remove in favor of a starting one.
  */
@@ -69,14 +81,14 @@ function* surplusSlots(
   reader: SlotReader,
   occupied: OffsetSet,
   surplus: number,
-  canarySlots: readonly number[] = [],
+  spared: readonly number[],
   keepsServing = false,
 ): Generator<undefined, number[]> {
   const running: Replica[] = [];
   const others: Replica[] = [];
-  const canaries: number[] = [];
+  const last: number[] = [];
   yield* eachInSteps(occupied.values(), (slot) => {
-    if (canarySlots.includes(slot)) return void canaries.push(slot);
+    if (spared.includes(slot)) return void last.push(slot);
     const [only, ...additional] = reader.tasksOf(slot).filter(isLive);
     const hasReadyTask = [only, ...additional].some((task) => task !== undefined && isReady(task.Status));
     (hasReadyTask ? running : others).push({ slot, nodeId: additional.length === 0 ? only?.NodeID : undefined });
@@ -98,7 +110,7 @@ function* surplusSlots(
     else rank.push(slot);
   });
   const selected: number[] = [];
-  for (const rank of [unassigned, ...ranks.reverse(), canaries])
+  for (const rank of [unassigned, ...ranks.reverse(), last])
     while (rank.length > 0 && selected.length < surplus) selected.push(rank.pop() ?? 0);
   const removed = new Set(selected);
   const unready = others.findLast(({ slot }) => !removed.has(slot));

@@ -23,6 +23,7 @@ import {
   type Service,
   type ServiceSpec,
   type StoredStack,
+  stackId,
   type Task,
   taskNetworks,
 } from '../../model/index.ts';
@@ -33,7 +34,7 @@ import { StagedView } from '../runtime/staged-view.ts';
 import { isLive } from '../tasks/index.ts';
 import { keepDeclaredSites } from '../volumes/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContext } from '../writes/index.ts';
-import { contentOf, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
 import { keepImplicitVolumes } from './implicit-volumes.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
@@ -45,6 +46,8 @@ export interface Candidate {
   /** The revision that a rollback copies. */
   readonly copyOf?: number;
   readonly content: RevisionContent;
+  /** The names of the live services that are in the content only because a partial deployment leaves them out. */
+  readonly kept?: ReadonlySet<string>;
   /** The writes of networks, secrets and configs. They commit before the revision, because together they may be too large. */
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
@@ -85,7 +88,39 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
       return { Spec, DependsOn: service.DependsOn, ...(Pin && { Pin }), ...(Credentials && { Credentials }) };
     }),
   );
-  return resolver.candidate('deploy', Services);
+  const candidate = resolver.candidate('deploy', Services);
+  return request.isPartial ? withOtherServices(candidate) : candidate;
+}
+
+/** Adds the stack's other services as they run now, so that every revision describes the whole stack. */
+function withOtherServices(candidate: Candidate): Candidate {
+  const { view, stack, content } = candidate;
+  const stored = view.get('stack', stackId(stack));
+  const previous = stored && contentOf(view, stored, stored.Current ?? latestRecord(stored).Number);
+  const selected = new Set(content.Services.map(({ Spec }) => nameOfSpec(Spec)));
+  const others = liveContent(view, stack, previous, selected);
+  return {
+    ...candidate,
+    kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
+    content: {
+      // The selected services depend only on each other, so they can come first.
+      Services: [...content.Services, ...others.Services],
+      Networks: mergeObjects(content.Networks, others.Networks, previous?.Networks),
+      Payloads: mergeObjects(content.Payloads, others.Payloads, previous?.Payloads),
+    },
+  };
+}
+
+/** Prefers the `recorded` form of a live object, because only a revision knows whether it was declared external. */
+function mergeObjects<Entry extends { readonly ID: string }>(
+  requested: readonly Entry[],
+  live: readonly Entry[],
+  recorded: readonly Entry[] = [],
+): Entry[] {
+  const requestedIds = new Set(requested.map(({ ID }) => ID));
+  const recordedById = new Map(recorded.map((entry) => [entry.ID, entry]));
+  const added = live.filter(({ ID }) => !requestedIds.has(ID));
+  return [...requested, ...added.map((entry) => recordedById.get(entry.ID) ?? entry)];
 }
 
 /**
@@ -131,8 +166,14 @@ export function removalCandidate(view: View, stack: string): Candidate {
  * Records the live services of a stack as a revision.
  *
  * @param previous Provides the dependencies between the services, which only revisions know.
+ * @param omitted The names of services to leave out.
  */
-export function liveContent(view: View, stack: string, previous: RevisionContent | undefined): RevisionContent {
+export function liveContent(
+  view: View,
+  stack: string,
+  previous: RevisionContent | undefined,
+  omitted?: ReadonlySet<string>,
+): RevisionContent {
   const live = servicesOfStack(view, stack);
   const dependencies = new Map(previous?.Services.map(({ Spec, DependsOn }) => [nameOfSpec(Spec), DependsOn]));
   const networks = new Map<string, RevisionNetwork>();
@@ -140,7 +181,7 @@ export function liveContent(view: View, stack: string, previous: RevisionContent
   const Services: RevisionService[] = [];
   for (const name of new Set([...dependencies.keys(), ...live.keys()])) {
     const service = live.get(name);
-    if (service === undefined) continue;
+    if (service === undefined || omitted?.has(name)) continue;
     const { Spec, Internal } = service;
     const { Credentials } = Internal;
     const Pin = pinOf(Internal.Image);

@@ -42,6 +42,8 @@ export interface CompareOptions {
   readonly now: Instant;
   /** A rollback restores the specs of jobs without running them. */
   readonly runsJobs: boolean;
+  /** The services that a partial deployment leaves out. They are not repaired if they have failed. */
+  readonly kept?: ReadonlySet<string> | undefined;
 }
 
 /**
@@ -122,6 +124,7 @@ function compareService(
   options: CompareOptions,
 ): ServiceChange {
   const subject = { name: nameOfSpec(desired.Spec), live, desired };
+  if (options.kept?.has(subject.name)) return { ...subject, action: 'none', startsTasks: false };
   const mayStart = !isJob(desired.Spec) || (options.runsJobs && !isScheduled(desired.Spec));
   if (live === undefined) return { ...subject, action: 'create', startsTasks: mayStart };
   if (serviceModeKind(live.Spec) !== serviceModeKind(desired.Spec))

@@ -19,8 +19,10 @@ const MAX_NOTES = 10;
 
 /** Starts the rollback of a failed deployment, or ends the deployment where a rollback is impossible or unsafe. */
 export function failDeployment(view: View, stack: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
-  const { RollbackTo, State } = latestRecord(stack);
+  const { RollbackTo, State, Origin } = latestRecord(stack);
   const { Name } = stack.Spec;
+  if (Origin === 'rollback')
+    return stopDeployment(stack, failure, 'A manual rollback is not undone, so the services stay as they are.');
   if (State === 'rolling-back' || RollbackTo === undefined)
     return stopDeployment(stack, failure, 'There is no revision to return to, so the services stay for inspection.');
 
@@ -47,7 +49,7 @@ export function failDeployment(view: View, stack: StoredStack, failure: Deployme
   const Rollback = changes.map((change) => {
     // Writing a job ends its run, which must not continue beside the old services.
     const endsRun = change.action === 'none' && jobs.includes(change);
-    return initialProgress(endsRun ? { ...change, action: 'update' } : change);
+    return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
   });
   const rollingBack = withLatestRecord(stack, { State: 'rolling-back', Failure: failure });
   // A deployment starts no run of a scheduled job.

@@ -24,6 +24,12 @@ function deployed(): StackWorld {
   return world;
 }
 
+test('does not take a service that a partial deployment leaves out for a renamed one', () => {
+  const request = runToCompletion(acceptStackRequest('shop', { Services: [service('other', 'db:1')], Partial: true }));
+  const { services } = nameImplicitVolumes(deployed().view, request, new Map([['shop_other', declared]])).request;
+  expect(services.flatMap(({ Spec }) => implicitMounts(Spec))).toMatchObject([{ Source: 'shop_other.var-lib-db' }]);
+});
+
 test('names the volume of an image below a named volume, and makes updates stop-first', () => {
   const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/var/lib' }] } as const;
   const { names, specs } = plan(new StackWorld(), [

@@ -98,12 +98,14 @@ class Namer {
   readonly #known: readonly KnownVolume[];
   readonly #takenNames: Set<string | undefined>;
 
-  constructor(view: View, { stack, services }: AcceptedRequest, images: ReadonlyMap<string, ImagePaths>) {
+  constructor(view: View, { stack, services, isPartial }: AcceptedRequest, images: ReadonlyMap<string, ImagePaths>) {
     this.#view = view;
     this.#stack = stack;
     this.#images = images;
-    this.#specs = new Map(services.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
     this.#live = servicesOfStack(view, stack);
+    // A service that a partial deployment leaves out still needs its volumes.
+    const remaining = isPartial ? [...this.#live.values(), ...services] : services;
+    this.#specs = new Map(remaining.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
     const mounted = [...this.#live.values()].flatMap(({ Spec }) =>
       implicitMounts(Spec).map(({ Source: Name = '', Target = '' }) => ({ Name, ...volumeOriginOf(Spec, Target) })),
     );

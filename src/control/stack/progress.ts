@@ -10,16 +10,23 @@ import {
 import type { ServiceChange } from './compare.ts';
 import type { Readiness } from './readiness.ts';
 
+/** How long a deployment may make no progress unless the user says otherwise. Kubernetes has the same default. */
+export const DEFAULT_TIMEOUT_MS = 600_000;
+
 /** A message can quote a container, and the stack has one for each service. */
 const MAX_MESSAGE_CHARACTERS = 400;
 
-export function initialProgress({ name, action, live, desired }: ServiceChange): ServiceProgress {
+export function initialProgress(
+  { name, action, live, desired }: ServiceChange,
+  FailingBefore?: number,
+): ServiceProgress {
   return {
     Name: name,
     Action: action,
     State: 'waiting',
     Ready: 0,
     Desired: expectedReplicas({ live, desired }),
+    ...(FailingBefore !== undefined && { FailingBefore }),
     ...(live && { Version: live.Version.Index }),
   };
 }

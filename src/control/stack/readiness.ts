@@ -30,7 +30,7 @@ import {
   newestOf,
   slotKeyOf,
 } from '../tasks/index.ts';
-import { isPaused, isRolling } from '../update/index.ts';
+import { awaitsStableReplica, isPaused, isRolling } from '../update/index.ts';
 
 /**
  * A replica that is retried without a limit has failed after this many attempts. One failure is not enough, because many
@@ -40,6 +40,9 @@ export const MAX_ATTEMPTS = 3;
 
 /** How long the nodes get to check the new port of a route on the tasks that already run, in milliseconds. */
 const CLOSED_PORT_WAIT_MS = 5_000;
+
+/** An older crash says nothing about the present state of a replica. In milliseconds. */
+const CRASH_WINDOW_MS = 600_000;
 
 /**
  * The stages of a replica, in order. It has `started` when its container runs, and it is `running` when it also
@@ -77,15 +80,8 @@ interface Replica {
  */
 export function assessService(view: View, service: Service, since: Instant, now: Instant): Readiness {
   if (service.JobStatus?.IsSkipped) return { state: 'ready', ready: 0, desired: 0, scanned: 0 };
-  const tasks = [...view.tasksOfService(service.ID)];
-  const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;
-  const isOnEligibleNode = (task: Task) => nodes === undefined || nodes.has(task.NodeID ?? '');
-  const relevant = tasks.filter(
-    (task) => task.DesiredState !== 'remove' && isInCurrentIteration(service, task) && isOnEligibleNode(task),
-  );
-  const slots = [...Map.groupBy(relevant, slotKeyOf).values()];
+  const { slots, nodes, desired, scanned } = readSlots(view, service);
   const replicas = slots.map((slot) => assessReplica(view, service, slot, since, now));
-  const desired = nodes?.size ?? desiredReplicas(service.Spec);
   const countAt = (minimum: Stage) => replicas.filter(({ stage }) => hasReached(stage, minimum)).length;
   const { Canary } = service.Internal;
   // The stable replicas beside a canary say nothing about the new version, whether they run or fail.
@@ -93,7 +89,7 @@ export function assessService(view: View, service: Service, since: Instant, now:
     Canary === undefined ? replicas : replicas.filter(({ task }) => Canary.Slots.includes(task?.Slot ?? 0));
   const readyStage = isJob(service.Spec) ? 'ready' : 'running';
   const ready = Math.min(desired, updated.filter(({ stage }) => hasReached(stage, readyStage)).length);
-  const counts = { ready, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };
+  const counts = { ready, desired, scanned };
 
   if (isPaused(service)) return { ...counts, state: 'failed', ...describeFailedUpdate(view, service) };
   const failed = updated.find(({ stage }) => stage === 'failed');
@@ -103,6 +99,11 @@ export function assessService(view: View, service: Service, since: Instant, now:
   if (refusing !== undefined) return { ...counts, state: 'failed', ...describeTask(refusing) };
   if (Canary?.IsWaiting)
     return { ...counts, state: 'pending', message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };
+  if (awaitsStableReplica(view, service)) {
+    const stable = replicas.find((replica) => !updated.includes(replica))?.task;
+    const cause = stable === undefined ? '' : `: ${describeTask(stable).message}`;
+    return { ...counts, state: 'pending', message: `starting a stable replica to run beside the canary${cause}` };
+  }
   if (Canary !== undefined) return { ...counts, state: 'pending', message: 'starting the canary' };
   const stage = stages.findLast((candidate) => countAt(candidate) >= desired) ?? 'pending';
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
@@ -115,6 +116,60 @@ export function assessService(view: View, service: Service, since: Instant, now:
   const behind = replicas.filter((replica) => !hasReached(replica.stage, 'running')).flatMap(({ task }) => task ?? []);
   const subject = behind.find(({ Status }) => Status.Err !== undefined) ?? behind[0];
   return { ...counts, state: stage, ...(subject && describeTask(subject)) };
+}
+
+/** The replicas of a service that do not work. */
+export interface Faults {
+  /** The number of replicas whose node is down. */
+  readonly lost: number;
+  /** The number of other replicas that are not ready, or that keep crashing. */
+  readonly failing: number;
+  /** The cause for one of them. It is absent if there are none. */
+  readonly message: string | undefined;
+}
+
+/** Counts the replicas that do not work, whenever their trouble began. Reads all tasks of the service. */
+export function findFaults(view: View, service: Service, now: Instant): Faults {
+  const lost: string[] = [];
+  const failing: string[] = [];
+  const slots = service.JobStatus?.IsSkipped ? [] : readSlots(view, service).slots;
+  for (const tasks of slots) {
+    const { stage, task } = assessReplica(view, service, tasks, now, now);
+    const isUp = hasReached(stage, 'running');
+    const node = view.get('node', newestOf(tasks.filter(({ NodeID }) => NodeID !== undefined))?.NodeID ?? '');
+    if (!isUp && node?.Status.State === 'down') {
+      lost.push('the node of a replica is down');
+      continue;
+    }
+    const crashes = tasks.filter(
+      (each) => endedOnItsOwn(each) && now - each.Internal.AppliedAt < CRASH_WINDOW_MS && !isDirty(view, service, each),
+    );
+    const hasRecovered = stage === 'ready' && !mayCrashAgain(task, crashes, now);
+    if (hasRecovered || (isUp && crashes.length === 0)) continue;
+    const witness = newestOf(crashes) ?? task;
+    failing.push(witness === undefined ? 'its last update is unfinished' : describeTask(witness).message);
+  }
+  return { lost: lost.length, failing: failing.length, message: failing[0] ?? lost[0] };
+}
+
+/** A replica that has crashed repeatedly has recovered only when it has run for twice as long as those attempts. */
+function mayCrashAgain(task: Task | undefined, crashes: readonly Task[], now: Instant): boolean {
+  if (task?.Status.State !== 'running' || crashes.length < 2) return false;
+  const lifetimesMs = crashes.map(({ Internal: { AppliedAt, RanSince = AppliedAt } }) => AppliedAt - RanSince);
+  return now - task.Internal.AppliedAt < 2 * Math.max(...lifetimesMs);
+}
+
+/** Groups the tasks of a service by replica. Only a global service has `nodes`. */
+function readSlots(view: View, service: Service) {
+  const tasks = [...view.tasksOfService(service.ID)];
+  const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;
+  const isOnEligibleNode = (task: Task) => nodes === undefined || nodes.has(task.NodeID ?? '');
+  const relevant = tasks.filter(
+    (task) => task.DesiredState !== 'remove' && isInCurrentIteration(service, task) && isOnEligibleNode(task),
+  );
+  const slots = [...Map.groupBy(relevant, slotKeyOf).values()];
+  const desired = nodes?.size ?? desiredReplicas(service.Spec);
+  return { slots, nodes, desired, scanned: tasks.length + (nodes === undefined ? 0 : view.count('node')) };
 }
 
 /** Reports whether a service lets those that depend on it with this condition proceed. */

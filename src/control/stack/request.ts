@@ -37,6 +37,8 @@ export interface AcceptedRequest {
   readonly pullPolicies: ReadonlyMap<string, PullPolicy>;
   /** The names of the services whose images the project builds. */
   readonly built: ReadonlySet<string>;
+  /** Whether the stack's other services stay. */
+  readonly isPartial: boolean;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -91,7 +93,15 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     config: Configs.map((spec) => about(`config ${spec.Name}`, () => acceptConfigSpec(spec))),
   };
   const built = new Set(Services.filter(({ IsBuilt }) => IsBuilt).map(({ Spec = {} }) => nameOfSpec(Spec)));
-  return { stack, services: [...services.values()], built, pullPolicies: policies, networks: Networks, payloads };
+  return {
+    stack,
+    services: [...services.values()],
+    built,
+    isPartial: request.Partial === true,
+    pullPolicies: policies,
+    networks: Networks,
+    payloads,
+  };
 }
 
 /** Runs a check, and adds the name of its object to the message of an error for the user. */

@@ -2,7 +2,10 @@ import { assert, formatList, formatMs, RucheError } from '../../base/index.ts';
 import {
   configuredDeadlineMs,
   type DeploymentFailure,
+  hasFeatureLevel,
+  healthStartPeriodMs,
   isJob,
+  LEVEL_0_4,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -11,6 +14,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { serviceRemoval, type WriteContext } from '../writes/index.ts';
+import { unrelatedFault } from './baseline.ts';
 import type { Batch } from './batch.ts';
 import { matches, matchesDuringDeployment } from './compare.ts';
 import { failDeployment, stopDeployment, withNote } from './failure.ts';
@@ -19,6 +23,7 @@ import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts'
 import { gainedVolumes, predecessorsOf, writtenVolumes } from './handover.ts';
 import {
   activeProgress,
+  DEFAULT_TIMEOUT_MS,
   isOverdue,
   withActiveProgress,
   withDeployment,
@@ -29,6 +34,7 @@ import { assessService, describeFailedUpdate, meetsCondition, type Readiness } f
 import { reasonOf } from './request.ts';
 import { RouteOrder } from './route-order.ts';
 import { advanceTransfer } from './route-transfer.ts';
+import { type StoppingTasks, stoppingTasks } from './stopping.ts';
 import { mayHaveConvertedData } from './volumes.ts';
 import { hasStopped, writeService } from './write-service.ts';
 
@@ -37,6 +43,9 @@ export const CLAIM_CONFLICTS: readonly string[] = ['port-in-use', 'route-in-use'
 
 /** How long a service waits for a port or a route after everything else is done. The allocator frees ports immediately. */
 const RELEASE_WAIT_MS = 5_000;
+
+/** How long a service that was already failing gets to recover, if it is restarted or others need it, in milliseconds. */
+const RECOVERY_WAIT_MS = 30_000;
 
 /**
  * One step of the `rollout` phase, for a deployment or for its rollback. It first observes the services that have been
@@ -49,7 +58,10 @@ export class RolloutStep {
   readonly #stack: StoredStack;
   readonly #batch: Batch;
   readonly #context: WriteContext;
+  /** Whether this is the automatic rollback of a failed deployment. */
   readonly #isRollback: boolean;
+  readonly #isManualRollback: boolean;
+  readonly #stopping: StoppingTasks;
   readonly #live: ReadonlyMap<string, Service>;
   readonly #desired: ReadonlyMap<string, RevisionService>;
   /** The services of the revision that a failure would return to. */
@@ -57,13 +69,15 @@ export class RolloutStep {
   readonly #entries: Map<string, ServiceProgress>;
   readonly #routeOrder: RouteOrder;
   readonly #readiness = new Map<string, Readiness>();
+  /** The unchanged services that are not ready through no fault of the release. */
+  readonly #tolerated = new Set<string>();
   /** The services that cannot be written, because another one has their port or route. */
   readonly #blocked = new Set<string>();
   /** The services that give up a volume for which another one waits. */
   readonly #handingOver = new Set<string>();
 
   constructor(view: View, stack: StoredStack, batch: Batch, context: WriteContext) {
-    const { State, Number: latest, RollbackTo } = latestRecord(stack);
+    const { State, Number: latest, RollbackTo, Origin } = latestRecord(stack);
     const servicesOf = (revision: number | undefined) => {
       const services = revision === undefined ? [] : contentOf(view, stack, revision).Services;
       // A rollback restores all services together, because each moment counts and the old versions have run together.
@@ -75,6 +89,8 @@ export class RolloutStep {
     this.#batch = batch;
     this.#context = context;
     this.#isRollback = State === 'rolling-back';
+    this.#isManualRollback = Origin === 'rollback';
+    this.#stopping = stoppingTasks(view, stack);
     this.#live = servicesOfStack(view, stack.Spec.Name);
     this.#desired = servicesOf(this.#isRollback ? RollbackTo : latest);
     this.#fallback = servicesOf(this.#isRollback ? undefined : RollbackTo);
@@ -95,7 +111,7 @@ export class RolloutStep {
     for (const entry of this.#all()) if (entry.State === 'rolling' || entry.State === 'done') this.#observe(entry);
     // A rollback restores as many services as it can before it gives up.
     const failed = this.#all().find((entry) => entry.State === 'failed' && !this.#isOptional(entry.Name));
-    if (failed !== undefined && !this.#isRollback)
+    if (failed !== undefined && !this.#isRollback && !this.#isManualRollback)
       return failDeployment(this.#view, this.#updated(), this.#failureOf(failed.Name), now);
 
     for (const entry of this.#all()) if (entry.State === 'waiting' && entry.Action !== 'remove') this.#start(entry);
@@ -116,6 +132,8 @@ export class RolloutStep {
     if (failures.some(({ Name }) => !this.#isOptional(Name))) return stack;
     if ([...this.#live.keys()].some((name) => this.#isTransferDue(name))) return stack;
     const notes = failures.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
+    for (const { Name, Message } of this.#all())
+      if (this.#tolerated.has(Name)) notes.push(`Warning: the unchanged service ${Name} is not ready: ${Message}.`);
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
   }
 
@@ -143,6 +161,7 @@ export class RolloutStep {
     const readiness = assessService(this.#view, live, StartedAt, this.#context.now);
     this.#readiness.set(Name, readiness);
     this.scanned += readiness.scanned;
+    if (this.#tolerate(entry, live, readiness)) return;
     // The flag is stored, because the task that proves it may be deleted before the deployment fails.
     const hasTouchedData =
       entry.HasTouchedData ??
@@ -154,6 +173,21 @@ export class RolloutStep {
       Desired: readiness.desired,
       ...(hasTouchedData && { HasTouchedData: true }),
     });
+  }
+
+  /** Marks a service as done if it is not ready, but no worse than before the release. Reports whether it did. */
+  #tolerate(entry: ServiceProgress, live: Service, { state, ready, desired }: Readiness): boolean {
+    if (state === 'ready') return false;
+    if (entry.Action === 'restart' && state !== 'failed' && this.#mayRecover(entry)) return false;
+    const message = unrelatedFault(this.#view, live, entry, this.#context.now);
+    if (message === undefined) return false;
+    this.#tolerated.add(entry.Name);
+    this.#set({ ...withState(entry, 'done', { message }), Ready: Math.max(entry.Ready, ready), Desired: desired });
+    return true;
+  }
+
+  #mayRecover({ StartedAt = 0 }: ServiceProgress): boolean {
+    return this.#context.now < StartedAt + Math.min(RECOVERY_WAIT_MS, this.#stack.Deployment.TimeoutMs / 2);
   }
 
   /** Returns what a rollback would run in place of a service. A new service may be a removed one under another name. */
@@ -192,7 +226,7 @@ export class RolloutStep {
       desired: this.#desiredOf(Name),
       restarts: Action === 'restart',
       routeOwners: this.#routeOrder.owners,
-      isRollback: this.#isRollback || latestRecord(this.#stack).Origin === 'rollback',
+      isRollback: this.#isRollback || this.#isManualRollback,
       volumes: this.#stack.Volumes,
     };
     try {
@@ -273,9 +307,12 @@ export class RolloutStep {
 
   #unmetDependencies(name: string): string[] {
     const unmet = this.#desiredOf(name).DependsOn.filter(({ Service, Condition }) => {
-      if (this.#entries.get(Service)?.State === 'failed') return !this.#isOptional(Service);
+      const entry = this.#entries.get(Service);
+      if (entry?.State === 'failed') return !this.#isManualRollback && !this.#isOptional(Service);
       const readiness = this.#readiness.get(Service) ?? this.#readinessBeforeWrite(Service);
-      return readiness === undefined || !meetsCondition(readiness, Condition);
+      if (readiness !== undefined && meetsCondition(readiness, Condition)) return false;
+      if (entry === undefined || !this.#tolerated.has(Service)) return true;
+      return readiness?.ready === 0 && !this.#isManualRollback && this.#mayRecover(entry);
     });
     return unmet.map(({ Service }) => Service);
   }
@@ -311,35 +348,44 @@ export class RolloutStep {
 
   /** A service that was done can have lost a task since. All must be ready at the same time. */
   #isUnfinished({ Name, Action, State }: ServiceProgress): boolean {
+    if (this.#tolerated.has(Name)) return false;
     return Action !== 'remove' && State !== 'failed' && this.#readiness.get(Name)?.state !== 'ready';
   }
 
   #isOverdue(stack: StoredStack, unfinished: readonly ServiceProgress[]): boolean {
+    const { TimeoutMs } = stack.Deployment;
     const ownWaits = unfinished.map(({ Name }) => {
       const { Spec } = this.#desiredOf(Name);
       const { delayMs, monitorMs } = updatePolicy(Spec);
-      const longerDeadlineMs = Math.max(0, (configuredDeadlineMs(Spec) ?? 0) - stack.Deployment.TimeoutMs);
+      // A default must not cut short a start period that the user has chosen.
+      const startPeriodMs = TimeoutMs === DEFAULT_TIMEOUT_MS ? healthStartPeriodMs(Spec) : 0;
+      const longerDeadlineMs = Math.max(0, (configuredDeadlineMs(Spec) ?? startPeriodMs) - TimeoutMs);
       return delayMs + monitorMs + longerDeadlineMs;
     });
-    return isOverdue(stack.Deployment, this.#context.now, Math.max(...ownWaits));
+    return isOverdue(stack.Deployment, this.#context.now, Math.max(...ownWaits) + this.#stopping.graceMs);
   }
 
   #timeOut(culprit: ServiceProgress): StoredStack {
     const cause = culprit.Message === undefined ? '' : `: ${culprit.Message}`;
     const message = `no progress for ${formatMs(this.#stack.Deployment.TimeoutMs)}${cause}`;
     this.#set(withState(culprit, 'failed', { message, ...(culprit.TaskID && { taskId: culprit.TaskID }) }));
+    // The services that wait for the culprit have yet to leave the bad release.
+    if (this.#isManualRollback && this.#all().some(({ WaitsFor }) => WaitsFor !== undefined)) return this.#updated();
     return failDeployment(this.#view, this.#updated(), this.#failureOf(culprit.Name), this.#context.now);
   }
 
   #updated(): StoredStack {
-    const hasProgressed = activeProgress(this.#stack).some((before) => {
+    const hasServiceProgressed = activeProgress(this.#stack).some((before) => {
       const after = this.#entries.get(before.Name) ?? before;
       return after.State !== before.State || after.Ready > before.Ready || after.RemovedID !== before.RemovedID;
     });
     const isSuspended = [...this.#readiness.values()].some(({ suspendsDeadline }) => suspendsDeadline);
     const stack = withActiveProgress(this.#stack, this.#all());
-    const Deployment = withProgressTime(stack.Deployment, { hasProgressed, isSuspended }, this.#context.now);
-    return { ...stack, Deployment };
+    const { Stopping: stoppingBefore = 0, ...rest } = stack.Deployment;
+    const Stopping = hasFeatureLevel(this.#view, LEVEL_0_4) ? this.#stopping.count : 0;
+    const hasProgressed = hasServiceProgressed || Stopping !== stoppingBefore;
+    const Deployment = withProgressTime(rest, { hasProgressed, isSuspended }, this.#context.now);
+    return { ...stack, Deployment: { ...Deployment, ...(Stopping > 0 && { Stopping }) } };
   }
 
   #failureOf(Service: string): DeploymentFailure {

@@ -17,6 +17,7 @@ import { controlError } from '../errors.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '../writes/index.ts';
+import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { type Candidate, liveContent } from './candidate.ts';
 import { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
 import { checkDataIsUsable } from './existing-data.ts';
@@ -24,16 +25,13 @@ import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, servicesOfStack } from './find.ts';
 import { handoverWarnings, removedFirst } from './handover.ts';
 import { keepImplicitVolumes } from './implicit-volumes.ts';
-import { initialProgress } from './progress.ts';
+import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { checkDistinctRoutes, plannedRouteOwners, routeGapWarnings } from './route-order.ts';
 import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
 import { writeService } from './write-service.ts';
-
-/** How long a deployment may make no progress unless the user says otherwise. Kubernetes has the same default. */
-const DEFAULT_TIMEOUT_MS = 600_000;
 
 /** A port can pass through this many services in one deployment. The limit bounds the cost of a request. */
 const MAX_REHEARSAL_ROUNDS = 3;
@@ -82,12 +80,12 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   if (stored !== undefined && stored.Deployment.Phase !== 'ended')
     throw controlError('stack-busy', { name, revision: latestRecord(stored).Number });
   const fallback =
-    origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(view, name, stored, now));
+    origin === 'removal' ? undefined : withAdoptedData(candidate, chooseFallback(candidate, stored, now));
   options.authorize(fallback?.content);
 
   if (origin === 'removal') checkNoRuns(view, name);
 
-  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback' });
+  const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
   if (stored !== undefined && !hasFailed(stored) && fallback?.number !== undefined) {
     const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
@@ -102,6 +100,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     origin === 'rollback'
       ? [...rehearsal.warnings.filter((text) => !text.endsWith(UNSCHEDULED_WARNING)), ...dataWarnings(view, changes)]
       : rehearsal.warnings;
+  const baseline = takeBaseline(candidate, changes, fallback?.content, now);
+  warnings.push(...baselineWarnings(baseline));
 
   const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
   const records = [...(stored?.History ?? []), ...added.map(({ record }) => record)];
@@ -114,7 +114,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
     History: records.filter((kept) => !dropped.includes(kept)),
     Deployment: {
       Phase: 'rollout',
-      Services: changes.map(initialProgress),
+      Services: changes.map((change) => initialProgress(change, baseline.get(change.name)?.failing)),
       TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
@@ -184,7 +184,7 @@ function newRevisions(
     CreatedAt,
     State: 'deploying',
     ...(copyOf !== undefined && { CopyOf: copyOf }),
-    ...(runningRevision !== undefined && { RollbackTo: runningRevision }),
+    ...(runningRevision !== undefined && origin !== 'rollback' && { RollbackTo: runningRevision }),
     ...(origin === 'rollback' && jobs.length > 0 && { Notes: [describeJobs(jobs)] }),
   };
   added.push({ record, content });
@@ -202,32 +202,50 @@ function revisionCreation(view: View, stack: string, { record, content }: NewRev
 }
 
 /**
- * Returns the revision that a manual rollback copies. By default, that is the current one if the services differ from it,
- * and otherwise the last one that succeeded before it.
+ * Returns the revision that a manual rollback copies. By default, that is the last one that succeeded and differs from
+ * the live services, except for those that an earlier rollback has left. A rollback that has just failed is tried again.
  *
  * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
  */
 export function rollbackTarget(view: View, stack: StoredStack, requested: RevisionRecord | undefined): number {
-  const { Spec, Current, History } = stack;
-  const isIntact = Current !== undefined && matchesRevision(view, Spec.Name, contentOf(view, stack, Current));
-  const isDefault = (record: RevisionRecord) =>
-    record.State === 'succeeded' && !(isIntact && record.Number === Current);
-  const target = requested ?? History.findLast(isDefault);
+  const { Spec } = stack;
+  const target = requested ?? defaultRollbackTarget(view, stack);
   if (target !== undefined && target.Origin !== 'removal') return target.Number;
   const reason = `stack ${Spec.Name} has no earlier revision to return to; see "ruche stack history ${Spec.Name}"`;
   throw controlError('stack-conflict', { reason });
+}
+
+function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
+  const { CopyOf: attempted } = latestRecord(stack);
+  if (attempted !== undefined && hasFailed(stack)) return stack.History.find((record) => record.Number === attempted);
+  let rollback: RevisionRecord | undefined;
+  for (const record of stack.History.toReversed()) {
+    // The user has rejected the revisions between a rollback and its target.
+    if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
+    const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
+    const isEligible = record.State === 'succeeded' && !runsAsCopy;
+    if (isEligible && !matchesRevision(view, stack.Spec.Name, contentOf(view, stack, record.Number))) return record;
+    if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
+  }
+  return undefined;
 }
 
 /**
  * Chooses what a failed deployment returns to. That is what runs now, even if it was deployed or changed by other means.
  * Such a state has no number yet. Only the remains of a failed deployment are not worth returning to.
  */
-function chooseFallback(view: View, name: string, stored: StoredStack | undefined, now: number): Fallback | undefined {
+function chooseFallback(
+  { view, stack: name, origin }: Candidate,
+  stored: StoredStack | undefined,
+  now: number,
+): Fallback | undefined {
   if (servicesOfStack(view, name).size === 0) return undefined;
   const number = stored?.Current;
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
-  if (stored !== undefined && hasFailed(stored) && !isStackReady(view, name, now)) return current;
+  // After a manual rollback that failed, the current revision is the one that the user wanted to leave.
+  const isRejected = origin === 'deploy' && stored !== undefined && latestRecord(stored).Origin === 'rollback';
+  if (stored !== undefined && hasFailed(stored) && !isRejected && !isStackReady(view, name, now)) return current;
   return { number: undefined, content: liveContent(view, name, current?.content) };
 }
 
@@ -264,7 +282,8 @@ function isStackReady(view: View, name: string, now: number): boolean {
 
 /** Dependencies change no service, but a later rollback follows them. */
 function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
-  const orderOf = ({ Services }: RevisionContent) => Services.map(({ Spec, DependsOn }) => [Spec.Name, DependsOn]);
+  const orderOf = ({ Services }: RevisionContent) =>
+    Services.map(({ Spec, DependsOn }) => JSON.stringify([Spec.Name, DependsOn])).sort();
   return JSON.stringify(orderOf(a)) === JSON.stringify(orderOf(b));
 }
 

@@ -1,5 +1,5 @@
 import { IdMap } from '../../base/index.ts';
-import { desiredReplicas, type Service, type ServiceId, type Task } from '../../model/index.ts';
+import { desiredSlots, type Service, type ServiceId, type Task } from '../../model/index.ts';
 import { isMigrating } from './migration.ts';
 import { isLive } from './slot.ts';
 
@@ -52,8 +52,9 @@ export class ServiceSurvey {
    * Reports whether the service has the desired number of slots, each with exactly one live task of the current spec,
    * and no tasks in other slots.
    */
-  isConverged({ ID, Spec, Internal }: Service): boolean {
-    const desired = desiredReplicas(Spec);
+  isConverged(service: Service): boolean {
+    const { ID, Internal } = service;
+    const desired = desiredSlots(service);
     const summary = this.#summaries.get(ID);
     if (summary === undefined) return desired === 0;
     if (summary.isInFlux || summary.live.size !== desired) return false;

@@ -1,4 +1,11 @@
-import { activeRuns, desiredReplicas, type Service, serviceModeKind, type Task } from '../../model/index.ts';
+import {
+  activeRuns,
+  desiredReplicas,
+  desiredSlots,
+  type Service,
+  serviceModeKind,
+  type Task,
+} from '../../model/index.ts';
 
 /** The replica count from which loops cache a service's state. Smaller services are numerous and cheap to reread. */
 export const LARGE_SERVICE_REPLICAS = 100;
@@ -48,6 +55,7 @@ export function desiredStateChanged(before: Service | undefined, after: Service 
     after === undefined ||
     before.Version.Index !== after.Version.Index ||
     before.Spec !== after.Spec ||
+    desiredSlots(before) !== desiredSlots(after) ||
     before.UpdateStatus?.State !== after.UpdateStatus?.State
   );
 }

@@ -56,6 +56,36 @@ test('rounds a percentage up, and ignores a parallelism of 0', () => {
   expect(images()).toEqual({ 'web:1': 7, 'web:2': 3 });
 });
 
+describe('a stable replica', () => {
+  test.each(['3', '100%'])('stays beside a canary of %s', (size) => {
+    const { images, update } = running(3, { 'ruche.update.canary': size });
+    update(toImage('web:2'));
+    expect(images()).toEqual({ 'web:1': 1, 'web:2': 2 });
+    for (const replicas of [2, 1]) {
+      update(toReplicas(replicas));
+      expect(images()).toEqual({ 'web:1': 1, 'web:2': 1 });
+    }
+  });
+
+  test.each(['web:1', 'web:2'])('is added to a single replica until the decision for %s', (chosen) => {
+    const { world, ID, images, promote, taskWith } = running(1);
+    world.agents.setBehavior('web:1', { startMs: 10_000 });
+    world.updateService(ID, toImage('web:2'));
+    for (let second = 0; second < 30; second++) {
+      world.run(1);
+      expect(images()['web:1']).toBeGreaterThan(0);
+      if (second % 7 === 0) world.changeLeader();
+    }
+    expect(images()).toEqual({ 'web:1': 1, 'web:2': 1 });
+    const remaining = taskWith(chosen);
+    if (chosen === 'web:2') promote();
+    else world.rollBackService(ID);
+    world.run(30);
+    expect(world.live(ID)).toEqual([remaining]);
+    expect(world.service(ID).UpdateStatus?.State).toMatch(/completed/);
+  });
+});
+
 describe('during the wait', () => {
   function waiting(labels: Labels = {}) {
     const scenario = running(4, labels);

@@ -8,6 +8,8 @@ import type { Instant } from '../../base/index.ts';
 import {
   type Canary,
   canarySize,
+  desiredReplicas,
+  desiredSlots,
   labelValue,
   nameOf,
   probeProblem,
@@ -38,8 +40,10 @@ export function chooseCanary(
   next: { readonly spec: ServiceSpec; readonly image: ServiceImage | undefined },
   stableVersion: number | undefined,
 ): Canary | undefined {
-  const size = canarySize(next.spec);
-  if (size === undefined || stableVersion === undefined) return undefined;
+  const requestedSize = canarySize(next.spec);
+  if (requestedSize === undefined || stableVersion === undefined) return undefined;
+  // One replica stays stable. A service with a single replica gets another one for that (see `desiredSlots`).
+  const size = Math.max(1, Math.min(requestedSize, desiredReplicas(next.spec) - 1));
   const changesContainers = (version: number) => {
     const template = view.template(service.ID, version);
     return template !== undefined && templateDifference(template, withSpec(template, next)) === 'other';
@@ -54,7 +58,7 @@ export function chooseCanary(
   if (existing !== undefined && isSameVersion && hasSameSetting) {
     // Scaling must not replace a stable replica with the untried version, so a percentage can only shrink.
     const occupiedFirst = new Set([...existing.Slots.filter(isOccupied), ...existing.Slots]);
-    return { Slots: [...occupiedFirst].slice(0, Math.max(1, size)) };
+    return { Slots: [...occupiedFirst].slice(0, size) };
   }
   const Slots: number[] = [];
   // The slots of an earlier canary come first, so that a second attempt replaces the first.
@@ -62,7 +66,7 @@ export function chooseCanary(
     ...(existing?.Slots ?? []),
     ...[...view.slotsOfService(service.ID)].sort((a, b) => a - b),
   ])) {
-    if (Slots.length >= Math.max(1, size)) break;
+    if (Slots.length >= size) break;
     if (isOccupied(slot)) Slots.push(slot);
   }
   // A service without replicas has no traffic to protect, unless it was scaled to zero during a canary.
@@ -80,6 +84,18 @@ function withSpec(
     ...(spec.EndpointSpec && { EndpointSpec: spec.EndpointSpec }),
     ...(image && { Image: image }),
   };
+}
+
+/** Reports whether the only replica of a service must keep serving, because the extra stable one is not ready yet. */
+export function awaitsStableReplica(view: View, service: Service): boolean {
+  const { Canary: canary } = service.Internal;
+  if (canary === undefined || desiredSlots(service) === desiredReplicas(service.Spec)) return false;
+  const tasks = [...view.tasksOfService(service.ID)].filter(({ DesiredState }) => DesiredState !== 'remove');
+  const stable = tasks.filter(({ Slot }) => !canary.Slots.includes(Slot));
+  // The wait would never end for a replica that its restart policy has given up.
+  if (stable.length > 0 && !stable.some(isLive)) return false;
+  const serving = tasks.filter((task) => isLive(task) && isKnownReady(view, task));
+  return serving.length > 0 && serving.every(({ Slot }) => canary.Slots.includes(Slot));
 }
 
 /** Decides what an update does once its canary has been rolled out: it starts to wait, or it promotes the canary. */

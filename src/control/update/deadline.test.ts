@@ -37,7 +37,8 @@ test('pauses the update when a new task misses the deadline, even across leader 
   }
   expect(statuses(world)).toEqual([
     '10 updating: update in progress',
-    '40 paused: update paused because task web.1.b did not start within 30s',
+    // The old task takes a second to stop, which does not count.
+    '41 paused: update paused because task web.1.b did not start within 30s',
   ]);
   expect(world.running(ID)).toHaveLength(3);
 });

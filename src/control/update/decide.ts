@@ -4,7 +4,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
 import { isDirty, isLive, parseSlotKey, tasksInSlot } from '../tasks/index.ts';
-import { decideCanary } from './canary.ts';
+import { awaitsStableReplica, decideCanary } from './canary.ts';
 import {
   collectFailures,
   handleFailures,
@@ -96,6 +96,7 @@ function replaceSlots(
   slots: number,
   context: LoopContext,
 ): Transaction[] {
+  if (awaitsStableReplica(view, service)) return [];
   const { parallelism, order } = rolloutPolicy(service);
   const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : parallelism;
   const transactions: Transaction[] = [];

@@ -13,7 +13,6 @@ import {
   type Task,
   type TaskId,
   taskNetworks,
-  updateDeadlineMs,
 } from '../../model/index.ts';
 import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
 import {
@@ -26,6 +25,7 @@ import {
 import { taskSpec } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
+import { isStackRollback, rolloutDeadlineMs } from './deployment.ts';
 import { monitoredTask } from './monitored-task.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
@@ -100,7 +100,7 @@ export function handleOverdueTasks(
   overdue: readonly TaskId[],
   context: LoopContext,
 ): Transaction | undefined {
-  const deadline = formatDuration(msToNanos(updateDeadlineMs(service.Spec) ?? 0));
+  const deadline = formatDuration(msToNanos(rolloutDeadlineMs(view, service) ?? 0));
   return handleFailures(view, service, overdue, context, (task) => {
     const { Readiness, Ports } = view.get('task', task)?.Status.Probes ?? {};
     const isStarted = (Readiness ?? Ports) !== undefined;
@@ -134,7 +134,8 @@ export function handleFailures(
   const pause = (message: string) => pauseRollout(updated, explain(message));
   // As in Docker Swarm, the message begins with "update paused" even if this pauses a rollback.
   if (policy.failureAction === 'pause') return pause(`update paused ${cause}`);
-  if (service.UpdateStatus?.State === 'rollback_started') return pause(`rollback paused ${cause}`);
+  if (service.UpdateStatus?.State === 'rollback_started' || isStackRollback(view, service))
+    return pause(`rollback paused ${cause}`);
   const previous = specToRestore(view, service);
   if (previous === undefined) return pause(`update paused ${cause}; there is no previous spec to roll back to`);
   const dependencies = dependenciesOf(view, previous);

@@ -8,7 +8,7 @@
  *   (`Internal.ByUpdate`).
  */
 export { isDirty } from '../tasks/index.ts';
-export { canaryPromotion, promotionTime, requireCanary } from './canary.ts';
+export { awaitsStableReplica, canaryPromotion, promotionTime, requireCanary } from './canary.ts';
 export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';

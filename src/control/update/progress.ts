@@ -6,7 +6,8 @@ import type { SlotKey } from '../tasks/index.ts';
 /** The task that the update created in a slot. `settledAt` is the time at which it started running or failed to. */
 interface TrackedTask {
   readonly taskId: TaskId;
-  readonly createdAt: Instant;
+  /** The start of the deadline: the task's creation, or the end of an old task's shutdown if that is later. */
+  readonly countsFrom: Instant;
   readonly settledAt: Instant | undefined;
 }
 
@@ -83,20 +84,38 @@ export class UpdateProgress {
     return this.#active.delete(key);
   }
 
-  /** Tracks a slot's new task. `observedSettledAt` is when it started running or failed to, if it has. */
-  track(key: SlotKey, task: Task, observedSettledAt: Instant | undefined, wasActive: boolean): void {
+  /**
+   * Tracks a slot's new task.
+   *
+   * @param observedSettledAt When it started running or failed to, if it has.
+   * @param replaced The slot's old tasks that have been told to stop.
+   */
+  track(
+    key: SlotKey,
+    task: Task,
+    observedSettledAt: Instant | undefined,
+    wasActive: boolean,
+    replaced: readonly Task[],
+  ): void {
     const before = this.settledAt(key, task.ID);
     if (before !== undefined && !wasActive) return;
-    const createdAt = creationTime(task);
+    const stopTimes = replaced.flatMap(({ Status, Internal }) =>
+      Status.State === 'shutdown' ? Internal.AppliedAt : [],
+    );
+    // The earlier value counts too, because a task that has stopped can be deleted.
+    const countsFrom = Math.max(creationTime(task), this.#tracked.get(key)?.countsFrom ?? 0, ...stopTimes);
     const settledAt = before ?? observedSettledAt;
-    this.#tracked.set(key, { taskId: task.ID, createdAt, settledAt });
+    this.#tracked.set(key, { taskId: task.ID, countsFrom, settledAt });
     this.#active.add(key);
     if (settledAt !== undefined) {
       this.#settle(key, settledAt);
       return;
     }
     this.#starting.add(key);
-    if (this.#deadlineMs !== Number.POSITIVE_INFINITY) this.#deadlines.set(key, createdAt + this.#deadlineMs);
+    const { StartAfter, StartBy = countsFrom } = task.Internal;
+    const awaitsShutdown = replaced.some(({ ID, Status }) => ID === StartAfter && Status.State === 'running');
+    const deadline = (awaitsShutdown ? StartBy : countsFrom) + this.#deadlineMs;
+    if (deadline !== Number.POSITIVE_INFINITY) this.#deadlines.set(key, deadline);
   }
 
   /** Releases the slots whose update delay has elapsed, and returns the time of the next release. */
@@ -117,7 +136,7 @@ export class UpdateProgress {
       }
       this.#overdue.delete(key);
       if (tracked === undefined) continue;
-      const settledAt = tracked.createdAt + this.#deadlineMs;
+      const settledAt = tracked.countsFrom + this.#deadlineMs;
       this.#tracked.set(key, { ...tracked, settledAt });
       this.#settle(key, settledAt);
     }

@@ -1,5 +1,5 @@
 import { compareText } from '../../base/index.ts';
-import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
+import { isTerminal, type Service, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, isFinalTask, mayUpdateGlobal } from '../restart/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
@@ -17,6 +17,7 @@ import {
   slotRefOf,
   tasksInSlot,
 } from '../tasks/index.ts';
+import { rolloutDeadlineMs } from './deployment.ts';
 import { monitoredTask, settledTime } from './monitored-task.ts';
 import { UpdateProgress } from './progress.ts';
 import { Releases } from './releases.ts';
@@ -68,17 +69,16 @@ export class Rollout {
   /** The slots of a replicated service that have not been scanned yet, in descending order. */
   #unscanned: number[] = [];
 
-  constructor(service: Service, isGlobal: boolean) {
+  constructor(service: Service, isGlobal: boolean, deadlineMs = Number.POSITIVE_INFINITY) {
     this.version = service.Version.Index;
     this.isCanary = service.Internal.Canary !== undefined;
     this.isGlobal = isGlobal;
-    const deadlineMs = updateDeadlineMs(service.Spec) ?? Number.POSITIVE_INFINITY;
     this.progress = new UpdateProgress(rolloutPolicy(service).delayMs, deadlineMs);
   }
 
   /** Creates a rollout and starts its initial scan. A global service is scanned immediately. */
   static create(view: View, service: Service, isGlobal: boolean): Rollout {
-    const rollout = new Rollout(service, isGlobal);
+    const rollout = new Rollout(service, isGlobal, rolloutDeadlineMs(view, service));
     if (isGlobal) rollout.#scanNodes(view, service);
     else rollout.#unscanned = [...view.slotsOfService(service.ID)].sort((a, b) => b - a);
     return rollout;
@@ -175,6 +175,7 @@ export class Rollout {
           updateTask,
           settledTime(monitoredTask(updateTask, tasks.filter(isUpToDate), committed), committed),
           wasActive,
+          tasks.filter((task) => !isLive(task) && !isUpToDate(task)),
         );
     }
     if (live.length > 0 && live.every(({ Status }) => Status.State !== 'running')) {

@@ -24,6 +24,12 @@ export function specVersionOfSlot({ Internal }: Service, slot: number): number {
   return Canary === undefined || Canary.Slots.includes(slot) ? SpecVersion : PreviousSpecVersion;
 }
 
+/** Returns the number of slots that a service fills. It exceeds the replica count if a canary would otherwise be alone. */
+export function desiredSlots({ Spec, Internal: { Canary } }: Service): number {
+  const replicas = desiredReplicas(Spec);
+  return Canary === undefined || replicas === 0 ? replicas : Math.max(replicas, Canary.Slots.length + 1);
+}
+
 /** Returns the specs from which the service creates tasks: the current one, and during a canary the previous one. */
 export function specsInUse(service: Pick<Service, 'Spec'> & Partial<Service>): readonly ServiceSpec[] {
   const { Spec, PreviousSpec, Internal } = service;

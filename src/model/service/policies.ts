@@ -122,22 +122,34 @@ export function unreachableTimeoutMs(spec: ServiceSpec): number {
 }
 
 /** The same as the default start period of a readiness probe, in milliseconds. */
-const ROUTED_DEADLINE_MS = 600_000;
+const DEFAULT_DEADLINE_MS = 600_000;
 
 /**
- * Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. A
- * readiness probe or a route brings a limit, because nothing else ends the wait for a task that never becomes ready.
+ * Returns how long an update's new task may take to run, or `undefined` for no limit as in Swarm. A readiness probe or a
+ * route brings a limit, because nothing else ends the wait for a task that never becomes ready.
+ *
+ * @param timeoutMs The timeout of the deployment that makes the update. It extends a limit that the user has not set.
  */
-export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
+export function updateDeadlineMs(spec: ServiceSpec, timeoutMs = 0): number | undefined {
   const configuredMs = configuredDeadlineMs(spec);
-  if (configuredMs !== undefined || !hasHttpRoutes(spec.Labels)) return configuredMs;
-  return ROUTED_DEADLINE_MS + nanosToMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0);
+  if (configuredMs !== undefined) return configuredMs;
+  if (readinessProbeOf(spec) === undefined && !hasHttpRoutes(spec.Labels)) return undefined;
+  return Math.max(timeoutMs, DEFAULT_DEADLINE_MS + healthStartPeriodMs(spec));
 }
 
-/** Like `updateDeadlineMs`, but without the default for a service with routes. */
+/** Like `updateDeadlineMs`, but only if a label sets the limit. */
 export function configuredDeadlineMs(spec: ServiceSpec): number | undefined {
-  const readiness = probesOf(spec.TaskTemplate?.ContainerSpec).find(({ kind }) => kind === 'Readiness');
-  return labelValue(spec, 'ruche.update.deadline') ?? readiness?.startPeriodMs;
+  const hasStartPeriod = spec.TaskTemplate?.ContainerSpec?.Labels?.['ruche.probe.readiness.start-period'] !== undefined;
+  const startPeriodMs = hasStartPeriod ? readinessProbeOf(spec)?.startPeriodMs : undefined;
+  return labelValue(spec, 'ruche.update.deadline') ?? startPeriodMs;
+}
+
+export function healthStartPeriodMs(spec: ServiceSpec): number {
+  return nanosToMs(spec.TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0);
+}
+
+function readinessProbeOf(spec: ServiceSpec) {
+  return probesOf(spec.TaskTemplate?.ContainerSpec).find(({ kind }) => kind === 'Readiness');
 }
 
 /** Returns the time between the stop signal and SIGKILL. 0 kills the container immediately. */

@@ -40,6 +40,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   /** Secret drivers are not supported, so a secret has the fields of a config. */
   Secrets: list(configSpecSchema),
   Configs: list(configSpecSchema),
+  /** Keeps the services of the stack that are not listed as they are, instead of removing them. */
+  Partial: bool(),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -61,7 +61,7 @@ export interface RevisionRecord {
   readonly State: DeploymentState;
   /** The revision that a manual rollback copied. */
   readonly CopyOf?: number;
-  /** The revision that the stack returns to if this one fails. A first deployment has none. */
+  /** The revision that the stack returns to if this one fails. A first deployment and a manual rollback have none. */
   readonly RollbackTo?: number;
   readonly Failure?: DeploymentFailure;
   /** What else the user should know about the result, as full sentences. */
@@ -89,6 +89,8 @@ export interface ServiceProgress {
   readonly StartedAt?: Instant;
   /** Set once a task may have opened the service's local volumes with an image that the rollback would replace. */
   readonly HasTouchedData?: true;
+  /** Only a service that the release does not change has this: the number of its replicas that were already failing. */
+  readonly FailingBefore?: number;
 }
 
 /** The state machine of a stack's newest revision. See docs/decisions/61-stack-deployments.md. */
@@ -103,6 +105,8 @@ export interface Deployment {
   readonly TimeoutMs: number;
   /** The store time of the last progress. It is absent while the deadline is suspended. */
   readonly ProgressAt?: Instant;
+  /** The number of old tasks that were stopping at the last step. A change of it is progress. */
+  readonly Stopping?: number;
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;
@@ -143,6 +147,12 @@ export function isInProgress(state: DeploymentState): boolean {
 
 export const stackKind: Kind<StoredStack, 'has'> = {
   level: LEVEL_0_3,
+  features: ({ Deployment }) => [
+    ...(Deployment.Stopping === undefined ? [] : [{ name: 'counting stopping tasks', level: LEVEL_0_4 } as const]),
+    ...(Deployment.Services.some(({ FailingBefore }) => FailingBefore !== undefined)
+      ? [{ name: 'tolerating earlier failures', level: LEVEL_0_4 } as const]
+      : []),
+  ],
   nameOf: (stack) => stack.Spec.Name,
   indexes: { has: ({ Volumes }) => (Volumes?.length > 0 ? 'volumes' : undefined) },
   events: {

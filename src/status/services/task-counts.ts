@@ -1,7 +1,7 @@
 import { isInCurrentIteration, isKnownToRun } from '../../control/tasks/index.ts';
 import {
   activeRuns,
-  desiredReplicas,
+  desiredSlots,
   maxConcurrent,
   type Service,
   serviceModeKind,
@@ -20,7 +20,7 @@ export function serviceStatus(view: View, service: Service): ServiceStatus {
   if (service.JobStatus !== undefined) return jobStatus(view, service, service.JobStatus.JobIteration.Index);
   const { running, desiredRunning, complete } = view.taskTotals(service.ID);
   // A global service has no replica count, so its desired count is the number of tasks that should run.
-  const DesiredTasks = serviceModeKind(service.Spec) === 'global' ? desiredRunning : desiredReplicas(service.Spec);
+  const DesiredTasks = serviceModeKind(service.Spec) === 'global' ? desiredRunning : desiredSlots(service);
   return { RunningTasks: running, DesiredTasks, CompletedTasks: complete };
 }
 

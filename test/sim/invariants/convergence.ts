@@ -4,6 +4,7 @@ import {
   compareStates,
   conditionsOf,
   desiredReplicas,
+  desiredSlots,
   type EndpointRecord,
   endpointRecordKey,
   equalCanonical,
@@ -153,9 +154,7 @@ function restartsAlways({ Spec }: Service): boolean {
 }
 
 function desiredTaskCount(view: View, service: Service): number {
-  return serviceModeKind(service.Spec) === 'replicated'
-    ? desiredReplicas(service.Spec)
-    : eligibleNodes(view, service).length;
+  return serviceModeKind(service.Spec) === 'replicated' ? desiredSlots(service) : eligibleNodes(view, service).length;
 }
 
 function eligibleNodes(view: View, service: Service): readonly Node[] {

@@ -140,7 +140,9 @@ function describeObjects({ view, candidate }: Decision): Plan['Objects'] {
     if (External) continue;
     const existing = view.get(Kind, ID);
     const isOtherVersion = before === undefined ? existing === undefined && Name !== payload.Name : before.ID !== ID;
-    if (isOtherVersion) objects.push({ Kind, Name, Action: 'update', Version: payload.Name });
+    // After a partial deployment, a revision can have two versions of one object.
+    const isInUse = current?.Payloads.some((used) => used.ID === ID);
+    if (isOtherVersion && !isInUse) objects.push({ Kind, Name, Action: 'update', Version: payload.Name });
     else if (existing === undefined) objects.push({ Kind, Name, Action: 'create' });
     else if (!equalCanonical(existing.Spec.Labels, candidate.view.get(Kind, ID)?.Spec.Labels))
       objects.push({ Kind, Name, Action: 'relabel' });

@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { stackOf } from '../../../test/support/compose-model.ts';
+import { stackRequestOf } from './request.ts';
+import { selectServices } from './select.ts';
+
+const file = `
+name: shop
+services:
+  web: {image: web, depends_on: [api], configs: [site]}
+  api: {image: api, depends_on: [db]}
+  db: {image: db, secrets: [password]}
+  mail: {image: mail, depends_on: [web], networks: [outside], secrets: [token]}
+networks: {outside: {}}
+configs: {site: {content: text}}
+secrets: {password: {file: key}, token: {file: key}}
+`;
+
+test('selects services with their indirect dependencies, and only the objects that they use', () => {
+  const stack = selectServices(stackOf({ files: { 'compose.yaml': file, key: 'x' } }), ['web']);
+  expect(stack.services.map(({ key }) => key)).toEqual(['db', 'api', 'web']);
+  expect(stackRequestOf(stack)).toMatchObject({
+    Partial: true,
+    Networks: [{ Name: `${stack.name}_default` }],
+    Secrets: [{ Name: `${stack.name}_password` }],
+    Configs: [{ Name: `${stack.name}_site` }],
+  });
+});
