@@ -1,3 +1,4 @@
+import { slotKeyOf } from '../../../src/control/tasks/index.ts';
 import {
   compareStates,
   creationTime,
@@ -16,29 +17,41 @@ const RECORDED_WITHIN_MS = 5_000;
 export const updatesProgress: Invariant = {
   name: 'updates-progress',
   description: 'a new task that is not running by its update deadline is counted as failed',
-  observe: (world) => ({
-    onCommit: ({ changes }) => {
-      for (const changed of changes)
-        if (changed.table === 'service' && changed.after?.UpdateStatus?.Message.includes('did not start within'))
-          world.count('branch update deadline exceeded');
-    },
-    onTick: (view) => {
-      if (view === undefined) return;
-      for (const service of view.list('service')) {
-        const deadlineMs = countsFailures(service) ? updateDeadlineMs(service.Spec) : undefined;
-        if (deadlineMs === undefined) continue;
-        for (const task of view.tasksOfService(service.ID)) {
-          if (!isAwaitedByUpdate(service, task)) continue;
-          const overdueMs = view.storeTime - creationTime(task) - deadlineMs - RECORDED_WITHIN_MS;
-          if (overdueMs > 0 && world.timeline.now - world.faultFreeSince() > ms(RECORDED_WITHIN_MS))
-            world.fail(
-              'updates-progress',
-              `task ${task.ID} of ${service.Spec.Name} is still ${task.Status.State} after its update deadline`,
-            );
+  observe: (world) => {
+    /** When a task last stopped in each slot. The deadline does not count the shutdown of an old task. */
+    const stopTimes = new Map<string, number>();
+    return {
+      onCommit: ({ changes }) => {
+        for (const changed of changes) {
+          if (changed.table === 'task' && changed.after?.Status.State === 'shutdown') {
+            const slot = slotKeyOf(changed.after);
+            stopTimes.set(slot, Math.max(stopTimes.get(slot) ?? 0, changed.after.Internal.AppliedAt));
+          }
+          if (changed.table === 'service' && changed.after?.UpdateStatus?.Message.includes('did not start within'))
+            world.count('branch update deadline exceeded');
         }
-      }
-    },
-  }),
+      },
+      onTick: (view) => {
+        if (view === undefined) return;
+        for (const service of view.list('service')) {
+          const deadlineMs = countsFailures(service) ? updateDeadlineMs(service.Spec) : undefined;
+          if (deadlineMs === undefined) continue;
+          for (const task of view.tasksOfService(service.ID)) {
+            if (!isAwaitedByUpdate(service, task)) continue;
+            const awaitsShutdown = view.get('task', task.Internal.StartAfter ?? '')?.Status.State === 'running';
+            const stoppedBy = awaitsShutdown ? task.Internal.StartBy : stopTimes.get(slotKeyOf(task));
+            const overdueMs =
+              view.storeTime - Math.max(creationTime(task), stoppedBy ?? 0) - deadlineMs - RECORDED_WITHIN_MS;
+            if (overdueMs > 0 && world.timeline.now - world.faultFreeSince() > ms(RECORDED_WITHIN_MS))
+              world.fail(
+                'updates-progress',
+                `task ${task.ID} of ${service.Spec.Name} is still ${task.Status.State} after its update deadline`,
+              );
+          }
+        }
+      },
+    };
+  },
 };
 
 /** Returns whether the service's update counts failures. Rollbacks have their own settings and are not checked. */
