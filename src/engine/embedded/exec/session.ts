@@ -17,6 +17,7 @@ import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { runcMessage } from '../runtime/runc-message.ts';
 import { watchForBackgroundChildren } from './background-children.ts';
+import { repeatMissedExit } from './missed-exit.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 
 const SIGNAL_BASE = 128;
@@ -68,6 +69,7 @@ export class ExecSession {
   readonly #output: AsyncIterable<OutputFrame>;
   #watcher: FSWatcher | undefined;
   #hasExited = false;
+  readonly #runcExit = new AbortController();
   /** Aborts when the process has exited and only its background children keep runc running. */
   readonly #leftInBackground = new AbortController();
 
@@ -77,11 +79,14 @@ export class ExecSession {
     const exited = Promise.withResolvers<number>();
     this.#child.once('exit', (code, signal) => {
       this.#hasExited = true;
+      this.#runcExit.abort();
       exited.resolve(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
     });
     this.#child.once('error', () => exited.resolve(SIGNAL_BASE));
     this.started = this.#waitForStart(exited.promise);
     this.started.catch(() => undefined); // Callers that need the result await it themselves.
+    // This rejects when the process or runc is gone, and then there is nothing left to do.
+    this.started.then(({ pid }) => repeatMissedExit(pid, this.#runcExit.signal)).catch(() => undefined);
     this.exitCode = this.#resolveExitCode(exited.promise);
     const frames = mergeOutput(
       [
@@ -144,11 +149,9 @@ export class ExecSession {
   /** With a terminal, this is not needed, because runc does not wait for other processes that have it open. */
   async #endDespiteBackgroundChildren(onExit: (exitCode: number) => void): Promise<void> {
     const child = this.#child;
-    const runcExit = new AbortController();
-    child.once('exit', () => runcExit.abort());
     const { pid } = await this.started;
     const logPath = join(this.#options.directory, 'log');
-    await watchForBackgroundChildren(child, { pid, logPath, signal: runcExit.signal }, (exitCode) => {
+    await watchForBackgroundChildren(child, { pid, logPath, signal: this.#runcExit.signal }, (exitCode) => {
       this.#hasExited = true;
       this.#leftInBackground.abort();
       child.stdin?.destroy();
