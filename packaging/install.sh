@@ -29,6 +29,8 @@ for file in $files; do
   install -D -m "$mode" "files/$file" "/usr/local/$file.new"
 done
 for file in $files; do mv -f "/usr/local/$file.new" "/usr/local/$file"; done
+# A tarball without runc must not inherit that of an earlier one, which nothing would update.
+[ -e files/lib/ruche/runc ] || rm -f /usr/local/lib/ruche/runc /usr/local/lib/ruche/libseccomp.so.2
 echo "$files" >/usr/local/lib/ruche/installed-files
 
 /usr/local/lib/ruche/host-setup configure

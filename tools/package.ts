@@ -10,6 +10,7 @@ import { bundle } from './bundle.ts';
 import { buildDeb, buildTarball } from './package/archives.ts';
 import { type Architecture, fetchRuntime, formatLicenses, formatSbom, recordLibraries } from './package/components.ts';
 import { buildNpmClient } from './package/npm-client.ts';
+import { fetchRunc, type PackagedRunc, whyRuncIsUnavailable } from './package/runc.ts';
 
 const builders = { deb: buildDeb, tar: buildTarball };
 /** `npm` is the client, which is the same for all architectures. */
@@ -22,13 +23,15 @@ const command = new Command('npm run package --')
   .option('--version <version>', 'Version that the packages and the program report', sourceVersion)
   .option('--output <directory>', 'Directory for the packages; earlier packages in it are deleted', 'dist/packages')
   .option('--fast', 'Compress quickly, for tests', false)
+  .option('--without-runc', "Do not include runc, so that nodes use their distribution's", false)
   .parse();
-const { arch, format, version, output, fast } = command.opts<{
+const { arch, format, version, output, fast, withoutRunc } = command.opts<{
   arch: Architecture[];
   format: Array<keyof typeof builders | 'npm'>;
   version: string;
   output: string;
   fast: boolean;
+  withoutRunc: boolean;
 }>();
 if (!/^\d+\.\d+\.\d+(-[a-z0-9.]+)?$/.test(version)) command.error('the version must look like 1.2.3 or 1.2.3-rc.1');
 
@@ -40,6 +43,15 @@ const setVersion: Plugin = {
 const artifacts = () =>
   readdirSync(output).filter((name) => /^ruche(_.+\.(deb|tar\.gz|cdx\.json)|-client-.+\.tgz)$/.test(name));
 
+async function runcFor(architecture: Architecture): Promise<PackagedRunc | undefined> {
+  const reason = withoutRunc ? '--without-runc is set' : whyRuncIsUnavailable(architecture);
+  if (reason === undefined) return await fetchRunc();
+  process.stderr.write(
+    `Warning: the ${architecture} packages include no runc, because ${reason}. Nodes will use their distribution's, which may have known escapes.\n`,
+  );
+  return undefined;
+}
+
 async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, work: string): Promise<void> {
   const program = join(work, 'ruche.mjs');
   const libraries = new Set<string>();
@@ -47,8 +59,10 @@ async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, 
   for (const architecture of arch) {
     const runtime = await fetchRuntime(architecture, work);
     const components = [runtime, ...[...libraries].sort()];
-    const sbom = formatSbom(version, components);
-    const contents = { version, architecture, program, runtime, sbom, licenses: formatLicenses(components) };
+    const runc = await runcFor(architecture);
+    const sbom = formatSbom(version, components, runc?.components);
+    const licenses = formatLicenses(components, runc?.components);
+    const contents = { version, architecture, program, runtime, runc, sbom, licenses };
     const stem = resolve(output, `ruche_${version}_${architecture}`);
     writeFileSync(`${stem}.cdx.json`, sbom);
     for (const name of names) {

@@ -14,6 +14,12 @@ for directory in /run/netns /run/docker/plugins; do
   mount -t tmpfs -o mode=755 tmpfs "$directory"
 done
 
+# With --packaged-runc, that runc comes first in the search path.
+if [ -d "$run/sbin" ]; then
+  mount --bind "$run/sbin" /usr/local/sbin
+  /usr/local/sbin/runc --version
+fi
+
 # A sysfs mount shows the links of the network namespace in which it was mounted.
 mkdir -p "$run/sys"
 mount -t sysfs sysfs "$run/sys"

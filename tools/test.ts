@@ -11,6 +11,7 @@ import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
 import { isSoak } from '../test/support/tier.ts';
+import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
 import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
 import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites, soakOnlySuites } from './test-suites.ts';
@@ -21,12 +22,13 @@ interface Step {
 }
 
 const USAGE = `Usage: npm test
-       npm run test:full -- [--list] [--resume] [SUITE... | FILE...]
-       npm run soak -- [--list] [--resume] [SUITE... | FILE...]
+       npm run test:full -- [--list] [--resume] [--packaged-runc] [SUITE... | FILE...]
+       npm run soak -- [--list] [--resume] [--packaged-runc] [SUITE... | FILE...]
        npm run test:vm
 
-  --list    list the suites and show which of them have passed
-  --resume  skip the suites that passed the last time they ran
+  --list           list the suites and show which of them have passed
+  --resume         skip the suites that passed the last time they ran
+  --packaged-runc  use the runc of Ruche's packages instead of this machine's
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
@@ -51,6 +53,8 @@ const workDirectory = await createRunDirectory();
 /** The TMPDIR of all steps. Anything named `ruche*` that remains in it at the end has leaked. */
 const scratch = join(workDirectory, 't');
 mkdirSync(scratch);
+// test-sandbox.sh mounts this directory.
+if (options['packaged-runc']) writeRunc(await fetchRunc(), join(workDirectory, 'sbin'), '/usr/local/sbin');
 
 let passed = 0;
 /** Repeated in the summary, because CI systems often show only the end of the output. */
@@ -283,10 +287,12 @@ function readArguments() {
     const flag = { type: 'boolean', default: false } as const;
     const { values, positionals: suites } = parseArgs({
       allowPositionals: true,
-      options: { full: flag, vm: flag, list: flag, resume: flag },
+      options: { full: flag, vm: flag, list: flag, resume: flag, 'packaged-runc': flag },
     });
-    if (!values.full && (values.list || values.resume || suites.length > 0))
+    if (!values.full && (values.list || values.resume || values['packaged-runc'] || suites.length > 0))
       throw new Error('this tier takes no arguments');
+    const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64');
+    if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
     if (suites.every((name) => name.endsWith('.test.ts') && existsSync(name)))
       return { ...values, suites: [] as string[], files: suites };
     const unknown = suites.find((suite) => !allSuites.includes(suite));

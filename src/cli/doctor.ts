@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { callApi } from '../client/index.ts';
+import { callApi, fetchApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, type Finding, formatFindings } from '../diagnostics/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
@@ -14,7 +14,8 @@ export function registerDoctor(program: Command): void {
     .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
     .option('--json', 'Print the results as JSON')
     .action(async (options: { config?: string; json?: true }) => {
-      const findings = await checkHost(await readConfiguration(options.config));
+      const configuration = await readConfiguration(options.config);
+      const findings = await checkHost(configuration, () => fetchApi(configuration.dockerSocket, '/version'));
       printResult(options, findings, formatFindings(findings));
       if (findings.some((finding) => finding.state === 'missing')) process.exitCode = 1;
     });

@@ -32,6 +32,11 @@ const nodeCondition = named('NodeCondition', {
   Fix: text('What to do.'),
 });
 
+const runtimeWarning = named('RuntimeWarning', {
+  Message: text('Names a runc with known escapes. This does not make the cluster degraded.'),
+  Fix: text('What to install.'),
+});
+
 const nodeSummary = named('NodeSummary', {
   Kind: oneOf('node'),
   ID: text(),
@@ -46,6 +51,7 @@ const nodeSummary = named('NodeSummary', {
   Resources: resources,
   DiskPressure: flag(),
   Conditions: list(nodeCondition, 'What the node cannot do although it is ready.'),
+  RuntimeWarning: optional(runtimeWarning),
   Reachability: optional(oneOf('unknown', 'unreachable', 'reachable')),
 });
 export type NodeSummary = Type.Static<typeof nodeSummary>;

@@ -355,6 +355,14 @@ export {
   type RecordingErrors,
   type UnreachablePeers,
 } from './node/node.ts';
+export {
+  dockerRuncReport,
+  isHardenedRunc,
+  RUNC_VERSION_PATTERN,
+  type RuncReport,
+  runcReport,
+  runcWarning,
+} from './node/runc.ts';
 export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
 export { featureLevelError, rucheVersionOf } from './node/version.ts';
 export {

@@ -76,6 +76,7 @@ export {
   undefinedIfNotFound,
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
+export { findRunc, parseRuncVersion, type RuncProgram } from './runc.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';

@@ -28,6 +28,7 @@ import {
   probeProblem,
   publishAddressesOf,
   reservations,
+  runcWarning,
   type Service,
   serviceModeKind,
   type Task,
@@ -58,6 +59,7 @@ export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | 
 
 export function summarizeNode(node: Node): NodeSummary {
   const { NanoCPUs = 0, MemoryBytes = 0 } = node.Description?.Resources ?? {};
+  const RuntimeWarning = runcWarning(node.Description?.Internal?.Runc);
   return {
     Kind: 'node',
     ID: node.ID,
@@ -75,6 +77,7 @@ export function summarizeNode(node: Node): NodeSummary {
       const { label, fix } = conditionTraits[Type];
       return { Type, Label: label, Message, Fix: fix };
     }),
+    ...(RuntimeWarning && { RuntimeWarning }),
     ...(node.ManagerStatus && { Reachability: node.ManagerStatus.Reachability }),
   };
 }

@@ -5,6 +5,7 @@ import { completionScripts } from '../../src/cli/completion.ts';
 import { execOutput } from '../../src/os/index.ts';
 import type { Architecture } from './components.ts';
 import { formatManPage } from './man-page.ts';
+import { type PackagedRunc, writeRunc } from './runc.ts';
 
 /** Debian requires an address. The project has none, so whoever publishes packages sets the usual variables. */
 const MAINTAINER = `${process.env.DEBFULLNAME ?? 'The Ruche authors'} <${process.env.DEBEMAIL ?? 'ruche@example.org'}>`;
@@ -16,6 +17,7 @@ interface Contents {
   readonly program: string;
   /** The directory of the Node.js runtime. */
   readonly runtime: string;
+  readonly runc: PackagedRunc | undefined;
   readonly sbom: string;
   readonly licenses: string;
 }
@@ -34,6 +36,7 @@ export async function buildDeb(contents: Contents, { directory, stem, fast }: Ta
   const version = contents.version.replace('-', '~');
   const date = new Date().toUTCString().replace('GMT', '+0000');
   writeCommonFiles(join(directory, 'usr'), contents, 'vendor-completions');
+  if (contents.runc) writeRunc(contents.runc, join(directory, 'usr/lib/ruche'), '/usr/lib/ruche');
   writeFiles(directory, 0o644, {
     'lib/systemd/system/ruche.service': template('ruche.service', { PREFIX: '/usr' }),
     'usr/share/lintian/overrides/ruche': template('debian/lintian-overrides'),
@@ -42,10 +45,17 @@ export async function buildDeb(contents: Contents, { directory, stem, fast }: Ta
       `ruche (${version}) stable; urgency=medium\n\n  * NEWS.gz lists the changes.\n\n -- ${MAINTAINER}  ${date}\n`,
     ),
   });
+  const RUNC = contents.runc ? 'It also includes runc.' : "It includes no runc, and uses the distribution's.";
   const shell = (script: string) => execOutput('sh', ['-c', script], { cwd: directory });
   const SIZE = (await shell('du -sk --apparent-size . | cut -f 1')).trim();
   writeFiles(join(directory, 'DEBIAN'), 0o644, {
-    control: template('debian/control', { VERSION: version, ARCHITECTURE: contents.architecture, MAINTAINER, SIZE }),
+    control: template('debian/control', {
+      VERSION: version,
+      ARCHITECTURE: contents.architecture,
+      MAINTAINER,
+      SIZE,
+      RUNC,
+    }),
     md5sums: await shell('find lib usr -type f | sort | xargs md5sum'),
   });
   for (const script of ['preinst', 'postinst', 'prerm', 'postrm'])
@@ -58,6 +68,7 @@ export async function buildDeb(contents: Contents, { directory, stem, fast }: Ta
 export async function buildTarball(contents: Contents, { directory, stem, fast }: Target): Promise<void> {
   const top = join(directory, 'ruche');
   writeCommonFiles(join(top, 'files'), contents, 'site-functions');
+  if (contents.runc) writeRunc(contents.runc, join(top, 'files/lib/ruche'), '/usr/local/lib/ruche');
   writeFiles(top, 0o644, {
     'files/lib/systemd/system/ruche.service': template('ruche.service', { PREFIX: '/usr/local' }),
     'files/share/doc/ruche/LICENSE': readFileSync('LICENSE'),

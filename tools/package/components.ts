@@ -1,4 +1,4 @@
-// The third-party software in a package. Each component is the directory of an npm package.
+// The third-party software in a package. A component that is a string is the directory of an npm package.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,6 +6,17 @@ import type { Plugin } from 'esbuild';
 import { execOutput } from '../../src/os/index.ts';
 
 export type Architecture = 'amd64' | 'arm64';
+
+/** A program or library that does not come from npm. */
+export interface NativeComponent {
+  readonly name: string;
+  readonly version: string;
+  /** An SPDX expression. */
+  readonly license: string;
+  readonly purl: string;
+  readonly cpe: string;
+  readonly notices: readonly string[];
+}
 
 /**
  * Returns the directory of the pinned Node.js runtime. The runtime of another architecture is downloaded into `work`.
@@ -50,21 +61,25 @@ export function recordLibraries(found: Set<string>, { skipsUnused = false } = {}
 }
 
 /** Returns the license and notice files of the components as one text. */
-export function formatLicenses(components: readonly string[]): string {
-  return components
-    .map((directory) => {
-      const { name, version, license } = readManifest(directory);
-      const texts = readdirSync(directory)
-        .filter((file) => /^((un)?licen[cs]e|notice|copying|copyright)/i.test(file))
-        .map((file) => readFileSync(join(directory, file), 'utf8'));
-      return [`===== ${name} ${version} (${license}) =====\n`, ...texts].join('\n');
-    })
+export function formatLicenses(directories: readonly string[], native: readonly NativeComponent[] = []): string {
+  const fromNpm = directories.map((directory) => {
+    const notices = readdirSync(directory)
+      .filter((file) => /^((un)?licen[cs]e|notice|copying|copyright)/i.test(file))
+      .map((file) => readFileSync(join(directory, file), 'utf8'));
+    return { ...readManifest(directory), notices };
+  });
+  return [...fromNpm, ...native]
+    .flatMap(({ name, version, license, notices }) => [`===== ${name} ${version} (${license}) =====\n`, ...notices])
     .join('\n');
 }
 
 /** Returns a software bill of materials in the CycloneDX 1.5 JSON format. */
-export function formatSbom(rucheVersion: string, directories: readonly string[]): string {
-  const components = directories.map(readManifest).map(({ name, version, license }) => ({
+export function formatSbom(
+  rucheVersion: string,
+  directories: readonly string[],
+  native: readonly NativeComponent[] = [],
+): string {
+  const fromNpm = directories.map(readManifest).map(({ name, version, license }) => ({
     type: 'library',
     name,
     version,
@@ -76,6 +91,15 @@ export function formatSbom(rucheVersion: string, directories: readonly string[])
       cpe: `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*`,
     }),
   }));
+  const others = native.map(({ name, version, license, purl, cpe }) => ({
+    type: 'library',
+    name,
+    version,
+    purl,
+    licenses: [{ expression: license }],
+    cpe,
+  }));
+  const components = [...fromNpm, ...others];
   const metadata = { component: { type: 'application', name: 'ruche', version: rucheVersion } };
   const sbom = { bomFormat: 'CycloneDX', specVersion: '1.5', version: 1, metadata, components };
   return `${JSON.stringify(sbom, undefined, 2)}\n`;

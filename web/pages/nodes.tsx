@@ -111,6 +111,9 @@ export function NodePage({ id }: { id: string }) {
           {`${sentence(Label)}: ${Message}. ${Fix}`}
         </Notice>
       ))}
+      {node.RuntimeWarning && (
+        <Notice tone="warn">{`${node.RuntimeWarning.Message}. ${sentence(node.RuntimeWarning.Fix)}.`}</Notice>
+      )}
       <div className="stats facts">
         <Stat label="Tasks" value={active.length} />
         <Stat label="CPU reserved" value={reserved('NanoCPUs', cores)} />

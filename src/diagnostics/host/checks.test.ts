@@ -27,7 +27,7 @@ test.each(
   expect(programFinding(program, '/usr/bin/it')).toEqual({ name, state: 'ok', detail: '/usr/bin/it' });
 });
 
-test.each(['runc', 'conmon', 'ip', 'nft'])('reports an installed %s that does not work', async (name) => {
+test.each(['conmon', 'ip', 'nft'])('reports an installed %s that does not work', async (name) => {
   const program = programs.find((candidate) => candidate.name === name) ?? expect.unreachable();
   expect(await checkProgram(program, '/usr/bin/it', async () => 'version 1')).toMatchObject({ state: 'ok' });
   expect(await checkProgram(program, '/usr/bin/it', () => Promise.reject(new Error('it timed out')))).toMatchObject({
@@ -56,13 +56,17 @@ test('reports a check that throws as a note', async () => {
 });
 
 test('skips the checks for the embedded engine when a Docker Engine is configured', async () => {
-  const findings = await checkHost({ ...configuration, engine: 'docker', dockerSocket: '/nonexistent.sock' });
+  const findings = await checkHost(
+    { ...configuration, engine: 'docker', dockerSocket: '/nonexistent.sock' },
+    async () => ({}),
+  );
   const names = findings.map(({ name }) => name);
   expect(names).toEqual([
     'root',
     'group',
     'flock',
     'Docker Engine',
+    'runc',
     'nft',
     'WireGuard',
     'haproxy',

@@ -2,10 +2,12 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
+import { findRunc } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import { type Run, runOnHost } from '../network/inspect.ts';
 import { checkNftFeatures } from '../network/nft-features.ts';
 import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
+import { checkDockerRunc, checkEmbeddedRunc } from './runc.ts';
 
 /** The daemon settings that determine what the host must provide. */
 interface HostSettings {
@@ -38,13 +40,6 @@ const binaryPaths = (name: string) =>
 
 /** The programs and files that the embedded engine and the data plane need. */
 export const programs: readonly Program[] = [
-  {
-    name: 'runc',
-    files: binaryPaths('runc'),
-    packageName: 'runc',
-    purpose: 'required to run containers',
-    versionOption: '--version',
-  },
   {
     name: 'conmon',
     files: binaryPaths('conmon'),
@@ -169,6 +164,8 @@ export function programFinding(
   return { name, state, detail: `not found; ${purpose}`, fix: `apt-get install ${packageName}` };
 }
 
+const runc: Check = async () => checkEmbeddedRunc(await findRunc(), runOnHost);
+
 const wireguard: Check = async () => {
   const directory = `/lib/modules/${release()}`;
   const lists = ['modules.dep', 'modules.builtin'].map((name) =>
@@ -268,12 +265,17 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
       };
 };
 
-/** Checks that the host provides everything that the configuration needs. The checks change nothing. */
-export function checkHost(configuration: HostSettings): Promise<Finding[]> {
+/**
+ * Checks that the host provides everything that the configuration needs. The checks change nothing.
+ *
+ * @param readDockerVersion Returns the Docker Engine's response to `GET /version`.
+ */
+export function checkHost(configuration: HostSettings, readDockerVersion: () => Promise<unknown>): Promise<Finding[]> {
+  const dockerRunc: Check = () => checkDockerRunc(readDockerVersion);
   const engine =
     configuration.engine === 'docker'
-      ? [dockerEngine, ...programs.filter(({ name }) => name === 'nft').map(program), wireguard]
-      : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
+      ? [dockerEngine, dockerRunc, ...programs.filter(({ name }) => name === 'nft').map(program), wireguard]
+      : [runc, ...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
     [
       root,

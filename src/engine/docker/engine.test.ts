@@ -48,9 +48,10 @@ describe('API version negotiation', () => {
 
   test('negotiates again when a watch restarts, because the engine may have been upgraded', async () => {
     const { stub, engine } = await connectWithHandler((_call, response) => void response.end());
+    const callsToConnect = stub.calls.length;
     for (const _time of [1, 2])
       await expect(Array.fromAsync(engine.watch(never))).rejects.toThrow('the event stream ended');
-    expect(stub.calls.filter(({ path }) => path === '/version')).toHaveLength(3);
+    expect(stub.calls.slice(callsToConnect).filter(({ path }) => path === '/version')).toHaveLength(2);
   });
 });
 

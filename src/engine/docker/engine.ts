@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { RucheError } from '../../base/index.ts';
 import {
   type ContainerId,
+  dockerRuncReport,
   LOG_ATTRIBUTE_OPTIONS,
   type NodeDescription,
   type PullCredentials,
@@ -104,7 +105,8 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     const call = { method: 'GET', path: '/plugins', timeoutMs: this.#deadlines.queryMs, signal } as const;
     // The Engine API defines this shape.
     const plugins = (await ignoreNotFound(this.#connection.call(call))) as readonly ManagedPlugin[] | null | undefined;
-    return describeEngine(this.#connection.address, info, plugins ?? []);
+    const Runc = dockerRuncReport(await this.#connection.call({ ...call, path: '/version' }));
+    return { ...describeEngine(this.#connection.address, info, plugins ?? []), ...(Runc && { Internal: { Runc } }) };
   }
 
   async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {

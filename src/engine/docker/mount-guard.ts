@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { readTar } from '../../images/tar/index.ts';
+import { dockerRuncReport, isHardenedRunc } from '../../model/index.ts';
 import { readHostLink } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
@@ -78,8 +79,7 @@ export class MountGuard {
   }
 
   async #hasHardenedRunc(signal: AbortSignal): Promise<boolean> {
-    const version = await this.#get<{ Components?: Array<{ Name: string; Version: string }> }>('/version', signal);
-    return isHardenedRunc(version.Components?.find(({ Name }) => Name === 'runc')?.Version ?? '');
+    return isHardenedRunc(dockerRuncReport(await this.#get('/version', signal))?.Version ?? '');
   }
 
   #linksOfImage(image: string, container: string): Promise<ReadonlyMap<string, string>> {
@@ -116,13 +116,6 @@ export class MountGuard {
     // The Engine API defines the shape.
     return (await this.#connection.call({ method: 'GET', path, timeoutMs: this.#timeoutMs, signal })) as T;
   }
-}
-
-/** Reports whether a version of runc has the fixes for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881. */
-export function isHardenedRunc(version: string): boolean {
-  const [major = 0, minor = 0, patch = 0] = /^(\d+)\.(\d+)\.(\d+)(?![-~]rc)/.exec(version)?.slice(1).map(Number) ?? [];
-  if (major !== 1) return major > 1;
-  return minor > 3 || (minor === 3 && patch >= 3) || (minor === 2 && patch >= 8);
 }
 
 /** A daemon without root cannot look into the engine's volumes. */

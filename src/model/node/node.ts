@@ -8,6 +8,7 @@ import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
 import type { NodeCondition } from './condition-types.ts';
+import type { RuncReport } from './runc.ts';
 
 export const nodeSpecSchema = struct('NodeSpec', {
   Name: string(),
@@ -72,6 +73,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     /** The node's paths below /dev. Read them with `unmetNeeds`, because the list is not complete. */
     readonly Devices?: readonly string[];
     readonly CdiAliases?: readonly CdiAlias[];
+    /** Read it with `runcWarning`. */
+    readonly Runc?: RuncReport;
   };
 };
 

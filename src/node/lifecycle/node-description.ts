@@ -53,6 +53,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
     ...described,
     ...(resources.length > 0 && { Resources: { ...described.Resources, GenericResources } }),
     Internal: {
+      ...described.Internal,
       Ranges: [...details.ranges, ...(network.status.localRanges?.() ?? [])].slice(0, MAX_RANGES),
       ...(ManagerAddr !== undefined && { ManagerAddr }),
       ...(DataPath !== undefined && { DataPath }),
@@ -112,6 +113,7 @@ export function applyConfiguration(
   const memoryBytes = Number(Resources?.MemoryBytes ?? 0);
   const generic = parseGenericResources(nodeGenericResources) ?? [];
   return {
+    ...(described.Internal && { Internal: described.Internal }),
     ...(hostname === '' ? {} : { Hostname: hostname }),
     Resources: {
       ...Resources,

@@ -28,6 +28,7 @@ import {
   parseAddress,
   parseTimestamp,
   portConfigSchema,
+  RUNC_VERSION_PATTERN,
   type ServiceId,
   type ServiceImage,
   type TaskErrorReason,
@@ -169,6 +170,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
       Devices: list(formatted('a path below /dev', isDevicePath), MAX_REPORTED_DEVICES),
       CdiAliases: list(object({ Kind: displayLine, Value: displayLine, Alias: displayLine }), MAX_CDI_NAMES),
+      Runc: object({ Version: matching('a version', RUNC_VERSION_PATTERN), Engine: oneOf('embedded', 'docker') }),
     },
   ),
 );

@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
+import { whyRuncIsUnavailable } from '../../../tools/package/runc.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
 import { ARCHITECTURE, buildPackages, INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
@@ -17,6 +18,25 @@ const leftovers = () =>
   server(`find /run/ruche /run/docker.sock /usr/bin/docker {/usr,/usr/local}/{bin,lib,share/doc}/ruche /var/{lib,cache}/ruche /etc/ruche -prune 2>/dev/null || true
     ip netns; nft list ruleset; { ip address; cat /etc/group; } | grep ruche || true
     ps -eo comm | grep -vE '^(COMMAND|systemd|systemd-journal|sshd.*|bash|ps|grep)$' || true`);
+
+const includesRunc = ARCHITECTURE === 'amd64' && whyRuncIsUnavailable(ARCHITECTURE) === undefined;
+
+/** Checks that the installation under `prefix` uses its own runc if it has one, and the host's otherwise. */
+async function expectRunc(prefix: string): Promise<void> {
+  const runc = includesRunc ? `${prefix}/lib/ruche/runc` : '/usr/sbin/runc';
+  expect(await server('ruche doctor')).toContain(`${runc}, from the ${includesRunc ? 'Ruche package' : 'host'}`);
+  await importBusybox({ socket: machines.socket(1) });
+  const id = await docker('run -d busybox sleep 600');
+  expect(await server('pgrep -a conmon')).toContain(runc);
+  expect(await docker(`exec ${id} grep Seccomp: /proc/self/status`)).toBe('Seccomp:\t2');
+  await docker(`rm -f ${id}`);
+  if (!includesRunc) return;
+  const librarySearch = await server(`LD_DEBUG=libs ${runc} --version 2>&1`);
+  expect(librarySearch).toContain(`calling init: ${prefix}/lib/ruche/libseccomp.so.2`);
+  expect(librarySearch).not.toContain('/home/');
+  const licenses = await server(`grep ^===== ${prefix}/share/doc/ruche/third-party-licenses.txt`);
+  expect(licenses).toMatch(/ runc .* libseccomp /s);
+}
 
 beforeAll(async () => {
   machines = await Machines.start(1);
@@ -38,6 +58,7 @@ test('the checksums match, and the SBOM lists the shipped software but not the b
   const names = components.map(({ name }: { name: string }) => name);
   expect(names).toEqual(expect.arrayContaining([`node-linux-${process.arch}`, 'react', 'commander']));
   expect(names).not.toContain('vitest');
+  expect(names.includes('runc')).toBe(includesRunc);
 });
 
 test('lintian finds no errors', { timeout: INSTALL_TIMEOUT_MS }, async () => {
@@ -59,7 +80,7 @@ test('the Debian package serves docker, keeps tasks through an upgrade and state
   ]);
   expect(await server(`${cli} node ls`)).toContain('server1');
   expect(await server('man ruche')).toContain('ruche join-token');
-  await importBusybox({ socket: machines.socket(1) });
+  await expectRunc('/usr');
   await docker('service create -d --no-resolve-image --name web -p 8080:80 busybox sleep 4545');
   await expect.poll(taskPid, { timeout: 60_000 }).not.toBe('');
   const [task, daemon] = [await taskPid(), await daemonPid()];
@@ -97,6 +118,7 @@ test('the tarball leaves the socket of a Docker Engine alone, and it uninstalls'
   );
   expect(await server('ls /run')).not.toContain('docker.sock');
   expect(await server('ruche --version')).toBe(version);
+  await expectRunc('/usr/local');
   await server('systemctl is-active ruche; /usr/local/lib/ruche/uninstall.sh --purge');
   await expect.poll(leftovers).toBe('');
 });

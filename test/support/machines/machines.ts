@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeCgroups } from '../../../src/lab/processes.ts';
-import { type CommandOptions, run, succeed, waitFor } from '../command.ts';
+import { type CommandOptions, run, succeed, succeedOnline, waitFor } from '../command.ts';
 
 export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
 export const INSTALL_TIMEOUT_MS = 300_000;
@@ -14,7 +14,7 @@ export async function buildPackages(output: string, ...flags: string[]): Promise
   const args = ['tools/package.ts', '--fast', '--arch', ARCHITECTURE, '--output', output, ...flags];
   // With the memory limit that the tests set for the docker CLI, esbuild would spend its time on garbage collection.
   const env = { GOGC: '100', GOMEMLIMIT: 'off' };
-  await succeed(process.execPath, args, { env, timeoutMs: INSTALL_TIMEOUT_MS });
+  await succeedOnline(process.execPath, args, { env, timeoutMs: INSTALL_TIMEOUT_MS });
 }
 
 /** Servers named `server1` and so on, which run systemd and sshd, and a workstation on the same network. */

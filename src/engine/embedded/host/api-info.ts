@@ -1,5 +1,4 @@
-import type { NodeDescription } from '../../../model/index.ts';
-import { LOG_DRIVERS } from '../../../model/index.ts';
+import { LOG_DRIVERS, type NodeDescription, runcReport } from '../../../model/index.ts';
 import type { HostInfo } from './host-info.ts';
 
 /** The host's cgroup and security features, as reported to API clients. */
@@ -34,6 +33,7 @@ export function describeNode(
   labels: readonly string[],
   volumeDrivers: readonly string[],
 ): NodeDescription {
+  const Runc = runcReport(host.runcVersion, 'embedded');
   return {
     Hostname: host.hostname,
     Platform: { Architecture: host.architecture === 'amd64' ? 'x86_64' : 'aarch64', OS: 'linux' },
@@ -47,6 +47,7 @@ export function describeNode(
         ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
+    ...(Runc && { Internal: { Runc } }),
   };
 }
 

@@ -1,6 +1,6 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
-import { readBoot, readIfExists, runCommand } from '../../../os/index.ts';
+import { findRunc, parseRuncVersion, readBoot, readIfExists, runCommand } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
@@ -85,11 +85,12 @@ function hostArchitecture(): 'amd64' | 'arm64' {
 /** Inspects the host. If a prerequisite for containers is missing, the error explains how to fix it. */
 export async function readHostInfo(runDirectory: string, bootIdFile?: string): Promise<HostInfo> {
   if (process.getuid?.() !== 0) throw embeddedError('engine-needs-root');
-  const [runcPath, conmonPath, initPath] = await Promise.all([
-    requireTool('runc', 'runc'),
+  const [runc, conmonPath, initPath] = await Promise.all([
+    findRunc(),
     requireTool('conmon', 'conmon'),
     findTool('catatonit'),
   ]);
+  if (runc === undefined) throw embeddedError('engine-tool-missing', { tool: 'runc', package: 'runc' });
   const [status, limits, mountInfo, boot, oomScoreAdj, openFiles, version, seccomp, appArmorProfile] =
     await Promise.all([
       readFile('/proc/self/status', 'utf8'),
@@ -98,7 +99,7 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
       readBoot(bootIdFile),
       readFile('/proc/self/oom_score_adj', 'utf8'),
       readFile('/proc/sys/fs/nr_open', 'utf8'),
-      runCommand(runcPath, ['--version']),
+      runCommand(runc.path, ['--version']),
       readSeccomp(),
       findTool('apparmor_parser').then((parser) => defaultAppArmorProfile(runDirectory, parser)),
     ]);
@@ -129,8 +130,8 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
     ...(appArmorProfile === undefined ? {} : { appArmorProfile }),
     seccomp,
     ...(initPath === undefined ? {} : { initPath }),
-    runcPath,
+    runcPath: runc.path,
     conmonPath,
-    runcVersion: /runc version (\S+)/.exec(version.stdout)?.[1] ?? 'unknown',
+    runcVersion: parseRuncVersion(version.stdout) ?? 'unknown',
   };
 }
