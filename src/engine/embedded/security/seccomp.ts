@@ -80,9 +80,36 @@ const neverAllowed: readonly string[] = [
   'userfaultfd',
 ];
 const EPERM = 1;
+const EINVAL = 22;
 const ENOSYS = 38;
 /** All CLONE_NEW* flags that `clone` accepts. */
 const NAMESPACE_FLAGS = 0x7e020000;
+const AF_NETLINK = 16;
+const AF_ALG = 38;
+const AF_VSOCK = 40;
+/** The number of address families in Linux 6. */
+const AF_MAX = 46;
+const NETLINK_AUDIT = 9;
+
+/**
+ * Denies the kernel's crypto API (CVE-2026-31431) and sockets to the hypervisor, as Docker does. Each family has its own rule, because the
+ * kernel ignores the upper 32 bits of the argument, so a denied family could pass a comparison such as "greater than".
+ */
+function socketRules(mayAudit: boolean): OciSeccompRule[] {
+  const allow = { names: ['socket'], action: 'SCMP_ACT_ALLOW' };
+  const deny = { names: ['socket'], action: 'SCMP_ACT_ERRNO' };
+  const isAudit = { index: 2, value: NETLINK_AUDIT, valueTwo: 0, op: 'SCMP_CMP_EQ' };
+  return [...Array(AF_MAX).keys()].flatMap((family): OciSeccompRule[] => {
+    const isFamily = { index: 0, value: family, valueTwo: 0, op: 'SCMP_CMP_EQ' };
+    if (family === AF_ALG || family === AF_VSOCK) return [{ ...deny, errnoRet: EPERM, args: [isFamily] }];
+    if (family !== AF_NETLINK || mayAudit) return [{ ...allow, args: [isFamily] }];
+    // As in the packaged profile, EINVAL tells programs such as sudo to work without auditing.
+    return [
+      { ...deny, errnoRet: EINVAL, args: [isFamily, isAudit] },
+      { ...allow, args: [isFamily, { ...isAudit, op: 'SCMP_CMP_NE' }] },
+    ];
+  });
+}
 
 function matchesIncludes(condition: Condition, target: SeccompTarget): boolean {
   const { caps, arches, minKernel } = condition;
@@ -128,7 +155,7 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
   const allowed = capabilityRules.filter((rule) => has(rule.caps)).flatMap((rule) => rule.names);
   const denied = capabilityRules.flatMap((rule) => rule.names).filter((name) => !allowed.includes(name));
   const mayUnshare = has(['CAP_SYS_ADMIN']);
-  const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3']);
+  const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3', 'socket']);
   const inherited = resolved.syscalls
     .map((rule) => ({ ...rule, names: rule.names.filter((name) => !overridden.has(name)) }))
     .filter((rule) => rule.names.length > 0);
@@ -149,6 +176,7 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
       ...(allowed.length > 0 ? [{ names: allowed, action: 'SCMP_ACT_ALLOW' }] : []),
       { names: [...denied, ...neverAllowed], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
       ...cloneRules,
+      ...socketRules(has(['CAP_AUDIT_WRITE'])),
     ],
   };
 }

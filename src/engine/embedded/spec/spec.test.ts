@@ -171,7 +171,7 @@ describe('users', () => {
     { user: 'app:wheel', is: { uid: 1000, gid: 10, additionalGids: [10], home: '/home/app' } },
     { user: '4242', is: { uid: 4242, gid: 0, additionalGids: [0], home: '/' } },
     { user: '4242:99', is: { uid: 4242, gid: 99, additionalGids: [99], home: '/' } },
-    { user: '77', is: { uid: 5, gid: 5, additionalGids: [5], home: '/odd' } },
+    { user: '77', is: { uid: 77, gid: 0, additionalGids: [0], home: '/' } },
   ])('"$user"', ({ user, is }) => {
     expect(resolveUser(user, [], accounts)).toEqual(is);
   });

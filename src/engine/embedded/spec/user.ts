@@ -23,16 +23,18 @@ const MAX_GROUPS = 1_024;
 
 const parseRows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(':'));
 
+const isNumeric = (text: string): boolean => /^\d+$/.test(text);
+
 function parseId(text: string): number | undefined {
-  return /^\d+$/.test(text) && Number(text) <= MAX_ID ? Number(text) : undefined;
+  return isNumeric(text) && Number(text) <= MAX_ID ? Number(text) : undefined;
 }
 
 /**
  * Resolves `user` or `user:group` against the image's account files.
  *
- * Each part is a name or a numeric ID, and an empty user means root. A name takes precedence over an identical ID, and
- * an ID needs no entry. Without an explicit group, a user in passwd gets its primary and supplementary groups, and any
- * other ID gets group 0.
+ * Each part is a name or a numeric ID, and an empty user means root. A number is never a name, or else an image could
+ * map it to root. An ID needs no entry. Without an explicit group, a user in passwd gets its primary and supplementary
+ * groups, and any other ID gets group 0.
  *
  * @param groups Additional groups, as for Docker's `--group-add`.
  */
@@ -42,11 +44,11 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
   const groupPart = separator < 0 ? '' : user.slice(separator + 1);
   const passwd = parseRows(accounts.passwd).filter((row) => row.length >= 4);
   const userKey = userPart === '' ? '0' : userPart;
-  const entry = passwd.find((row) => row[0] === userKey) ?? passwd.find((row) => row[2] === userKey);
+  const entry = passwd.find(([name, , id]) => (isNumeric(userKey) ? id : name) === userKey);
   const uid = parseId(entry?.[2] ?? userKey);
   if (uid === undefined)
     throw embeddedError('container-user-unknown', {
-      reason: /^\d+$/.test(userKey)
+      reason: isNumeric(userKey)
         ? `uids and gids must be in range 0-${MAX_ID}`
         : `unable to find user ${userKey}: no matching entries in passwd file`,
     });
@@ -54,7 +56,7 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
   // If several rows have the same name, the first one counts.
   const gidByName = new Map(groupRows.toReversed().map(([name, , id]) => [name, id]));
   const resolveGid = (group: string): number => {
-    const gid = parseId(gidByName.get(group) ?? group);
+    const gid = parseId(isNumeric(group) ? group : (gidByName.get(group) ?? ''));
     if (gid === undefined)
       throw embeddedError('container-user-unknown', {
         reason: `unable to find group ${group}: no matching entries in group file`,

@@ -1,0 +1,102 @@
+// Attacks from the advisories of other runtimes and builders. See docs/design/runtime-advisories.md.
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { constants, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+
+let fixture: DaemonFixture;
+let directory: string;
+/** A directory of the host that contains only the file `marker`. */
+let host: string;
+beforeAll(async () => {
+  fixture = await createDaemonFixture('embedded');
+  directory = await mkdtemp(join(tmpdir(), 'ruche-advisories-'));
+  host = join(directory, 'host');
+  await mkdir(host);
+  await writeFile(join(host, 'marker'), '');
+  await docker('run', '-d', '--name', 'idle', 'busybox', 'sleep', '3600');
+});
+afterAll(async () => {
+  await fixture?.dispose();
+  await rm(directory, { recursive: true, force: true });
+});
+
+const docker = (...args: string[]) => fixture.daemon.dockerOk(args);
+const run = (...args: string[]) => docker('run', '--rm', ...args);
+
+async function build(tag: string, ...steps: string[]): Promise<string> {
+  const context = await mkdtemp(join(directory, 'context-'));
+  await writeFile(join(context, 'Dockerfile'), ['FROM busybox', ...steps].join('\n'));
+  return await docker('build', '-t', tag, context);
+}
+
+/** Calls socket(2) in a container with the host's Perl, and returns the error number of each call, or 0. */
+async function socketErrors(calls: readonly string[], ...flags: string[]): Promise<number[]> {
+  const mounts = ['/usr', '/lib', '/lib64'].filter(existsSync).flatMap((path) => ['-v', `${path}:${path}:ro`]);
+  const number = process.arch === 'x64' ? 41 : 198;
+  const script = calls.map((call) => `print syscall(${number}, ${call}) < 0 ? $! + 0 : 0;`).join('');
+  return (await run(...flags, ...mounts, 'busybox', '/usr/bin/perl', '-le', script)).split('\n').map(Number);
+}
+
+test.each(['--cap-add=AUDIT_WRITE', '--cap-drop=ALL'])('denies AF_ALG and AF_VSOCK sockets with %s', async (flag) => {
+  const { EPERM, ENOSYS } = constants.errno;
+  // The kernel ignores the upper half of the family, but a filter sees it.
+  const denied = ['38, 5, 0', '40, 1, 0', '(1 << 32) + 38, 5, 0'];
+  const unixInetAndNetlink = ['1, 1, 0', '2, 1, 0', '16, 3, 0'];
+  expect(await socketErrors([...denied, ...unixInetAndNetlink], flag)).toEqual([EPERM, EPERM, ENOSYS, 0, 0, 0]);
+});
+
+test('an audit socket looks unsupported without CAP_AUDIT_WRITE', async () => {
+  expect(await socketErrors(['16, 3, 9'], '--cap-drop=ALL')).toEqual([constants.errno.EINVAL]);
+});
+
+test('an image cannot turn a numeric user into root', async () => {
+  await build(
+    'numbers',
+    'RUN for id in 1000 4294967296; do echo $id:x:0:0::/: >>/etc/passwd; echo $id:x:0: >>/etc/group; done',
+  );
+  expect(await run('-u', '1000:1000', 'numbers', 'sh', '-c', 'id -u; id -g')).toBe('1000\n1000');
+  await expect(run('-u', '4294967296', 'numbers', 'true')).rejects.toThrow('must be in range');
+});
+
+test('no working directory leads to the host through a descriptor of runc', async () => {
+  const probe = ['sh', '-c', `echo escaped >${'../'.repeat(20)}${host}/marker`];
+  for (let descriptor = 3; descriptor <= 12; descriptor++) {
+    const flag = `--workdir=/proc/self/fd/${descriptor}`;
+    await expect(run(flag, 'busybox', ...probe)).rejects.toThrow();
+    await expect(docker('exec', flag, 'idle', ...probe)).rejects.toThrow();
+  }
+  expect(await readFile(join(host, 'marker'), 'utf8')).toBe('');
+});
+
+test('containers, execs and build steps have no inheritable capabilities', async () => {
+  const probe = ['grep', 'CapInh', '/proc/self/status'];
+  const none = /CapInh:\s0{16}/;
+  expect(await run('busybox', ...probe)).toMatch(none);
+  expect(await docker('exec', 'idle', ...probe)).toMatch(none);
+  expect(await build('capabilities', `RUN ${probe.join(' ')}`)).toMatch(none);
+});
+
+test('the options of a build mount cannot name a directory of the host', async () => {
+  const path = `${'../'.repeat(20)}${host}`;
+  await build('cache-id', `RUN --mount=type=cache,id=${path},target=/m touch /m/escaped`);
+  for (const options of [
+    `type=bind,source=${path}`,
+    `type=cache,source=${path}`,
+    'type=cache,bind-propagation=rshared',
+  ])
+    await expect(build('mount', `RUN --mount=${options},target=/m touch /m/escaped`)).rejects.toThrow(/support/);
+  expect(await readdir(host)).toEqual(['marker']);
+});
+
+test('a build step cannot redirect the removal of its mount points to the host', async () => {
+  await build('cleanup', `RUN --mount=type=cache,target=/parent/marker mv /parent /moved && ln -s ${host} /parent`);
+  expect(await run('cleanup', 'readlink', '/parent')).toBe(host);
+  expect(await readdir(host)).toEqual(['marker']);
+});
+
+test('a build step cannot ask for privileges', async () => {
+  await expect(build('insecure', 'RUN --security=insecure true')).rejects.toThrow(/support/);
+});
