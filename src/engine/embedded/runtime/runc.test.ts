@@ -13,6 +13,10 @@ test("extracts the last error from runc's log and unquotes it", () => {
   );
 });
 
+test('reports a missing command alike for all versions of runc', () => {
+  expect(runcMessage('failed: error during container init: exec: "nosuch"')).toBe('failed: exec: "nosuch"');
+});
+
 test('returns output that is not in log format unchanged', () => {
   expect(runcMessage('mount: merged: no such device\n')).toBe('mount: merged: no such device');
   expect(runcMessage('')).toBe('');
