@@ -12,6 +12,7 @@ import {
   canonicalServiceSpec,
   decodeJson,
   networkCreateSchema,
+  type ServiceSpec,
   serviceSpecSchema,
 } from '../../../src/model/index.ts';
 import { succeed } from '../../support/command.ts';
@@ -88,6 +89,18 @@ async function recordDeployment(directory: string): Promise<(kind: string) => st
   return bodiesOf;
 }
 
+/** Adds the one intended difference: a writable host path ties its task to a node, and is created there. */
+function withHostPathAsData(spec: ServiceSpec): ServiceSpec {
+  if (spec.Name !== 'shop_minimal') return spec;
+  const container = spec.TaskTemplate?.ContainerSpec;
+  const Mounts = (container?.Mounts ?? []).map((mount) => ({ ...mount, BindOptions: { CreateMountpoint: true } }));
+  return {
+    ...spec,
+    Labels: { ...spec.Labels, 'ruche.volume.affinity': 'require' },
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Mounts } },
+  };
+}
+
 test('a version 3 file gives the specs of docker stack deploy', async () => {
   const directory = await writeProject(version3Case);
   const sent = await recordDeployment(directory);
@@ -96,7 +109,9 @@ test('a version 3 file gives the specs of docker stack deploy', async () => {
   const byName = (specs: readonly { Name?: string }[]) => Object.fromEntries(specs.map((spec) => [spec.Name, spec]));
 
   expect(byName(stack.services.map(({ spec }) => canonicalServiceSpec(spec)))).toEqual(
-    byName(sent('services').map((body) => canonicalServiceSpec(decodeJson(serviceSpecSchema, body)))),
+    byName(
+      sent('services').map((body) => canonicalServiceSpec(withHostPathAsData(decodeJson(serviceSpecSchema, body)))),
+    ),
   );
   expect(
     byName(stack.networks.flatMap((each) => (each.kind === 'managed' ? canonicalNetworkSpec(each.spec) : []))),

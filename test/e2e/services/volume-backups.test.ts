@@ -172,9 +172,10 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       ['node4', true],
       ['node5', false],
     ]);
-    expect((await tryRuche('volume restore embedded --snapshot latest --yes')).stderr).toContain(
-      'choose one by its ID',
-    );
+    // The restore to node5 has kept the ID of the volume, so both snapshots belong to one series.
+    expect(remaining[0]?.VolumeIDs).toHaveLength(1);
+    expect(remaining[1]?.VolumeIDs).toEqual(remaining[0]?.VolumeIDs);
+    expect(await ruche('volume restore embedded --snapshot latest --dry-run')).toContain('from node5');
   });
 
   test('pauses no task while the repository is unavailable', async () => {

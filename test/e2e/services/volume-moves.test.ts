@@ -217,14 +217,14 @@ describe('volume moves', { timeout: 400_000 }, () => {
     await docker(`service rm ${name}`);
   });
 
-  test('fetch an image from the managers, and print commands that remove the old copy', async () => {
+  test('fetch an image from the managers, and print the command that removes the old copy', async () => {
     await importImages({ socket: swarm.socketOf('node1') }, { 'fresh:1': ['ENV FRESH=1'] });
     await docker(
       'service create --no-resolve-image --name fresh --stop-grace-period 0s --mount src=fresh,dst=/data',
       '--label ruche.volume.nodes=node1 fresh:1 sleep 86400',
     );
-    const commands = (await ruche('volume move fresh node4')).split('\n').slice(-2).join('\n');
-    await succeed('sh', ['-ec', commands], { env: { DOCKER_HOST: `unix://${swarm.socketOf('node1')}` } });
+    const [, removal] = (await ruche('volume move fresh node4')).split('run: ruche ');
+    await ruche(`${removal} --yes`);
     expect(await dockerOn('node1')('volume ls')).not.toContain('fresh');
     await docker('service rm fresh');
   });

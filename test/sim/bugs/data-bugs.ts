@@ -22,15 +22,4 @@ export const dataBugs: readonly Bug[] = [
       return { ...message, assignments: { ...message.assignments, tasks } };
     },
   }),
-  dataBug('move-keeps-record', 'a move or a restore leaves the record on the former node', {
-    jobs: (jobs) =>
-      jobs.map((job) => ({
-        ...job,
-        record(...args) {
-          const transaction = job.record(...args);
-          if (transaction === undefined || job.name === 'volume-checks') return transaction;
-          return { ...transaction, changes: transaction.changes.filter(({ table }) => table !== 'volumeRecord') };
-        },
-      })),
-  }),
 ];
