@@ -99,6 +99,11 @@ export const apiError = defineErrors({
     message: ({ name, service }: { name: string; service: string }) =>
       `container ${name} belongs to a finished task of service ${service} and cannot be restarted: the service replaces the task according to its restart policy. To restart all of its tasks, run: docker service update --force ${service}`,
   },
+  'container-task-starting': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `container ${name} belongs to a task that has not started: try again when the task is running`,
+  },
   'container-without-image': { kind: 'invalid', message: () => 'no image specified: set the Image field' },
   'exec-without-command': { kind: 'invalid', message: () => 'No exec command specified' },
   'api-invalid-number': {

@@ -16,6 +16,11 @@ export const engineError = defineErrors({
     message: ({ target, reason }: { target: string; reason: string }) =>
       `cannot mount at ${target}: ${reason}; choose another target, or correct the image or the volume`,
   },
+  'mount-target-redirected': {
+    kind: 'invalid',
+    message: ({ path }: { path: string }) =>
+      `cannot mount below ${path}: a layer redirects that directory with the attribute trusted.overlay.redirect; rebuild the image, or create the container again`,
+  },
   'engine-too-many-links': {
     kind: 'invalid',
     message: () =>

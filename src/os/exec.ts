@@ -46,6 +46,8 @@ export interface ExecOptions {
   readonly onKill?: (child: ChildProcess) => void;
   /** Output beyond this limit is read and discarded. Applies to each stream. */
   readonly maxOutputBytes?: number;
+  /** The encoding of standard output. The default is UTF-8, and `latin1` preserves every byte. */
+  readonly encoding?: BufferEncoding;
   /** Runs the program in its own process group, so that a timeout or abort also kills its children. */
   readonly processGroup?: boolean;
   /** Open files that the program inherits as descriptors 3, 4 and so on. */
@@ -98,7 +100,7 @@ export async function exec(file: string, args: readonly string[], options: ExecO
     stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', ...(options.inheritFds ?? [])],
   });
   child.stdin?.end(input);
-  const stdout = capture(child.stdout, maxOutputBytes);
+  const stdout = capture(child.stdout, maxOutputBytes, options.encoding);
   const killed = Promise.withResolvers<never>();
   // A process in uninterruptible sleep does not die on SIGKILL, so the caller does not wait for the exit.
   const kill = (reason: unknown) => {
@@ -137,9 +139,13 @@ export async function execOutput(file: string, args: readonly string[], options:
 }
 
 /** A child has no streams if it could not be started for lack of file descriptors. */
-function capture(stream: Readable | null | undefined, maxLength: number): () => string {
+function capture(
+  stream: Readable | null | undefined,
+  maxLength: number,
+  encoding: BufferEncoding = 'utf8',
+): () => string {
   let text = '';
-  stream?.setEncoding('utf8').on('data', (chunk: string) => {
+  stream?.setEncoding(encoding).on('data', (chunk: string) => {
     text += chunk.slice(0, maxLength - text.length);
   });
   return () => text;

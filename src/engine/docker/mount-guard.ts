@@ -20,7 +20,13 @@ const MAX_LINK_CHARACTERS = 16 * 1024 * 1024;
 /** The parts of `GET /containers/{id}/json` that decide where mounts land. */
 interface Inspected extends Pick<ContainerInspect, 'Id' | 'Image' | 'State'> {
   readonly Mounts?: ReadonlyArray<{ Type: string; Source?: string; Destination: string; RW: boolean }> | null;
-  readonly HostConfig?: { Privileged?: boolean; Init?: boolean | null; AutoRemove?: boolean; Tmpfs?: object | null };
+  readonly HostConfig?: {
+    Privileged?: boolean;
+    Init?: boolean | null;
+    AutoRemove?: boolean;
+    Tmpfs?: object | null;
+    Mounts?: ReadonlyArray<{ Target: string; VolumeOptions?: { Subpath?: string } | null }> | null;
+  };
   readonly GraphDriver?: { Name: string; Data?: { UpperDir?: string; LowerDir?: string } | null } | null;
 }
 
@@ -69,7 +75,7 @@ export class MountGuard {
   /** The archive endpoints are of no use here. They show a container with its mounts, which can hide the links that placed them. */
   async #rootLinks(container: Inspected, signal: AbortSignal): Promise<ReadLink> {
     const layers = await accessibleLayers(container);
-    if (layers !== undefined) return layerLinks(layers);
+    if (layers !== undefined) return layerLinks(layers, { mayRedirect: true });
     // An export reads the whole image, which is too slow where runc defends itself.
     if (await this.#hasHardenedRunc(signal)) return async () => undefined;
     const { Id, Image, State } = container;
@@ -127,7 +133,12 @@ function plannedMounts({ Mounts, HostConfig }: Inspected): PlannedMount[] {
   const tmpfs = Object.keys(HostConfig?.Tmpfs ?? {}).map((target): PlannedMount => ({ kind: 'tmpfs', target }));
   const others = (Mounts ?? []).map(({ Type, Source, Destination, RW }): PlannedMount => {
     const kind = Type === 'bind' || Type === 'tmpfs' ? Type : 'volume';
-    return { kind, source: Source, target: Destination, readOnly: !RW };
+    // The engine reports the root of a volume, even if it mounts only a directory in it.
+    const request = HostConfig?.Mounts?.find(
+      ({ Target }) => posix.resolve('/', Target) === posix.resolve('/', Destination),
+    );
+    const source = Source && posix.join(Source, request?.VolumeOptions?.Subpath ?? '');
+    return { kind, source, target: Destination, readOnly: !RW };
   });
   return [...tmpfs, ...others];
 }

@@ -26,6 +26,14 @@ const LAYERS = [
     Buffer.from(line).toString('latin1'),
   ),
 ];
+/** A Docker Engine applies these attributes. The kernel ignores the first one, and the second can make /moved show /forged. */
+const FORGED_LAYERS = [
+  ['forged/', 'forged/link -> /dev'].map(member),
+  [
+    { ...member('forged/'), xattrs: new Map([['trusted.overlay.opaque', 'y\n']]) },
+    { ...member('moved/'), xattrs: new Map([['trusted.overlay.redirect', '/forged']]) },
+  ],
+];
 
 /** A daemon without root cannot read the layers of its Docker Engine, so it exports the container. */
 describe.each(['embedded', 'docker', 'docker without root'] as const)(
@@ -89,6 +97,26 @@ describe.each(['embedded', 'docker', 'docker without root'] as const)(
 
     if (engine === 'docker without root') return;
 
+    test('an image cannot hide a link with the attributes of overlayfs', async () => {
+      const input = dockerSaveArchive(['forged:latest'], FORGED_LAYERS.map(buildArchive)).archive;
+      await succeed('docker', ['-H', `unix://${daemon.socket}`, 'load'], { input });
+      const mountAt = (target: string) => docker(`run --rm --network none -v hostile:${target}:nocopy forged true`);
+      await expect(mountAt('/forged/link')).rejects.toThrow('link leads to /dev');
+      if (engine === 'docker') await expect(mountAt('/moved/link')).rejects.toThrow('cannot mount below /moved');
+    });
+
+    test('a restart does not run a task again with a link that it has made', async () => {
+      const flags = '-d --no-resolve-image --name twice --restart-condition none --mount src=runs,dst=/a/dev';
+      await docker(`service create ${flags} links /busybox sleep 999`);
+      const id = await waitFor('the task is running', async () => (await docker('ps -q -f name=twice')) || false);
+      await docker(`cp /bin/busybox ${id}:/copy`);
+      await docker(`exec ${id} /busybox sh -c`, 'mv /a /b && ln -s / /a');
+      const startedAt = await docker(`inspect -f {{.State.StartedAt}} ${id}`);
+      await docker(`restart -t 0 ${id}`);
+      expect(await docker(`inspect -f {{.State.Status}},{{.State.StartedAt}} ${id}`)).toBe(`exited,${startedAt}`);
+      await expect(docker(`restart ${id}`)).rejects.toThrow('belongs to a finished task');
+    });
+
     test('refuses a link in a volume on the way to a target', async () => {
       await expect(run('-v hostile:/v -v hostile:/v/link', 'true')).rejects.toThrow('link in a writable volume');
       await expect(run('-v hostile:/v:ro -v hostile:/v/link', 'true')).rejects.toThrow('link leads to /dev');
@@ -99,7 +127,13 @@ describe.each(['embedded', 'docker', 'docker without root'] as const)(
       await expect(docker('start again')).rejects.toThrow('link leads to /dev');
     });
 
-    if (engine === 'docker') return;
+    if (engine === 'docker') {
+      test('refuses a copy into a task that has not started', async () => {
+        const id = await docker('create --label com.docker.swarm.task.id=early links true');
+        await expect(docker(`cp /etc/passwd ${id}:/copy`)).rejects.toThrow('a task that has not started');
+      });
+      return;
+    }
 
     test('never starts a container whose mount was redirected after the check', async () => {
       await run('-v devices:/v', 'mknod /v/null c 1 3; touch /v/marker');

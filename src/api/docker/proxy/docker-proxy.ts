@@ -24,6 +24,7 @@ import { rejectForm, translateQuery, unambiguousQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
 import { hasResponseRules, translateResponse } from './response-rules.ts';
 import { resize, resizeAfterStart, translatedStreamType } from './stream-rules.ts';
+import { inspectStartedTask, stopPathFor } from './task-containers.ts';
 import { engineMinorFor, type Translation } from './translation.ts';
 
 /** The limit for a request body that must be read before it can be translated. Docker's own limit is 4 MiB of JSON. */
@@ -31,8 +32,6 @@ const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
 
 /** The limit for the engine's response when it declines an upgrade. */
 const MAX_DECLINED_BYTES = 1024 * 1024;
-
-const START_ENDPOINTS = ['POST /containers/{id}/start', 'POST /containers/{id}/restart'];
 
 export interface ProxyOptions {
   readonly probing?: LivenessOptions;
@@ -137,14 +136,32 @@ async function checkMounts(upstream: Upstream, { params, signal }: Exchange): Pr
   }
 }
 
+/** Checks a request that starts a container or changes its files. Returns the path to send it to. */
+async function guardRequest(
+  upstream: Upstream,
+  { endpoint }: Translation,
+  exchange: Exchange,
+  path: string,
+): Promise<string> {
+  const { connection, probing } = upstream;
+  const isRestart = endpoint === 'POST /containers/{id}/restart';
+  if (isRestart || endpoint === 'PUT /containers/{id}/archive') {
+    const inspect = (alive: AbortSignal) => inspectStartedTask(connection, exchange.param('id'), alive);
+    const task = await withLivenessCheck(connection, probing, exchange.signal, inspect);
+    if (task !== undefined && isRestart) return stopPathFor(task, path);
+  }
+  if (isRestart || endpoint === 'POST /containers/{id}/start') await checkMounts(upstream, exchange);
+  return path;
+}
+
 /** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits midway. */
 async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
   const { connection, probing, networkIds } = upstream;
   const read = await adaptContainerRead(translation, exchange.target.query, networkIds, exchange.signal);
   const { request } = await translateRequest(upstream, translation, exchange, read?.query);
-  if (START_ENDPOINTS.includes(translation.endpoint)) await checkMounts(upstream, exchange);
+  const path = await guardRequest(upstream, translation, exchange, request.path);
   const reply = await withLivenessCheck(connection, probing, exchange.signal, (signal) =>
-    connection.forwardBuffered({ ...request, signal }),
+    connection.forwardBuffered({ ...request, path, signal }),
   );
   const headers = responseHeaders(reply.headers);
   if (reply.statusCode !== 200 || (read === undefined && !hasResponseRules(translation))) {
