@@ -241,7 +241,7 @@ export const labelRegistry = {
     privilege: 'none',
     defaultText: 'the start period of the readiness probe, if there is one',
     description:
-      'Sets how long a new task may take from creation to running during an update. A task that takes longer counts as an update failure.',
+      'Sets how long a new task may take to start during an update, not counting the wait for the old task to stop. A task that takes longer counts as an update failure.',
   },
   'ruche.volume.affinity': {
     scope: 'service',
