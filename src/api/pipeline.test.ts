@@ -205,7 +205,13 @@ test('allowed requests reach the Docker Engine, and middleware sees the status o
   expect(received).toEqual([201, 201, 101, 404]);
   expect(statuses).toEqual(received);
   expect(spy.reached).toEqual(['POST /containers/{id}/start', 'GET /containers/{id}/logs', 'upgrade /exec/{id}/start']);
-  expect(dockerEngine.endpointCalls()).toHaveLength(3);
+  expect(dockerEngine.endpointCalls().map(({ path }) => path)).toEqual([
+    // The mount check inspects a container before its start.
+    '/containers/x/json',
+    '/containers/x/start',
+    '/containers/x/logs',
+    '/exec/x/start',
+  ]);
 });
 
 test('routes that return cluster credentials have the verb export', () => {
