@@ -7,6 +7,7 @@ import {
   STACK_LABEL,
   serviceModeKind,
   type Task,
+  type VolumeRecord,
   volumeAffinityOf,
   volumeLocationId,
 } from '../../../src/model/index.ts';
@@ -35,14 +36,21 @@ export const tasksStayWithVolumes: Invariant = {
       if (hasRun && task.Version.Index > (lastRan.get(key)?.task.Version.Index ?? 0))
         lastRan.set(key, { task, seenAt });
     };
+    /** The IDs of the records that were rightly deleted with their nodes. A slot that returns has no data to report. */
+    const discarded = new Set<string>();
+    const hasData = ({ Internal: { Volumes = [] } }: Task) =>
+      Volumes.length === 0 || Volumes.some(({ ID }) => !discarded.has(ID));
     return {
       onCommit: (commit, view) => {
         for (const changed of commit.changes) {
+          if (changed.table === 'volumeRecord' && changed.after === undefined && mayDiscard(view, changed.before))
+            discarded.add(changed.id);
           if (changed.table !== 'task' || changed.after === undefined || !hasVolume(view, changed.after)) continue;
           const task = changed.after;
           const last = lastRan.get(volumeLocationId(task.ServiceID, task.Slot));
           // The scheduler may have decided before it could see a status that was committed just before its decision.
-          if (last !== undefined && isNewAssignment(changed.before, task) && commit.storeTime - last.seenAt > 2_000)
+          const isKnown = last !== undefined && commit.storeTime - last.seenAt > 2_000;
+          if (isKnown && isNewAssignment(changed.before, task) && hasData(last.task))
             checkAssignment(world, view, commit, task, last.task);
           record(task, commit.storeTime);
         }
@@ -54,6 +62,12 @@ export const tasksStayWithVolumes: Invariant = {
     };
   },
 };
+
+/** Reports whether the user has both scaled a volume's replica away and removed its node. Required data is never discarded this way. */
+function mayDiscard(view: View, record: VolumeRecord | undefined): boolean {
+  if (record === undefined || record.IsRequired || record.Claims.length > 0) return false;
+  return record.Released?.Reason === 'surplus' && view.get('node', record.NodeID) === undefined;
+}
 
 function checkAssignment(world: World, view: View, commit: Commit, task: Task, last: Task): void {
   const service = view.get('service', task.ServiceID);
