@@ -59,7 +59,7 @@ test('converges while a service with a published port fails four times a second'
 const MAX_LOST_CHUNKS = 4;
 
 // Network faults cannot cause this, because a lost message on an ordered connection ends the session.
-test.each([2, 3])('requests the full assignment set again when a chunk is lost: seed %i', async (seed) => {
+test.each([1, 3])('requests the full assignment set again when a chunk is lost: seed %i', async (seed) => {
   const random = new SeededRandom(seed);
   let lost = 0;
   const seams: Seams = {
