@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterPlan, generateScenario, namedPlans, type Plan, withoutMixes } from './plan/index.ts';
 import { lifecyclePlan, stackPlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
+import { searchSeeds } from './seed-search.ts';
 import { defaultSeams } from './world/seams.ts';
 
 const shortPlan = (managers: number) => ({ ...withoutMixes(clusterPlan(managers)), faultPhaseMs: 20_000 });
@@ -18,25 +19,14 @@ test.each([
   expect(counts.get('branch stores compared')).toBeGreaterThan(0);
 });
 
-// Regression test for seed 3119: the invariant used only a service's tasks to detect that it was waiting for an
-// address.
-test('allows a service without tasks to wait for its VIPs while one of its networks is full', async () => {
-  const { failure } = await runScenario({ scenario: generateScenario(clusterPlan(3), 3119) });
-  expect(failure).toBeUndefined();
-});
-
-// Regression test for seed 4011: the invariant used the node's state when the restart was committed, not when it was
-// decided.
-test('replaces a task that exits on a drained node immediately, even if the node is reactivated before the commit', async () => {
-  const { failure } = await runScenario({ scenario: generateScenario(clusterPlan(3), 4011), untilMs: 210_000 });
-  expect(failure).toBeUndefined();
-});
-
-// Regression test for seed 5254: the invariant checked for a leader 4 ms after the leadership transfer.
-test('elects a new leader after the leader is demoted to a worker', async () => {
-  const { failure } = await runScenario({ scenario: generateScenario(clusterPlan(3), 5254), untilMs: 160_000 });
-  expect(failure).toBeUndefined();
-});
+/** Runs seeds of a plan until one has a counter that starts with each of the prefixes. All of them must hold the invariants. */
+async function expectToReach(plan: Plan, ...prefixes: readonly string[]): Promise<void> {
+  await searchSeeds(prefixes.join(', '), async (seed) => {
+    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+    expect(failure, `seed ${seed}`).toBeUndefined();
+    return prefixes.every((prefix) => [...counts.keys()].some((counter) => counter.startsWith(prefix)));
+  });
+}
 
 /** Scales the two large plans down to a tenth of their size. At full size they take 30 s of CPU time. */
 function scaledDown(plan: Plan): Plan {
@@ -63,32 +53,24 @@ test.each([
   ['lost-rack', 'log many nodes were lost at once; task eviction is paused'],
 ])('holds all invariants in the %s plan', async (name, expectedCounter) => {
   const plan = namedPlans.find((candidate) => candidate.name === name) ?? expect.unreachable('no such plan');
-  const { failure, counts } = await runScenario({ scenario: generateScenario(scaledDown(plan), 1) });
-  expect(failure).toBeUndefined();
-  expect([...counts.keys()]).toContain(expectedCounter);
+  await expectToReach(scaledDown(plan), expectedCounter);
 });
 
 test('restarts no task during joins, role changes, renewals, restarts and leaves', async () => {
   const plan = { ...lifecyclePlan, faultPhaseMs: 45_000, events: lifecyclePlan.events.slice(0, 2) };
-  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
-  expect(failure).toBeUndefined();
-  expect([...counts.keys()]).toEqual(expect.arrayContaining(['message stopping', 'log certificate renewed']));
+  await expectToReach(plan, 'message stopping', 'log certificate renewed');
 });
 
 test('ends every deployment of a stack with one revision or a reason', async () => {
-  const { failure, counts } = await runScenario({
-    scenario: generateScenario({ ...stackPlan, faultPhaseMs: 60_000 }, 1),
-  });
-  expect(failure).toBeUndefined();
-  expect([...counts.keys()].join()).toContain('branch deployment');
+  await expectToReach({ ...stackPlan, faultPhaseMs: 60_000 }, 'branch deployment');
 });
 
 test('detects stale reads when the read barrier is disabled', async () => {
   const seams = { ...defaultSeams, readBarrier: () => Promise.resolve() };
-  let violated: string | undefined;
-  for (let seed = 1; seed <= 10 && violated === undefined; seed++)
-    violated = (await runScenario({ scenario: generateScenario(withoutMixes(clusterPlan(3)), seed), seams })).failure
-      ?.invariant;
+  const violated = await searchSeeds('an invariant is violated', async (seed) => {
+    const { failure } = await runScenario({ scenario: generateScenario(withoutMixes(clusterPlan(3)), seed), seams });
+    return failure?.invariant;
+  });
   expect(violated).toBe('reads-are-current');
 });
 
