@@ -1,5 +1,5 @@
 // The suites of `npm run test:full`, and the record of those that have passed, which `--resume` reads.
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { isSoak, repetitions } from '../test/support/tier.ts';
 
@@ -15,6 +15,25 @@ export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFil
 
 /** The full tier runs these suites only if they are named, because they take too long. */
 export const soakOnlySuites: readonly string[] = ['game-day'];
+
+/** The fast tier leaves these files to the suite `unit`. Each takes ten seconds or more. */
+export const SLOW_UNIT_FILES: readonly string[] = [
+  'src/node/lifecycle/busy-store.test.ts',
+  'src/node/lifecycle/certificates.test.ts',
+  'src/node/lifecycle/force-new-cluster.test.ts',
+  'src/node/lifecycle/managers.test.ts',
+  'src/raft/mutation.test.ts',
+  'test/sim/multi-manager.test.ts',
+  'test/sim/pool/pool.test.ts',
+  'test/sim/regressions.test.ts',
+  'test/tidy/bundle.test.ts',
+];
+
+/** Returns the files of the suite `unit`, which are the unit tests that the fast tier omits or shortens. */
+export function filesOfUnitSuite(): string[] {
+  const files = globSync('{src,test,bench,tools}/**/*.test.ts', { exclude: ['test/e2e/**'] });
+  return files.filter((file) => SLOW_UNIT_FILES.includes(file) || /\brandomCases\(/.test(readFileSync(file, 'utf8')));
+}
 
 /** Only the 200 or more seeds of the soak tier reach every fault and every rare branch. */
 const randomSeeds = (count: number) => `--seeds ${repetitions(count)}${isSoak ? ' --require-coverage' : ''}`;

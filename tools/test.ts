@@ -1,7 +1,7 @@
 // Runs one of the test tiers and prints a summary.
 //
 //   npm test            types, lint, unit tests, the bundle, some simulator seeds, and test/smoke
-//   npm run test:full   the suites in test/e2e and more simulator runs
+//   npm run test:full   the suites in test/e2e, the slow unit tests and more simulator runs
 //   npm run soak        the same suites with ten times as many seeds, kills and random changes, and the game day
 //   npm run test:vm     the packages on Debian in QEMU
 import { spawn } from 'node:child_process';
@@ -14,7 +14,15 @@ import { isSoak } from '../test/support/tier.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
 import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
-import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites, soakOnlySuites } from './test-suites.ts';
+import {
+  clearPassed,
+  e2eSuites,
+  filesOfUnitSuite,
+  hasPassed,
+  markPassed,
+  simulatorSuites,
+  soakOnlySuites,
+} from './test-suites.ts';
 
 interface Step {
   readonly name: string;
@@ -37,7 +45,7 @@ const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
 const EXIT_INTERRUPTED = 130;
 
-const allSuites = [...e2eSuites, ...simulatorSuites.keys()];
+const allSuites = [...e2eSuites, 'unit', ...simulatorSuites.keys()];
 const defaultSuites = allSuites.filter((suite) => isSoak || !soakOnlySuites.includes(suite));
 const options = readArguments();
 if (options.list) {
@@ -90,8 +98,6 @@ async function runFastTier(): Promise<void> {
   // files, because each further one would load and optimize the same code again.
   const simulations = runInBackground([
     vitest('sim-tests', 'vitest.config.ts', ['--project=simulator', '--maxWorkers=1']),
-    simulation('sim-one-manager', '--seeds 12'),
-    simulation('sim-three-managers', '--seeds 6 --managers 3'),
   ]);
   await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
   await runInForeground({ name: 'web types', command: ['node_modules/.bin/tsc', '-p', 'web'] });
@@ -113,6 +119,8 @@ async function runFullTier(): Promise<void> {
   clearPassed(suites);
 
   const queue = [...simulatorSuites].flatMap(([name, args]) => (suites.includes(name) ? [simulation(name, args)] : []));
+  if (suites.includes('unit'))
+    queue.unshift(vitest('unit', 'vitest.config.ts', ['--maxWorkers=2', ...filesOfUnitSuite()]));
   const runners = [runInBackground(queue, markPassed), runInBackground(queue, markPassed)];
   const e2e = suites.filter((suite) => e2eSuites.includes(suite));
   if (e2e.length > 0 && canRunOnKernel(e2e, await buildBundle())) {
@@ -215,6 +223,7 @@ function spawnStep({ name, command }: Step, reportFile: string, output: number |
       env: {
         ...process.env,
         TMPDIR: scratch,
+        RUCHE_TEST_TIER: tier,
         // The tests trust only their own CAs, and Node.js would read these certificates at every start.
         NODE_EXTRA_CA_CERTS: undefined,
         // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
@@ -275,11 +284,16 @@ function plural(count: number, noun: string): string {
 
 function listSuites(): void {
   for (const suite of allSuites) {
-    const args = simulatorSuites.get(suite);
-    const content = args === undefined ? `test/e2e/${suite}/` : `npm run sim -- ${args}`;
+    const content = describeSuite(suite);
     const note = defaultSuites.includes(suite) ? '' : ' (only by name, or in the soak tier)';
     process.stdout.write(`${suite.padEnd(20)}${(hasPassed(suite) ? 'passed' : '-').padEnd(8)}${content}${note}\n`);
   }
+}
+
+function describeSuite(suite: string): string {
+  if (suite === 'unit') return 'the unit tests that the fast tier omits or shortens';
+  const args = simulatorSuites.get(suite);
+  return args === undefined ? `test/e2e/${suite}/` : `npm run sim -- ${args}`;
 }
 
 function readArguments() {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AgentWorld, complete, increment, task } from '../../test/support/agent/world.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import { compareStates, type DesiredState, isTerminal, type TaskId } from '../model/index.ts';
 
 /** An event that can happen to a node. */
@@ -155,6 +156,6 @@ test('converges to the assignments after any sequence of events, without state r
       }
       await world.crash();
     }),
-    { numRuns: 150 },
+    { numRuns: randomCases(150) },
   );
 });

@@ -3,6 +3,7 @@ import { test } from 'vitest';
 import { anyFault, anyPlan, type Fault, injectFault, recover } from '../../test/support/control/faults.ts';
 import { globalWeb, toImageWith, toReplicas, web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import { assert } from '../base/index.ts';
 import type { ServiceId, ServiceSpec } from '../model/index.ts';
 import { isDirty } from './index.ts';
@@ -88,7 +89,7 @@ test.each([
       assert(world.live(ID).length === desired, 'there must be no extra live tasks', { events: world.events });
     }),
     {
-      numRuns,
+      numRuns: randomCases(numRuns),
       // The spec alternates between two versions while tasks of the first are still stopping.
       examples: [
         [[image(1, 0), image(2, 7), image(1, 0), image(2, 0)], 0],
@@ -163,7 +164,7 @@ test('a global service converges to one up-to-date task per node after any seque
       );
     }),
     {
-      numRuns: 150,
+      numRuns: randomCases(150),
       // A start-first replacement exits on a paused node before it takes over, and the node becomes active before the
       // update ends.
       examples: [

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { buildArchive } from '../../test/support/images/archive.ts';
 import { neverAborted, singleChunk, testStore } from '../../test/support/images/store.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import { RucheError } from '../base/index.ts';
 
 // Use few bodies and names, so that operations collide on the same layers and tags.
@@ -51,7 +52,7 @@ test('keeps every listed image complete and leaves no garbage after concurrent o
         await store.remove();
       }
     }),
-    { numRuns: 15 },
+    { numRuns: randomCases(15) },
   );
 });
 

@@ -4,6 +4,7 @@ import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { bootstrapInput } from '../../test/support/manager/fixtures.ts';
 import { MemoryLog, settle, startLocalRaft, testNodeId } from '../../test/support/replication/fixtures.ts';
 import { put, serviceObject } from '../../test/support/store/fixtures.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import { SimulatedDisk } from '../../test/support/wal/simulated/index.ts';
 import { openLog } from '../wal/index.ts';
 import { bootstrap } from './bootstrap.ts';
@@ -68,7 +69,7 @@ async function waitForHalt(disk: SimulatedDisk): Promise<void> {
 
 test('recovers every acknowledged write after a crash at any point', async () => {
   let snapshots = 0;
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= randomCases(40); seed++) {
     const random = new SeededRandom(seed);
     const acknowledged = new Map<string, boolean>();
     let clock = new ManualClock(1_000);

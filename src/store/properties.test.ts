@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
+import { randomCases } from '../../test/support/tier.ts';
 import {
   failsReadiness,
   kindNames,
@@ -228,7 +229,7 @@ test('after random entries, indexes match a table scan and only referenced templ
         expectTemplatesEqualReferences(store);
       });
     }),
-    { numRuns: 60 },
+    { numRuns: randomCases(60) },
   );
 });
 
@@ -242,7 +243,7 @@ test('applying entries directly or after encoding and decoding yields equal stor
       });
       expectEqual(other, store);
     }),
-    { numRuns: 60 },
+    { numRuns: randomCases(60) },
   );
 });
 
@@ -271,6 +272,6 @@ test('a store restored from a snapshot equals the original, even after further e
       expectIndexesEqualScan(reference);
       expectTemplatesEqualReferences(reference);
     }),
-    { numRuns: 40 },
+    { numRuns: randomCases(40) },
   );
 });

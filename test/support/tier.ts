@@ -5,3 +5,14 @@ export const isSoak = process.env.SOAK === '1';
 export function repetitions(count: number): number {
   return isSoak ? count : Math.ceil(count / 10);
 }
+
+/** Whether `npm test` runs the tests. */
+export const isFastTier = process.env.RUCHE_TEST_TIER === 'fast';
+
+/**
+ * Returns how many random cases a unit test tries: a fifth of `count` in the fast tier, and all of them otherwise. The
+ * suite `unit` of the full tier runs every file that calls this function.
+ */
+export function randomCases(count: number): number {
+  return isFastTier ? Math.ceil(count / 5) : count;
+}

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { randomCases } from '../../../test/support/tier.ts';
 import { type ContainerId, compareStates, type DesiredState, isTerminal, type TaskStatus } from '../../model/index.ts';
 import { type ContainerInfo, createdContainerInfo } from './container-info.ts';
 import type { TaskEvent, TaskMachine } from './events.ts';
@@ -145,6 +146,6 @@ test('for any event sequence, a task never regresses, starts at most once and re
       else expect(State === 'running' || isTerminal(State)).toBe(true);
       expect(env.container?.phase === 'running').toBe(State === 'running');
     }),
-    { numRuns: 3000 },
+    { numRuns: randomCases(3000) },
   );
 });

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, job, toImage, toImageWith, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import {
   acceptServiceSpec,
   type NodeId,
@@ -387,7 +388,7 @@ describe('many services that all name each other', () => {
 describe('random rules under faults', () => {
   const names = ['a', 'b', 'c', 'd'];
 
-  test.each(Array.from({ length: 40 }, (_, index) => index + 1))('settle, with seed %i', (seed) => {
+  test.each(Array.from({ length: randomCases(40) }, (_, index) => index + 1))('settle, with seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T;
     const randomRule = () =>

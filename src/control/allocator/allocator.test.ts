@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import { ADDRESS_COOLDOWN_MS, type NetworkId, type ServiceSpec, type Task } from '../../model/index.ts';
 
 const inNetworks = (networks: readonly string[], overrides: Partial<ServiceSpec> = {}): Partial<ServiceSpec> => ({
@@ -351,7 +352,7 @@ describe('a new leader', () => {
   });
 
   test('does not allocate addresses that are in use or in cooldown', () => {
-    for (let seed = 1; seed <= 12; seed++) runWithLeaderChanges(seed);
+    for (let seed = 1; seed <= randomCases(12); seed++) runWithLeaderChanges(seed);
   });
 
   /**

@@ -3,6 +3,7 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import { cluster } from '../../../test/support/store/fixtures.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import { kindNames, type NodeId, type Service, type ServiceSpec, type Task, type TaskSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { runToCompletion } from '../runtime/steps.ts';
@@ -173,10 +174,11 @@ function randomCluster(seed: number) {
   return { world, services, victims, isDrain: random.below(4) === 0 };
 }
 
-test('matches the real failure in 200 random clusters', { timeout: 120_000 }, () => {
+test('matches the real failure in random clusters', () => {
   const mismatches: string[] = [];
+  const clusters = randomCases(200);
   let clustersWithLosses = 0;
-  for (let seed = 1; seed <= 200; seed++) {
+  for (let seed = 1; seed <= clusters; seed++) {
     const { world, services, victims, isDrain } = randomCluster(seed);
     const running = ({ ID }: Service) => world.live(ID).filter((task) => isKnownToRun(world.view, task)).length;
     const prediction = predict(world, isDrain ? { drain: victims } : { lose: victims });
@@ -203,5 +205,5 @@ test('matches the real failure in 200 random clusters', { timeout: 120_000 }, ()
     if (actual.join() !== predicted.join()) mismatches.push(`seed ${seed}: predicted ${predicted}, got ${actual}`);
   }
   expect(mismatches).toEqual([]);
-  expect(clustersWithLosses).toBeGreaterThan(50);
+  expect(clustersWithLosses).toBeGreaterThan(clusters / 4);
 });

@@ -3,6 +3,7 @@ import { test } from 'vitest';
 import { anyFault, anyPlan, type Fault, injectFault, recover } from '../../../test/support/control/faults.ts';
 import { globalJob, job, seconds } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import { assert } from '../../base/index.ts';
 import { isTerminal, type Service, type ServiceId, type ServiceSpec } from '../../model/index.ts';
 import { isInCurrentIteration, slotKey, slotRefOf } from '../tasks/index.ts';
@@ -71,7 +72,7 @@ test('a replicated job reaches its completions within its concurrency limit afte
       assertDone(world, service, Number(service.Spec.Mode?.ReplicatedJob?.TotalCompletions));
     }),
     {
-      numRuns: 150,
+      numRuns: randomCases(150),
       // A run is superseded before the removal of the previous run's tasks is committed.
       examples: [
         [
@@ -94,6 +95,6 @@ test('a global job completes once on each node after any sequence of actions and
       const { world, service } = runScenario(globalJob(base), steps, seed);
       assertDone(world, service, NODES);
     }),
-    { numRuns: 150 },
+    { numRuns: randomCases(150) },
   );
 });

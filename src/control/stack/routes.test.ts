@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../test/support/control/route-world.ts';
 import { job, type RequestedService } from '../../../test/support/control/stack-world.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import { serviceCreation } from '../writes/index.ts';
 
 const [A, API, B] = ['a.test/', 'a.test/api', 'b.test/'];
@@ -173,7 +174,7 @@ function randomStack({ random }: RouteWorld): RequestedService[] {
   });
 }
 
-const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? 4) }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? randomCases(4)) }, (_, index) => index + 1);
 
 test.each(
   SEEDS,

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildArchive, inChunks, type Member, member, readMembers } from '../../../test/support/images/archive.ts';
+import { randomCases } from '../../../test/support/tier.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
 import { type LayerInfo, rewriteLayer } from './rewrite.ts';
 
@@ -245,6 +246,6 @@ test('never emits an entry that traverses a symlink or escapes the root, for any
         else links.delete(path);
       }
     }),
-    { numRuns: 1500 },
+    { numRuns: randomCases(1500) },
   );
 });

@@ -70,6 +70,7 @@ export class World {
   readonly #allocations = new AllocationChecker(this.store);
   readonly #start = this.clock.now();
   readonly #names = new Map<string, string>();
+  readonly #tasksPerSlot = new Map<string, number>();
   readonly #startFirstServices = new Set<ServiceId>();
   #loops: readonly Loop[] = createLoops();
   #hosts = 0;
@@ -400,7 +401,8 @@ export class World {
     const slot =
       task.Slot > 0 ? String(task.Slot) : (this.store.get('node', task.NodeID ?? '')?.Description?.Hostname ?? '?');
     const prefix = `${this.store.get('service', task.ServiceID)?.Spec.Name ?? 'web'}.${slot}.`;
-    const siblings = [...this.#names.values()].filter((name) => name.startsWith(prefix)).length;
+    const siblings = this.#tasksPerSlot.get(prefix) ?? 0;
+    this.#tasksPerSlot.set(prefix, siblings + 1);
     const name = prefix + String.fromCharCode('a'.charCodeAt(0) + siblings);
     this.#names.set(task.ID, name);
     return name;

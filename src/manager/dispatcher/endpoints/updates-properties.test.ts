@@ -5,6 +5,7 @@ import { recordsForNetwork } from '../../../../test/support/manager/expected-rec
 import { RecordHolder } from '../../../../test/support/manager/record-holder.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, write } from '../../../../test/support/store/fixtures.ts';
+import { randomCases } from '../../../../test/support/tier.ts';
 import {
   type EndpointRecord,
   endpointRecordKey,
@@ -144,7 +145,7 @@ test('sends each node exactly the node records that ingress traffic needs, for a
         }
       }
     }),
-    { numRuns: 60 },
+    { numRuns: randomCases(60) },
   );
 });
 
@@ -196,7 +197,7 @@ test('gives a node that resumes exactly the records of a full set, whatever it h
       }
       await reconnect();
     }),
-    { numRuns: 60 },
+    { numRuns: randomCases(60) },
   );
   expect(resumedCount).toBeGreaterThan(0);
 });
