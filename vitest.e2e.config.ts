@@ -1,5 +1,10 @@
+import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { POLL_INTERVAL_MS, TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/timing.ts';
+
+/** Bounds the memory of a run on a machine with many cores. */
+const MAX_WORKERS = 8;
 
 /** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
 const SLOWEST = [
@@ -26,12 +31,12 @@ const SLOWEST = [
   'chaos/slow-link',
 ];
 
-/** These files run one at a time, before all others, because they check time limits that busy neighbors would break. */
+/** These files run one at a time, before all others. */
 const ALONE = [
   // The recording allows a rollback of three tasks 7 s in addition to its monitor period. dockerd needs 2 s on an idle
   // machine, but all 7 s next to a cluster of busy daemons.
   'test/e2e/conformance/recorded-responses.test.ts',
-  // The daemon must respond within a second or two during each attack.
+  // These attacks would starve the daemons of other files.
   'test/e2e/security/hostile-clients.test.ts',
   'test/e2e/security/hostile-containers.test.ts',
 ];
@@ -51,10 +56,11 @@ class SlowestFirst extends BaseSequencer {
 }
 
 /**
- * Tests that use the real kernel and real engines. They require root and a current dist/ruche.mjs, and are never retried.
+ * Tests that use the real kernel and real engines. They require root and a current dist/ruche.mjs.
  *
- * Four files run at a time, because they mostly wait and give unique names to everything that they create. Workers
- * keep their loaded modules from one file to the next, so a test must not change module state.
+ * Up to two files run on each core, because they mostly wait and give unique names to everything that they create. The
+ * setup file admits fewer if their clusters are large. Workers keep their loaded modules from one file to the next, so a
+ * test must not change module state.
  */
 export default defineConfig({
   test: {
@@ -74,15 +80,15 @@ export default defineConfig({
     pool: 'forks',
     isolate: false,
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    maxWorkers: 4,
+    maxWorkers: Math.min(2 * availableParallelism(), MAX_WORKERS),
     sequence: { sequencer: SlowestFirst },
-    testTimeout: 180_000,
-    expect: { poll: { timeout: 20_000 } },
-    hookTimeout: 120_000,
+    setupFiles: ['test/support/e2e-setup.ts'],
+    testTimeout: TEST_TIMEOUT_MS,
+    hookTimeout: TEST_TIMEOUT_MS,
+    expect: { poll: { timeout: WAIT_TIMEOUT_MS, interval: POLL_INTERVAL_MS } },
     env: {
-      // The docker CLI and the subprocesses of dockerd are Go programs that exit long before they need garbage collection.
-      GOGC: 'off',
-      GOMEMLIMIT: '100MiB',
+      // Go programs, such as the docker CLI, runc and esbuild, then spend less time on garbage collection.
+      GOGC: '400',
       // A top-level bash reads ~/.bashrc if its input is a socket, as it is for a child of Node.js. A nested one does not.
       SHLVL: '2',
     },

@@ -1,6 +1,7 @@
 // A vitest reporter that writes the results for the summary of `tools/test.ts` and records which suites have passed.
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import type { Reporter, SerializedError, TestCase, TestModule, TestSpecification, TestSuite } from 'vitest/node';
+import { logDirectoryOf } from '../test/support/daemon-logs.ts';
 import { clearPassed, filesOfSuite, markPassed, suiteOfFile } from './test-suites.ts';
 
 /** A test or a `describe` block that did not run. */
@@ -10,11 +11,24 @@ export interface Skip {
   readonly reason: string;
 }
 
-export interface TestReport {
+export interface FileReport {
+  /** The path relative to the repository. */
+  readonly path: string;
+  /** Whether every test passed or was skipped for a reason. */
+  readonly ok: boolean;
   readonly passed: number;
-  /** The location and the error of each failed test, failed hook and file that could not be loaded. */
+  /** The location and the error of each failed test and hook, or the reason why the file could not be loaded. */
   readonly failures: readonly string[];
   readonly skips: readonly Skip[];
+  readonly durationMs: number;
+  /** The directory with the errors and the daemons' logs, if the file has failed. */
+  readonly logs: string | undefined;
+}
+
+export interface TestReport {
+  readonly files: readonly FileReport[];
+  /** The errors that belong to no file. */
+  readonly errors: readonly string[];
 }
 
 /** The environment variable that holds the path of the JSON report. */
@@ -36,11 +50,15 @@ export default class ReportWriter implements Reporter {
    * then shows its errors and can be resumed.
    */
   onTestModuleEnd(module: TestModule): void {
-    for (const failure of failuresOf(module)) process.stderr.write(`\nFAILED ${failure}\n\n`);
+    const { ok, failures, logs } = reportOf(module);
+    for (const failure of failures) process.stderr.write(`\nFAILED ${failure}\n\n`);
+    if (logs !== undefined && ok) rmSync(logs, { recursive: true, force: true });
+    if (logs !== undefined && !ok) {
+      mkdirSync(logs, { recursive: true });
+      writeFileSync(`${logs}/errors.txt`, failures.join('\n\n'));
+    }
     const suite = suiteOfFile(module.moduleId);
-    // Tests that were skipped without a reason were canceled, or a setup hook failed.
-    const isComplete = skipsOf(module).every(({ reason }) => reason !== NOT_REACHED);
-    if (suite === undefined || !module.ok() || !isComplete) return;
+    if (suite === undefined || !ok) return;
     const remaining = this.#remaining.get(suite);
     remaining?.delete(module.moduleId);
     if (remaining?.size === 0) markPassed(suite);
@@ -52,15 +70,30 @@ export default class ReportWriter implements Reporter {
     // An unhandled error can come from any of the suites.
     if (unhandled.length > 0) clearPassed([...this.#remaining.keys()]);
     const report: TestReport = {
-      passed: modules.reduce((sum, { children }) => sum + [...children.allTests('passed')].length, 0),
-      failures: [...modules.flatMap(failuresOf), ...unhandled.map((error) => `unhandled error: ${formatError(error)}`)],
-      skips: modules.flatMap(skipsOf),
+      files: modules.map(reportOf),
+      errors: unhandled.map((error) => `unhandled error: ${formatError(error)}`),
     };
     writeFileSync(file, JSON.stringify(report));
   }
 }
 
 const NOT_REACHED = 'not reached, because a setup hook failed or the run was canceled';
+
+function reportOf(module: TestModule): FileReport {
+  const skips = skipsOf(module);
+  // Tests that were skipped without a reason were canceled, or a setup hook failed.
+  const isComplete =
+    !['queued', 'pending'].includes(module.state()) && skips.every(({ reason }) => reason !== NOT_REACHED);
+  return {
+    path: module.relativeModuleId,
+    ok: module.ok() && isComplete,
+    passed: [...module.children.allTests('passed')].length,
+    failures: failuresOf(module),
+    skips,
+    durationMs: module.diagnostic().duration - (module.meta().queuedMs ?? 0),
+    logs: logDirectoryOf(module.moduleId),
+  };
+}
 
 /** Groups skipped tests under the outermost `describe` block that was skipped with a reason. */
 function skipsOf(module: TestModule): Skip[] {

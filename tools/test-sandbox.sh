@@ -54,5 +54,5 @@ status=0
   ip -brief link | awk '/ruche/ { print "link " $1 }'
   nft list tables | awk '/ruche/'
   findmnt --list --output TARGET | awk -v prefix="$run/" 'index($0, prefix) == 1 { print "mount " $0 }'
-} >"$run/leaked"
+} >>"$run/leaked"
 exit "$status"

@@ -1,10 +1,11 @@
 // The suites of `npm run test:full`, and the record of those that have passed, which `--resume` reads.
-import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { isSoak, repetitions } from '../test/support/tier.ts';
+import { canAffect, changesSince, type Snapshot } from './test-changes.ts';
 
 const E2E_DIRECTORY = join(import.meta.dirname, '../test/e2e');
-/** Holds one empty file for each suite that passed the last time it ran. */
+/** Holds a file for each suite that passed the last time it ran, with the `Snapshot` that was tested. */
 const STATE_DIRECTORY = join(import.meta.dirname, '../dist/passed-suites', isSoak ? 'soak' : 'full');
 
 /** Each folder in test/e2e is one suite. */
@@ -23,6 +24,7 @@ export const SLOW_UNIT_FILES: readonly string[] = [
   'src/node/lifecycle/force-new-cluster.test.ts',
   'src/node/lifecycle/managers.test.ts',
   'src/raft/mutation.test.ts',
+  'test/sim/cli/soak.test.ts',
   'test/sim/multi-manager.test.ts',
   'test/sim/pool/pool.test.ts',
   'test/sim/regressions.test.ts',
@@ -68,15 +70,35 @@ export function filesOfSuite(suite: string): string[] {
     .map((name) => join(E2E_DIRECTORY, suite, name));
 }
 
-export function hasPassed(suite: string): boolean {
-  return existsSync(join(STATE_DIRECTORY, suite));
+/** Returns the commit at which a suite has passed, unless a change since then can affect the suite. */
+export function passedAt(suite: string): string | undefined {
+  if (!existsSync(recordOf(suite))) return undefined;
+  const snapshot: Snapshot = JSON.parse(readFileSync(recordOf(suite), 'utf8'));
+  const isCurrent = changesSince(snapshot)?.every((file) => !canAffect(file, suite));
+  return isCurrent ? snapshot.commit : undefined;
 }
 
-export function markPassed(suite: string): void {
+/** Forgets the earlier results of these suites, and records what they are about to test. Files may change while they run. */
+export function markStarted(suites: readonly string[], snapshot: Snapshot | undefined): void {
+  clearPassed(suites);
+  if (snapshot === undefined) return;
   mkdirSync(STATE_DIRECTORY, { recursive: true });
-  writeFileSync(join(STATE_DIRECTORY, suite), '');
+  for (const suite of suites) writeFileSync(pendingRecordOf(suite), JSON.stringify(snapshot));
+}
+
+/** Does nothing unless `markStarted` has recorded a snapshot for the suite. */
+export function markPassed(suite: string): void {
+  if (existsSync(pendingRecordOf(suite))) renameSync(pendingRecordOf(suite), recordOf(suite));
 }
 
 export function clearPassed(suites: readonly string[]): void {
-  for (const suite of suites) rmSync(join(STATE_DIRECTORY, suite), { force: true });
+  for (const file of [...suites.map(recordOf), ...suites.map(pendingRecordOf)]) rmSync(file, { force: true });
+}
+
+function recordOf(suite: string): string {
+  return join(STATE_DIRECTORY, `${suite}.json`);
+}
+
+function pendingRecordOf(suite: string): string {
+  return `${recordOf(suite)}.pending`;
 }

@@ -6,41 +6,59 @@
 //   npm run test:vm     the packages on Debian in QEMU
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
+import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
 import { isSoak } from '../test/support/tier.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
-import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
+import { canAffect, changesOfBranch, takeSnapshot } from './test-changes.ts';
+import { REPORT_FILE, type TestReport } from './test-report.ts';
+import { TestResults } from './test-results.ts';
 import { createRunDirectory, leakedKernelObjects, removeAbandonedRuns, removeRun, sandboxed } from './test-run.ts';
 import {
   clearPassed,
   e2eSuites,
+  filesOfSuite,
   filesOfUnitSuite,
-  hasPassed,
   markPassed,
+  markStarted,
+  passedAt,
   simulatorSuites,
   soakOnlySuites,
+  suiteOfFile,
 } from './test-suites.ts';
 
 interface Step {
   readonly name: string;
   readonly command: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+interface StepResult {
+  readonly ok: boolean;
+  /** The paths of the test files that have failed. */
+  readonly failedFiles: readonly string[];
+  readonly footer: string;
 }
 
 const USAGE = `Usage: npm test
-       npm run test:full -- [--list] [--resume] [--packaged-runc] [SUITE... | FILE...]
-       npm run soak -- [--list] [--resume] [--packaged-runc] [SUITE... | FILE...]
+       npm run test:full -- [OPTION...] [SUITE... | FILE...]
+       npm run soak -- [OPTION...] [SUITE... | FILE...]
        npm run test:vm
 
   --list           list the suites and show which of them have passed
-  --resume         skip the suites that passed the last time they ran
+  --resume         skip the suites that have passed, unless a change since then can affect them
+  --changed        skip the suites that the changes of this branch cannot affect
+  --base COMMIT    the commit from which --changed starts (default: main)
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
 `;
 
 /** A step is killed after this time. The limits are generous, because they only end a step that hangs. */
-const STEP_DEADLINE_MINUTES = { fast: 20, full: 90, soak: 240, vm: 30 };
+const STEP_DEADLINE_MINUTES = { fast: 20, full: 180, soak: 360, vm: 30 };
+/** If more files fail, load is not the likely cause, and repeating them one by one would take too long. */
+const MAX_REPEATED_FILES = 15;
 const PARENT_CHECK_INTERVAL_MS = 500;
 /** The conventional exit status of an interrupted process. */
 const EXIT_INTERRUPTED = 130;
@@ -64,11 +82,8 @@ mkdirSync(scratch);
 // test-sandbox.sh mounts this directory.
 if (options['packaged-runc']) writeRunc(await fetchRunc(), join(workDirectory, 'sbin'), '/usr/local/sbin');
 
-let passed = 0;
-/** Repeated in the summary, because CI systems often show only the end of the output. */
-const failures: string[] = [];
-const skippedSuites: Array<{ readonly name: string; readonly reason: string }> = [];
-const skippedTests: Skip[] = [];
+const logsDirectory = resolve('dist/test-logs', new Date().toISOString().replaceAll(':', '-'));
+const results = new TestResults();
 
 /** The process group IDs of the running steps. */
 const runningSteps = new Set<number>();
@@ -82,7 +97,8 @@ if (options.vm) await runVmTier();
 else if (options.files.length > 0) await runFiles();
 else if (options.full) await runFullTier();
 else await runFastTier();
-printSummary();
+process.stdout.write(`\nThe run took ${(performance.now() / 60_000).toFixed(1)} minutes.\n${results.summary()}`);
+process.exitCode = results.failures.length === 0 ? 0 : 1;
 
 async function interrupt(): Promise<void> {
   if (isInterrupted) return;
@@ -105,7 +121,7 @@ async function runFastTier(): Promise<void> {
   await runInForeground(vitest('unit', 'vitest.config.ts', ['--project=unit']));
   const hasBundle = await buildBundle();
   process.stdout.write(await simulations);
-  if (canRunOnKernel(['smoke'], hasBundle)) await runInForeground(endToEnd('smoke', ['test/smoke/']));
+  if (canRunOnKernel(['smoke'], hasBundle)) await runEndToEnd('smoke', ['test/smoke/']);
   await checkForLeaks();
   process.stdout.write(`\nThe ${defaultSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
 }
@@ -113,10 +129,13 @@ async function runFastTier(): Promise<void> {
 async function runFullTier(): Promise<void> {
   const requested =
     options.suites.length === 0 ? defaultSuites : allSuites.filter((suite) => options.suites.includes(suite));
-  const done = options.resume ? requested.filter(hasPassed) : [];
-  skippedSuites.push(...done.map((name) => ({ name, reason: 'passed in an earlier run (--resume)' })));
-  const suites = requested.filter((suite) => !done.includes(suite));
-  clearPassed(suites);
+  const suites: string[] = [];
+  for (const name of requested) {
+    const reason = reasonToSkip(name);
+    if (reason === undefined) suites.push(name);
+    else results.skippedSuites.push({ name, reason });
+  }
+  markStarted(suites, takeSnapshot());
 
   const queue = [...simulatorSuites].flatMap(([name, args]) => (suites.includes(name) ? [simulation(name, args)] : []));
   if (suites.includes('unit'))
@@ -129,34 +148,64 @@ async function runFullTier(): Promise<void> {
     await Promise.race(runners);
     // All suites share one vitest run, so that its workers stay busy from one suite to the next.
     const folders = e2e.map((suite) => `test/e2e/${suite}/`);
-    await runInForeground(endToEnd('e2e', folders));
+    await runEndToEnd('e2e', folders);
+    // The reporter has recorded the suites that passed without a repetition.
+    for (const suite of e2e)
+      if (filesOfSuite(suite).every((file) => results.hasPassed(relative('.', file)))) markPassed(suite);
   }
   for (const output of await Promise.all(runners)) process.stdout.write(output);
   // A leak cannot be attributed to one suite, so `--resume` has to repeat all of them.
   if (!(await checkForLeaks())) clearPassed(e2e);
 }
 
+function reasonToSkip(suite: string): string | undefined {
+  if (options.changes?.every((file) => !canAffect(file, suite)))
+    return `no change since ${options.base} can affect it (--changed)`;
+  const commit = options.resume ? passedAt(suite) : undefined;
+  return commit && `passed at ${commit.slice(0, 8)}, and no change since then can affect it (--resume)`;
+}
+
+/**
+ * Runs end-to-end tests, and then each failed file once more, alone. Unit tests are never repeated, because a second run
+ * would hide what a test with random input has found.
+ */
+async function runEndToEnd(name: string, filters: readonly string[]): Promise<void> {
+  const { failedFiles } = await runInForeground(endToEnd(name, filters));
+  if (failedFiles.length > MAX_REPEATED_FILES) {
+    process.stdout.write(`More than ${MAX_REPEATED_FILES} files have failed, so they are not repeated.\n`);
+    return;
+  }
+  for (const [index, file] of failedFiles.entries())
+    await runInForeground(endToEnd(`${name}-repeat-${index + 1}`, [file]));
+}
+
 async function runFiles(): Promise<void> {
-  if (canRunOnKernel(options.files, await buildBundle())) await runInForeground(endToEnd('e2e', options.files));
+  // Otherwise, `--resume` would skip a suite in which one of these files fails.
+  clearPassed(options.files.flatMap((file) => suiteOfFile(resolve(file)) ?? []));
+  if (canRunOnKernel(options.files, await buildBundle())) await runEndToEnd('e2e', options.files);
   await checkForLeaks();
 }
 
 async function runVmTier(): Promise<void> {
   const { name, command } = vitest('vm', 'test/vm/vitest.config.ts', [], 'verbose');
-  if (!isRoot || process.arch !== 'x64') failures.push('vm: requires root on an x86-64 machine');
+  if (!isRoot || process.arch !== 'x64') results.errors.push('vm: requires root on an x86-64 machine');
   else await runInForeground({ name, command: sandboxed(workDirectory, command) });
   await checkForLeaks();
 }
 
-function buildBundle(): Promise<boolean> {
-  return runInForeground({ name: 'bundle', command: [process.execPath, 'tools/build.ts'] });
+async function buildBundle(): Promise<boolean> {
+  const { ok } = await runInForeground({
+    name: 'bundle',
+    command: [process.execPath, 'tools/build.ts', '--if-changed'],
+  });
+  return ok;
 }
 
 /** Returns whether suites that start real daemons can run. If they cannot, it records them as skipped. */
 function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean {
   if (isRoot && hasBundle) return true;
   const reason = isRoot ? 'the bundle failed to build' : 'requires root';
-  skippedSuites.push(...suites.map((name) => ({ name, reason })));
+  results.skippedSuites.push(...suites.map((name) => ({ name, reason })));
   return false;
 }
 
@@ -165,8 +214,9 @@ function vitest(name: string, config: string, args: readonly string[], reporter 
   return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...args] };
 }
 
-function endToEnd(name: string, folders: readonly string[]): Step {
-  return { name, command: sandboxed(workDirectory, vitest(name, 'vitest.e2e.config.ts', folders).command) };
+function endToEnd(name: string, filters: readonly string[]): Step {
+  const { command } = vitest(name, 'vitest.e2e.config.ts', filters);
+  return { name, command: sandboxed(workDirectory, command), env: { [LOGS_DIRECTORY]: join(logsDirectory, name) } };
 }
 
 /** Uses one thread, because every thread compiles the code again and the other CPUs are already busy. */
@@ -175,12 +225,12 @@ function simulation(name: string, args: string): Step {
   return { name, command: [...program, '--no-shrink', '--threads', '1', ...args.split(' ')] };
 }
 
-/** Runs a step with its output on the terminal and returns whether it passed. */
-async function runInForeground(step: Step): Promise<boolean> {
+/** Runs a step with its output on the terminal. */
+async function runInForeground(step: Step): Promise<StepResult> {
   process.stdout.write(`\n=== ${step.name}\n`);
-  const { ok, footer } = await runStep(step, 'inherit');
-  process.stdout.write(footer);
-  return ok;
+  const result = await runStep(step, 'inherit');
+  process.stdout.write(result.footer);
+  return result;
 }
 
 /** Takes steps from `queue`, which several callers may share, until it is empty. Returns their output. */
@@ -196,25 +246,28 @@ async function runInBackground(queue: Step[], onPassed?: (name: string) => void)
   return output;
 }
 
-/** Runs a step and adds it to the totals. A step that writes no report counts as one test. */
-async function runStep({ name, command }: Step, output: number | 'inherit'): Promise<{ ok: boolean; footer: string }> {
+/** Runs a step and adds it to the results. */
+async function runStep(step: Step, output: number | 'inherit'): Promise<StepResult> {
+  const { name } = step;
   const reportFile = join(workDirectory, `${name}.json`);
   const startedAt = performance.now();
-  const status = await spawnStep({ name, command }, reportFile, output);
+  const status = await spawnStep(step, reportFile, output);
   const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
   const ok = status === 0;
   const report: TestReport = existsSync(reportFile)
     ? JSON.parse(readFileSync(reportFile, 'utf8'))
-    : { passed: ok ? 1 : 0, failures: [], skips: [] };
-  passed += report.passed;
-  skippedTests.push(...report.skips);
-  failures.push(...report.failures.map((failure) => `${name}: ${failure}`));
-  if (!ok && report.failures.length === 0) failures.push(`${name}: exit status ${status}; see its output above`);
-  return { ok, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
+    : { files: [], errors: [] };
+  if (ok && report.files.length === 0) results.passedSteps++;
+  for (const file of report.files) results.addFile(file);
+  results.errors.push(...report.errors.map((error) => `${name}: ${error}`));
+  const failedFiles = report.files.filter((file) => file.failures.length > 0).map(({ path }) => path);
+  const isExplained = failedFiles.length > 0 || report.errors.length > 0;
+  if (!ok && !isExplained) results.errors.push(`${name}: exit status ${status}; see its output above`);
+  return { ok, failedFiles, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
 }
 
 /** Resolves with the step's exit status. It never resolves after an interruption, so that no further step starts. */
-function spawnStep({ name, command }: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
+function spawnStep({ name, command, env }: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
   return new Promise((resolve, reject) => {
     // The kernel kills the step if the runner is killed.
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
@@ -224,6 +277,8 @@ function spawnStep({ name, command }: Step, reportFile: string, output: number |
         ...process.env,
         TMPDIR: scratch,
         RUCHE_TEST_TIER: tier,
+        // vitest writes color codes to files and pipes too.
+        ...(!process.stdout.isTTY && { NO_COLOR: '1', FORCE_COLOR: undefined }),
         // The tests trust only their own CAs, and Node.js would read these certificates at every start.
         NODE_EXTRA_CA_CERTS: undefined,
         // `succeedOnline` restores them, because npm may need them to reach a mirror or a proxy.
@@ -233,6 +288,7 @@ function spawnStep({ name, command }: Step, reportFile: string, output: number |
         // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
         NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
         [REPORT_FILE]: reportFile,
+        ...env,
       },
     });
     child.on('error', reject);
@@ -240,7 +296,7 @@ function spawnStep({ name, command }: Step, reportFile: string, output: number |
     if (group === undefined) return;
     runningSteps.add(group);
     const deadline = setTimeout(() => {
-      failures.push(`${name}: killed, because it did not finish within ${deadlineMinutes} minutes`);
+      results.errors.push(`${name}: killed, because it did not finish within ${deadlineMinutes} minutes`);
       killNow(-group);
     }, deadlineMinutes * 60_000);
     child.on('close', (code, signal) => {
@@ -256,37 +312,19 @@ async function checkForLeaks(): Promise<boolean> {
   const objects = leakedKernelObjects(workDirectory);
   const files = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
   // Leaked files are kept for inspection until the next run.
-  if (files.length > 0) failures.push(`leaked files in ${scratch}: ${files.join(', ')}`);
+  if (files.length > 0) results.errors.push(`leaked files in ${scratch}: ${files.join(', ')}`);
   else await removeRun(workDirectory);
-  if (objects.length > 0) failures.push(`leaked kernel objects: ${objects.join(', ')}`);
+  if (objects.length > 0) results.errors.push(`leaked kernel objects: ${objects.join(', ')}`);
   return files.length === 0 && objects.length === 0;
-}
-
-/** In the last line, a skipped suite counts as one, because its tests were never collected. */
-function printSummary(): void {
-  const tests = skippedTests.reduce((sum, skip) => sum + skip.tests, 0);
-  const lines = [
-    '',
-    `Skipped ${plural(skippedSuites.length, 'suite')} and ${plural(tests, 'test')}.`,
-    ...skippedSuites.map(({ name, reason }) => `SKIPPED suite ${name}: ${reason}`),
-    ...skippedTests.map(({ name, tests, reason }) => `SKIPPED ${name} (${plural(tests, 'test')}): ${reason}`),
-    ...failures.map((failure) => `\nFAILED ${failure}`),
-    '',
-    `${passed} passed, ${failures.length} failed, ${skippedSuites.length + tests} skipped`,
-  ];
-  process.stdout.write(`${lines.join('\n')}\n`);
-  process.exitCode = failures.length === 0 ? 0 : 1;
-}
-
-function plural(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function listSuites(): void {
   for (const suite of allSuites) {
     const content = describeSuite(suite);
+    const commit = passedAt(suite);
+    const state = commit === undefined ? '-' : `passed at ${commit.slice(0, 8)}`;
     const note = defaultSuites.includes(suite) ? '' : ' (only by name, or in the soak tier)';
-    process.stdout.write(`${suite.padEnd(20)}${(hasPassed(suite) ? 'passed' : '-').padEnd(8)}${content}${note}\n`);
+    process.stdout.write(`${suite.padEnd(20)}${state.padEnd(20)}${content}${note}\n`);
   }
 }
 
@@ -301,17 +339,33 @@ function readArguments() {
     const flag = { type: 'boolean', default: false } as const;
     const { values, positionals: suites } = parseArgs({
       allowPositionals: true,
-      options: { full: flag, vm: flag, list: flag, resume: flag, 'packaged-runc': flag },
+      options: {
+        full: flag,
+        vm: flag,
+        list: flag,
+        resume: flag,
+        changed: flag,
+        base: { type: 'string' },
+        'packaged-runc': flag,
+      },
     });
-    if (!values.full && (values.list || values.resume || values['packaged-runc'] || suites.length > 0))
+    if (
+      !values.full &&
+      (values.list || values.resume || values.changed || values['packaged-runc'] || suites.length > 0)
+    )
       throw new Error('this tier takes no arguments');
     const obstacle = values['packaged-runc'] && whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64');
     if (obstacle) throw new Error(`cannot use --packaged-runc, because ${obstacle}`);
-    if (suites.every((name) => name.endsWith('.test.ts') && existsSync(name)))
-      return { ...values, suites: [] as string[], files: suites };
+    if (values.base !== undefined && !values.changed) throw new Error('--base requires --changed');
+    const { base = 'main' } = values;
+    const common = { ...values, base, changes: values.changed ? changesOfBranch(base) : undefined };
+    if (suites.length > 0 && suites.every((name) => name.endsWith('.test.ts') && existsSync(name))) {
+      if (values.changed || values.resume) throw new Error('--changed and --resume select suites, not files');
+      return { ...common, suites: [] as string[], files: suites };
+    }
     const unknown = suites.find((suite) => !allSuites.includes(suite));
     if (unknown !== undefined) throw new Error(`unknown suite "${unknown}"; the suites are ${allSuites.join(', ')}`);
-    return { ...values, suites, files: [] };
+    return { ...common, suites, files: [] };
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n\n${USAGE}`);
     return process.exit(2);

@@ -2,14 +2,18 @@ import { importBusybox } from './busybox.ts';
 import { waitFor } from './command.ts';
 import { Daemon, type DaemonOptions } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
+import { setHeartbeat } from './heartbeat.ts';
 import type { NetworkNamespace } from './network-namespace.ts';
 import { createRoutedNetwork } from './routed-network.ts';
+import type { Heartbeat } from './timing.ts';
 
 /** Number of manager log lines to include when a wait times out. */
 const LOG_LINES = 30;
 
 export interface ClusterOptions {
   readonly workers: number;
+  /** Replaces the default heartbeat period. */
+  readonly heartbeat?: Heartbeat;
   /** Returns configuration overrides for the daemon at each index. Index 0 is the manager. */
   readonly configuration?: (index: number) => NonNullable<DaemonOptions['configuration']>;
   /**
@@ -65,6 +69,7 @@ export class Cluster {
    */
   static async start({
     workers,
+    heartbeat,
     configuration,
     isolateNetworks,
     hasDockerNode,
@@ -89,6 +94,7 @@ export class Cluster {
       }
       const cluster = new Cluster(daemons, networks, dockerd);
       await cluster.manager.initSwarm();
+      if (heartbeat !== undefined) await setHeartbeat(cluster.manager.socket, heartbeat);
       for (const worker of cluster.workers) await cluster.join(worker);
       await cluster.waitForNodes((nodes) => nodes.every(({ Status }) => Status === 'Ready'));
       return cluster;

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { resolve } from 'node:path';
+import { COMMAND_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './timing.ts';
 
 export interface CommandResult {
   readonly status: number;
@@ -29,8 +30,6 @@ export interface RunRequest {
 
 export type RunResponse = { readonly id: number } & ({ readonly result: CommandResult } | { readonly error: Error });
 
-const DEFAULT_TIMEOUT_MS = 60_000;
-
 const pending = new Map<number, PromiseWithResolvers<CommandResult>>();
 let runner: ChildProcess | undefined;
 let lastId = 0;
@@ -42,7 +41,7 @@ let lastId = 0;
  * commands do, and the tests run thousands of them.
  */
 export function run(command: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
-  const { env, input, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+  const { env, input, timeoutMs = COMMAND_TIMEOUT_MS } = options;
   const deferred = Promise.withResolvers<CommandResult>();
   const id = ++lastId;
   pending.set(id, deferred);
@@ -108,7 +107,7 @@ const PROBE_GRACE_MS = 30_000;
 export async function waitFor<T>(
   description: string,
   probe: () => Promise<T | undefined | false>,
-  timeoutMs = 20_000,
+  timeoutMs = WAIT_TIMEOUT_MS,
 ): Promise<T> {
   const startedAt = performance.now();
   const deadline = startedAt + timeoutMs;

@@ -2,10 +2,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { ownerName } from '../../src/node/runtime/owner-name.ts';
 import { type ApiResponse, apiCall, apiCallOk } from './api-call.ts';
 import { type CommandOptions, run, succeed, waitFor } from './command.ts';
+import { keepLog } from './daemon-logs.ts';
 import { waitForNoLeftovers } from './leftovers.ts';
 import type { MountNamespace } from './mount-namespace.ts';
 import type { NetworkNamespace } from './network-namespace.ts';
@@ -29,11 +30,6 @@ export interface DaemonOptions {
   /** UID (and only GID) to run as instead of root. */
   readonly user?: number;
 }
-
-/** Startup needs about 0.3 s of CPU time, but can take much longer on a host that runs many tests in parallel. */
-const START_TIMEOUT_MS = 60_000;
-/** Tasks that ignore SIGTERM take ten seconds each to stop, and longer on a busy host. */
-const LEAVE_TIMEOUT_MS = 60_000;
 
 /** A real daemon process that runs the bundle in its own directories and is driven by the real docker CLI. */
 export class Daemon {
@@ -92,7 +88,7 @@ export class Daemon {
       if (child.exitCode !== null) throw new Error(`the daemon exited with status ${child.exitCode}: ${this.#output}`);
       return (await this.get('/_ping').catch(() => undefined))?.status === 200;
     };
-    await waitFor('the daemon responds', isResponding, START_TIMEOUT_MS);
+    await waitFor('the daemon responds', isResponding);
   }
 
   /** Like `launch`, but does not wait for the daemon to respond. */
@@ -120,6 +116,7 @@ export class Daemon {
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
         this.#output += chunk;
+        keepLog(basename(this.directory), chunk);
       });
     }
     return child;
@@ -179,7 +176,7 @@ export class Daemon {
     const { status, body } = await this.call('POST', '/swarm/leave?force=true');
     if (status !== 200 && status !== 503)
       throw new Error(`swarm leave returned status ${status}: ${JSON.stringify(body)}`);
-    if (status === 503) await waitFor('the node has left the swarm', () => this.#hasLeftSwarm(), LEAVE_TIMEOUT_MS);
+    if (status === 503) await waitFor('the node has left the swarm', () => this.#hasLeftSwarm());
     const containers = (await apiCallOk(this.socket, 'GET', '/containers/json?all=true')) as Array<{ Id: string }>;
     await Promise.all(
       containers.map(async ({ Id }) => {

@@ -10,9 +10,18 @@ import { importBusybox } from './busybox.ts';
 import { succeed, waitFor } from './command.ts';
 import { Daemon } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
+import { setHeartbeat } from './heartbeat.ts';
 import { lab, labOk } from './lab.ts';
 import { readIfExists } from './leftovers.ts';
 import { NetworkNamespace } from './network-namespace.ts';
+import type { Heartbeat } from './timing.ts';
+
+export interface LabSwarmOptions {
+  readonly managers: number;
+  readonly workers: number;
+  /** Replaces the default heartbeat period. */
+  readonly heartbeat?: Heartbeat;
+}
 
 /**
  * A lab swarm with busybox imported, and methods to inject faults. Hosts are named node1, node2 and so on, managers
@@ -34,13 +43,14 @@ export class LabSwarm {
 
   static async up(
     name: string,
-    hosts: { readonly managers: number; readonly workers: number },
+    { managers, workers, heartbeat }: LabSwarmOptions,
     ...flags: readonly string[]
   ): Promise<LabSwarm> {
-    const counts = ['--managers', String(hosts.managers), '--workers', String(hosts.workers)];
+    const counts = ['--managers', String(managers), '--workers', String(workers)];
     try {
       await labOk(['up', '--lab', name, ...counts, '--memory', '1g', ...flags], { timeoutMs: 300_000 });
       const swarm = new LabSwarm(await findLab(name));
+      if (heartbeat !== undefined) await setHeartbeat(swarm.socketOf('node1'), heartbeat);
       await importBusybox({ socket: swarm.socketOf('node1') });
       return swarm;
     } catch (error) {
@@ -183,7 +193,7 @@ export class LabSwarm {
   }
 
   async start(...hosts: readonly string[]): Promise<void> {
-    await labOk(['start', '--lab', this.lab.name, ...hosts], { timeoutMs: 180_000 });
+    await labOk(['start', '--lab', this.lab.name, ...hosts]);
   }
 
   /** Waits until a restarted host has rejoined the swarm. */
@@ -193,7 +203,7 @@ export class LabSwarm {
 
   /** Restarts all daemons one at a time, waiting for each to rejoin. */
   async restart(): Promise<void> {
-    await labOk(['restart', '--lab', this.lab.name], { timeoutMs: 180_000 });
+    await labOk(['restart', '--lab', this.lab.name]);
   }
 
   /** Partitions a host from all other hosts. With `isOneWay`, it still receives their packets. */

@@ -2,15 +2,22 @@ import { findLab, hostPaths, type Lab } from '../../src/lab/index.ts';
 import { labDirectory } from '../../src/lab/plan/names.ts';
 import { ownerName } from '../../src/node/runtime/owner-name.ts';
 import { type CommandOptions, type CommandResult, run, succeed } from './command.ts';
+import { keepLabLogs } from './daemon-logs.ts';
 
 /** Runs `ruche lab` from the bundle. */
 export function lab(args: readonly string[], options?: CommandOptions): Promise<CommandResult> {
+  keepLogsBeforeRemoval(args);
   return run(process.execPath, ['dist/ruche.mjs', 'lab', ...args], options);
 }
 
 /** Like `lab`, but returns the trimmed output and throws if the command fails. */
 export function labOk(args: readonly string[], options?: CommandOptions): Promise<string> {
+  keepLogsBeforeRemoval(args);
   return succeed(process.execPath, ['dist/ruche.mjs', 'lab', ...args], options);
+}
+
+function keepLogsBeforeRemoval([command, option, name]: readonly string[]): void {
+  if (command === 'down' && option === '--lab' && name !== undefined) keepLabLogs(name);
 }
 
 /** Returns the strings that identify everything a lab creates on the host. Call it while the lab still exists. */

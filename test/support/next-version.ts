@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises';
 import type { Plugin } from 'esbuild';
-import { vi } from 'vitest';
 import { version } from '../../src/cli/version.ts';
 import { featureLevels } from '../../src/model/index.ts';
 import { bundle } from '../../tools/bundle.ts';
@@ -41,9 +40,7 @@ export async function bundleWithChanges(outfile: string, sourceChanges: readonly
         });
     },
   };
-  // esbuild is also a Go program and needs more memory than the limit that the tests set for other Go programs.
-  vi.stubEnv('GOMEMLIMIT', '1GiB');
-  await bundle(outfile, [plugin]).finally(() => vi.unstubAllEnvs());
+  await bundle(outfile, [plugin]);
   for (const { from } of changes)
     if (!changed.has(from)) throw new Error(`failed to patch the next version: ${from} was not found in the source`);
 }

@@ -34,9 +34,8 @@ export async function buildPreviousRelease(version: Version): Promise<string> {
     const archive = join(sources, 'sources.tar');
     await succeed('git', ['archive', '--output', archive, commit]);
     await succeed('tar', ['-xf', archive, '-C', sources]);
-    // The build script installs the dependencies. esbuild needs more memory than the tests allow other Go programs.
-    const options = { timeoutMs: BUILD_TIMEOUT_MS, env: { GOMEMLIMIT: '1GiB' } };
-    await succeedOnline('npm', ['--prefix', sources, 'run', 'build'], options);
+    // The build script installs the dependencies.
+    await succeedOnline('npm', ['--prefix', sources, 'run', 'build'], { timeoutMs: BUILD_TIMEOUT_MS });
     await mkdir(dirname(program), { recursive: true });
     // An interrupted copy must not be taken for a cached bundle.
     const partial = `${program}.${process.pid}`;

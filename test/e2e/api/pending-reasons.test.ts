@@ -7,7 +7,7 @@ import { runUntilStopped } from '../../support/engines.ts';
 let cluster: Cluster;
 beforeAll(async () => {
   const gpus = { nodeGenericResources: ['gpu=one', 'gpu=two'] };
-  cluster = await Cluster.start({ workers: 1, configuration: (at) => (at === 1 ? gpus : {}) });
+  cluster = await Cluster.start({ workers: 1, heartbeat: 'long', configuration: (at) => (at === 1 ? gpus : {}) });
 }, 120_000);
 afterAll(() => cluster?.dispose(), 120_000);
 

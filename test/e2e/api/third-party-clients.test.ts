@@ -6,8 +6,7 @@ import { requiresDockerd } from '../../support/dockerd.ts';
 describe('a manager with the embedded engine and a worker with a Docker Engine', requiresDockerd, () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    cluster = await Cluster.start({ workers: 1, isolateNetworks: true, hasDockerNode: true });
-    await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', '20s');
+    cluster = await Cluster.start({ workers: 1, heartbeat: 'long', isolateNetworks: true, hasDockerNode: true });
     await cluster.docker(...'network create --driver overlay --attachable shared'.split(' '));
   });
   afterAll(() => cluster?.dispose());

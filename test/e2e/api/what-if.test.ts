@@ -5,7 +5,7 @@ import { runUntilStopped } from '../../support/engines.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start({ workers: 2 });
+  cluster = await Cluster.start({ workers: 2, heartbeat: 'long' });
 }, 180_000);
 afterAll(() => cluster?.dispose(), 120_000);
 

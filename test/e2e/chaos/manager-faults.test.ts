@@ -4,6 +4,7 @@ import type { Random } from '../../../src/base/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { waitFor } from '../../support/command.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Registers } from '../../support/registers.ts';
 
@@ -115,9 +116,7 @@ test('killing and partitioning managers causes no lost writes or stale reads', a
   const TaskTemplate = { ContainerSpec: { Image: 'busybox', Command: ['sleep', '86400'] } };
   await request('POST', '/services/create', { Name: 'steady', Mode: { Global: {} }, TaskTemplate });
   // Use a long heartbeat period so that no node is marked down, which would reschedule its tasks.
-  const { Version, Spec } = (await request('GET', '/swarm')) as { Version: { Index: number }; Spec: object };
-  const slowHeartbeatSpec = { ...Spec, Dispatcher: { HeartbeatPeriod: 10_000_000_000 } };
-  await request('POST', `/swarm/update?version=${Version.Index}`, slowHeartbeatSpec);
+  await setHeartbeat(swarm.socketOf('node1'), 'long');
   const before = await waitFor('tasks run on all hosts', containers);
 
   const registers = new Registers(new Map(swarm.managers.map((host) => [host, swarm.socketOf(host)])), seed);

@@ -7,7 +7,6 @@ import { dumpKernelState } from '../../support/actual-kernel.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed } from '../../support/command.ts';
 import {
   type ApiNetwork,
   type ApiService,
@@ -15,6 +14,7 @@ import {
   expectedKernelState,
   predictableLines,
 } from '../../support/expected-kernel.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { labMarkers } from '../../support/lab.ts';
 import { expectNoLabLeftovers } from '../../support/lab-leftovers.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -141,14 +141,7 @@ test(
 
     // A restarted daemon reads the existing state and rewrites all rules. Lengthen the heartbeat so that its node is
     // not marked down meanwhile.
-    await succeed('docker', [
-      '-H',
-      `unix://${swarm.socketOf('node1')}`,
-      'swarm',
-      'update',
-      '--dispatcher-heartbeat',
-      '20s',
-    ]);
+    await setHeartbeat(swarm.socketOf('node1'), 'long');
     const before = await eventually(() => expectHostsMatchApi(changes.members));
     await swarm.restart();
     for (const host of changes.members) {

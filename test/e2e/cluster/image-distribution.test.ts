@@ -24,7 +24,11 @@ async function runEverywhere(name: string, image: string): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`images-${process.pid}`, { managers: 1, workers: 2 }, '--separate-images');
+  swarm = await LabSwarm.up(
+    `images-${process.pid}`,
+    { managers: 1, workers: 2, heartbeat: 'long' },
+    '--separate-images',
+  );
 }, 300_000);
 afterAll(() => swarm?.down(), 120_000);
 

@@ -42,8 +42,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-remote-tasks-'));
     await writeFile(join(directory, 'data'), randomBytes(8_000_000));
-    swarm = await LabSwarm.up('remote-tasks', { managers: 2, workers: 2 }, '--separate-images');
-    await ok('docker swarm update --dispatcher-heartbeat 20s');
+    swarm = await LabSwarm.up('remote-tasks', { managers: 2, workers: 2, heartbeat: 'long' }, '--separate-images');
     await swarm.switchToDockerEngine('node4');
     await ok(`${CREATE} --name agent --mode global --tty busybox sh -c '${SCRIPT}'`);
     const script = 'echo started; nc -ll -p 80 -e cat';

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Daemon } from '../../support/daemon.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 
 let first: Daemon;
 let second: Daemon;
@@ -17,7 +18,7 @@ beforeAll(async () => {
   first = await Daemon.start({ engine: 'embedded', configuration: { hostname: 'first' } });
   second = await Daemon.start({ engine: 'embedded', configuration: { hostname: 'second' } });
   await first.initSwarm();
-  await docker('swarm update --dispatcher-heartbeat 10s');
+  await setHeartbeat(first.socket, 'long');
 });
 afterAll(async () => {
   await second?.dispose();

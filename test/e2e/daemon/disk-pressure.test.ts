@@ -14,6 +14,7 @@ import { TestRegistry } from '../../support/images/registry.ts';
 import { buildLayer } from '../../support/images/store.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { suspendProcess } from '../../support/suspend.ts';
+import { HEARTBEAT_PERIODS } from '../../support/timing.ts';
 
 const MIB = 1024 * 1024;
 /** With the default thresholds, pressure begins below 20 MiB and ends at 30 MiB. */
@@ -221,7 +222,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
     test('gives up a task that it cannot start, so that another node runs it', { timeout: 240_000 }, async () => {
       // The task is assigned before the worker can notice that its disk is full.
       await docker('node', 'update', '--availability', 'pause', 'manager');
-      await docker('swarm', 'update', '--task-history-limit', '5', '--dispatcher-heartbeat', '30s');
+      await docker('swarm', 'update', '--task-history-limit', '5', '--dispatcher-heartbeat', HEARTBEAT_PERIODS.longest);
       await worker.stop();
       await worker.launch();
       await waitFor('the worker is ready', async () => (await workerRow()).startsWith('Ready'), TIMEOUT_MS);

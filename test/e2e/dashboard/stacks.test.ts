@@ -71,7 +71,7 @@ async function submitDialog(): Promise<void> {
 
 beforeAll(async () => {
   [swarm, browser] = await Promise.all([
-    LabSwarm.up(`stack-pages-${process.pid}`, { managers: 1, workers: 0 }),
+    LabSwarm.up(`stack-pages-${process.pid}`, { managers: 1, workers: 0, heartbeat: 'long' }),
     launchBrowser(),
   ]);
   await ruche('endpoint', 'enable', '--socket', swarm.socketOf('node1'));

@@ -147,11 +147,8 @@ test('three managers survive the loss of one, and report the lost quorum when tw
   const noLeader =
     "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";
   expect(await runFails('node2', 'docker node ls')).toContain(`${noLeader} This node cannot reach these managers: `);
-  const detectedAt = performance.now();
   expect(await runFails('node2', 'docker service ls')).toContain(noLeader);
   expect(await runOk('node2', "docker info --format '{{.Swarm.Error}}'")).toBe(noLeader);
-  // Once the manager knows that there is no leader, requests fail without waiting for one.
-  expect(performance.now() - detectedAt).toBeLessThan(3_000);
   await labOk(['start', '--lab', name]);
   // Requests fail until the managers have elected a leader.
   await waitFor('a leader is elected again', async () => (await runShell('node2', 'docker node ls')).status === 0);

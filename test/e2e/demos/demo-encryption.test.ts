@@ -10,7 +10,7 @@ const serverScript = 'trap "exit 0" TERM; while :; do echo "$HOSTNAME" | nc -l -
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start({ workers: 1, isolateNetworks: true });
+  cluster = await Cluster.start({ workers: 1, heartbeat: 'long', isolateNetworks: true });
   await importImages(cluster.node('node2'), { 'web:1': [`CMD ${JSON.stringify(['sh', '-c', serverScript])}`] });
 }, 120_000);
 afterAll(() => cluster?.dispose(), 120_000);

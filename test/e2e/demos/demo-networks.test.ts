@@ -30,9 +30,7 @@ const WAIT_TIMEOUT_MS = 90_000;
 describe('network demos from the talks, on 3 managers and 5 workers', { ...requiresDockerd, timeout: 300_000 }, () => {
   let swarm: LabSwarm;
   beforeAll(async () => {
-    swarm = await LabSwarm.up(`talks-g-${process.pid}`, { managers: 3, workers: 5 });
-    // Use a long heartbeat period so that no node is marked down on a busy host.
-    await docker('swarm update --dispatcher-heartbeat 20s');
+    swarm = await LabSwarm.up(`talks-g-${process.pid}`, { managers: 3, workers: 5, heartbeat: 'long' });
     await swarm.switchToDockerEngine(DOCKER_ENGINE_NODE);
     const empty = await mkdtemp(join(tmpdir(), 'ruche-e2e-curl-'));
     try {

@@ -8,6 +8,7 @@ let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({
     workers: 2,
+    heartbeat: 'long',
     isolateNetworks: true,
     configuration: () => ({ offerMemoryBytes: 4 * 1024 ** 3 }),
   });

@@ -48,7 +48,11 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-demo-'));
   await mkdir(join(directory, 'slip'));
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(directory, name), `${text}\n`);
-  swarm = await LabSwarm.up(`talks-h-${process.pid}`, { managers: 1, workers: 1 }, '--separate-images');
+  swarm = await LabSwarm.up(
+    `talks-h-${process.pid}`,
+    { managers: 1, workers: 1, heartbeat: 'long' },
+    '--separate-images',
+  );
   await shell(`docker image build -t ${SLIP} slip`);
 }, 300_000);
 afterAll(async () => {

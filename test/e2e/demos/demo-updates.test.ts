@@ -32,7 +32,7 @@ interface Task {
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start({ workers: 2, isolateNetworks: true });
+  cluster = await Cluster.start({ workers: 2, heartbeat: 'long', isolateNetworks: true });
   for (const name of ['node1', 'node2', 'node3']) await importImages(cluster.node(name), images);
 }, 180_000);
 afterAll(() => cluster?.dispose(), 120_000);

@@ -31,8 +31,7 @@ describe('restarting a manager that uses a Docker Engine', requiresDockerd, () =
   }
 
   beforeAll(async () => {
-    cluster = await Cluster.start({ workers: 0, isolateNetworks: true, hasDockerNode: true });
-    await docker('swarm', 'update', '--dispatcher-heartbeat', '20s');
+    cluster = await Cluster.start({ workers: 0, heartbeat: 'long', isolateNetworks: true, hasDockerNode: true });
     await docker('network', 'create', '-d', 'overlay', 'front');
     await docker(
       ...['service', 'create', '-q', '-d', '--no-resolve-image', '--network', 'front', '--name', 'web'],

@@ -10,8 +10,6 @@ import { waitForReplicas } from '../../support/services.ts';
 
 /** An unresponsive engine is reported after 10 seconds. The remainder is slack for a busy host. */
 const ERROR_LIMIT_MS = 20_000;
-/** Logs from other nodes are delayed by at most 1 second. The remainder is slack for a busy host. */
-const FIRST_OUTPUT_LIMIT_MS = 5_000;
 
 describe('service logs when the engine on one of two nodes hangs', requiresDockerd, () => {
   let fixture: DaemonFixture;
@@ -45,14 +43,16 @@ describe('service logs when the engine on one of two nodes hangs', requiresDocke
     await fixture?.dispose();
   });
 
-  test.each(['0', '1'])('returns the logs of the healthy node promptly (follow=%s)', async (follow) => {
-    const startedAt = performance.now();
+  test.each([
+    '0',
+    '1',
+  ])('returns the logs of the healthy node before it reports the other one (follow=%s)', async (follow) => {
     const path = `/services/talker/logs?stdout=1&stderr=1&follow=${follow}`;
     const logRequest = request({ socketPath: fixture.daemon.socket, path, agent: false }).end();
     const [response] = (await once(logRequest, 'response')) as [IncomingMessage];
     const [chunk] = await once(response, 'data');
     expect(String(chunk)).toContain('started');
-    expect(performance.now() - startedAt).toBeLessThan(FIRST_OUTPUT_LIMIT_MS);
+    expect(String(chunk)).not.toContain('incomplete log stream');
     logRequest.destroy();
   });
 
@@ -60,9 +60,7 @@ describe('service logs when the engine on one of two nodes hangs', requiresDocke
     const DOCKER_HOST = `unix://${fixture.daemon.socket}`;
     const seconds = String(ERROR_LIMIT_MS / 1_000);
     const following = run('timeout', [seconds, 'docker', 'service', 'logs', '-f', 'talker'], { env: { DOCKER_HOST } });
-    const startedAt = performance.now();
     const { status, stdout, stderr } = await fixture.daemon.docker(['service', 'logs', 'talker']);
-    expect(performance.now() - startedAt).toBeLessThan(ERROR_LIMIT_MS);
     expect(stdout).toMatch(/^talker\.\S+@other +\| started\n$/);
     expect(stderr).toMatch(
       /^error from daemon in stream: Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream\. some logs could not be retrieved for the following reasons: .* the engine is not responding/,

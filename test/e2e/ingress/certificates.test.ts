@@ -66,9 +66,12 @@ beforeAll(async () => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'ruche-acme-'));
   const configuration = join(directory.path, 'daemon.json');
   await writeFile(configuration, JSON.stringify({ metricsAddress: '0.0.0.0:9323' }));
-  swarm = await LabSwarm.up(`acme-${process.pid}`, { managers: 3, workers: 0 }, '--daemon-config', configuration);
-  // The tasks of the killed leader must not be replaced while it restarts.
-  await docker('swarm update --dispatcher-heartbeat 60s');
+  swarm = await LabSwarm.up(
+    `acme-${process.pid}`,
+    { managers: 3, workers: 0, heartbeat: 'longest' },
+    '--daemon-config',
+    configuration,
+  );
   pebble = await startPebble(swarm.nsenterPrefix('node3'), addressOf('node3'), VALIDITY_SECONDS);
   const acme = `--default-tls acme --acme-directory ${pebble.directoryUrl} --acme-ca ${pebble.serverRootFile}`;
   expect(await ruche(`ingress enable ${acme} --acme-email admin@example.com`)).toMatchObject({

@@ -61,9 +61,7 @@ async function certificateFiles(node: string): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`ingress-${process.pid}`, { managers: 1, workers: 2 });
-  // On a busy host, a daemon can need more than the default 15 s to restart, and its tasks would then be replaced.
-  await docker(...words('swarm update --dispatcher-heartbeat 10s'));
+  swarm = await LabSwarm.up(`ingress-${process.pid}`, { managers: 1, workers: 2, heartbeat: 'long' });
 }, 300_000);
 afterAll(() => swarm?.down());
 

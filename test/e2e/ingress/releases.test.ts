@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { send } from '../../support/ingress/client.ts';
 import { routeLabels } from '../../support/ingress/records.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -74,8 +75,7 @@ afterAll(() => rm(directory, { recursive: true, force: true }));
 
 describe('a release', LONG, () => {
   beforeAll(async () => {
-    swarm = await LabSwarm.up(`routes-${process.pid}`, { managers: 1, workers: 1 });
-    await docker('swarm update --dispatcher-heartbeat 10s');
+    swarm = await LabSwarm.up(`routes-${process.pid}`, { managers: 1, workers: 1, heartbeat: 'long' });
     expect(await ruche('ingress enable')).toMatchObject({ status: 0 });
   }, LONG.timeout);
   afterAll(() => swarm?.down());
@@ -145,7 +145,7 @@ describe('an upgrade from 0.3.0', {
     await lab(previous, 'up --managers 1 --workers 1');
     swarm = await LabSwarm.attach(name);
     await importBusybox({ socket: swarm.socketOf('node1') });
-    await docker('swarm update --dispatcher-heartbeat 20s');
+    await setHeartbeat(swarm.socketOf('node1'), 'long');
   }, 700_000);
   afterAll(() => lab(BUNDLE, 'down'));
 

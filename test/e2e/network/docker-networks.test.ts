@@ -19,10 +19,7 @@ describe(
   () => {
     let cluster: Cluster;
     beforeAll(async () => {
-      cluster = await Cluster.start({ workers: 1, isolateNetworks: true, hasDockerNode: true });
-      // A killed daemon may need longer than the default 3 s to return, and its tasks must not be replaced in the
-      // meantime.
-      await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', '20s');
+      cluster = await Cluster.start({ workers: 1, heartbeat: 'long', isolateNetworks: true, hasDockerNode: true });
     }, 120_000);
     afterAll(() => cluster?.dispose(), 120_000);
 

@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT_MS = 5_000;
 
 let swarm: LabSwarm;
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`eight-${process.pid}`, { managers: 3, workers: 5 });
+  swarm = await LabSwarm.up(`eight-${process.pid}`, { managers: 3, workers: 5, heartbeat: 'long' });
 }, 180_000);
 afterAll(() => swarm?.down(), 120_000);
 

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { cliOf, fetchOn, SERVE_HTTP, shellOn } from '../../support/local-networks.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { waitForReplicas } from '../../support/services.ts';
@@ -36,7 +37,7 @@ test('the join command that init prints works with the default listen address', 
   const [join = ''] = /swarm join --token.*/.exec(await first.docker('swarm init --advertise-addr FD18:0::1')) ?? [];
   expect(join).toMatch(/ \[fd18::1\]:2377$/);
   // A busy machine must not lose a node.
-  await first.docker('swarm update --dispatcher-heartbeat 60s');
+  await setHeartbeat(daemons[0]?.socket ?? '', 'longest');
   expect(await second.docker(join)).toContain('joined');
 });
 

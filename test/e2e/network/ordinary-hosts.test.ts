@@ -58,8 +58,7 @@ async function expectDataPath(): Promise<void> {
 
 describe('on ordinary hosts', requiresDockerd, () => {
   beforeAll(async () => {
-    cluster = await Cluster.start({ workers: 1, isolateNetworks: true, hasDockerNode: true });
-    await docker('swarm update --dispatcher-heartbeat 60s');
+    cluster = await Cluster.start({ workers: 1, heartbeat: 'longest', isolateNetworks: true, hasDockerNode: true });
     await shell(router(), `ip address add ${ROUTER6}/64 dev br0 nodad`);
     for (const [index, node] of NODES.entries())
       await shell(host(node), `ip address add fd18::${index + 1}/64 dev eth0 nodad`);

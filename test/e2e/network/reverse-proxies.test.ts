@@ -91,9 +91,7 @@ describe(
 
     beforeAll(async () => {
       const traefik = join(await installFromConda('traefik=3'), 'bin/traefik');
-      swarm = await LabSwarm.up(`proxies-${process.pid}`, { managers: 3, workers: 1 });
-      // On a busy host, a daemon can need more than the default 15 s to restart, and its tasks would then be replaced.
-      await docker(words('swarm update --dispatcher-heartbeat 10s'));
+      swarm = await LabSwarm.up(`proxies-${process.pid}`, { managers: 3, workers: 1, heartbeat: 'long' });
       await docker(words('network create -d overlay web'));
       await docker(words('config create nginx -'), NGINX_CONFIG);
       await createService(

@@ -65,9 +65,13 @@ async function addressIn(container: readonly string[], subnet: string): Promise<
 
 describe('a cluster behind a router', requiresDockerd, () => {
   beforeAll(async () => {
-    cluster = await Cluster.start({ workers: 2, isolateNetworks: true, hasDockerNode: true, behindNat: [1, 3] });
-    // Tasks must not be replaced while a daemon restarts.
-    await docker('node1', 'swarm update --dispatcher-heartbeat 20s');
+    cluster = await Cluster.start({
+      workers: 2,
+      heartbeat: 'long',
+      isolateNetworks: true,
+      hasDockerNode: true,
+      behindNat: [1, 3],
+    });
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.1.0/24 plain');
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.2.0/24 --opt encrypted secret');
     await docker('node1', 'network create -d overlay --attachable --subnet 10.0.3.0/24 --internal closed');

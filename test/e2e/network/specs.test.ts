@@ -45,9 +45,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
   };
 
   beforeAll(async () => {
-    cluster = await Cluster.start({ workers: 1, isolateNetworks: true, hasDockerNode: true });
-    // The managers must not notice the outage of a node in these tests.
-    await docker('swarm update --dispatcher-heartbeat 60s');
+    cluster = await Cluster.start({ workers: 1, heartbeat: 'longest', isolateNetworks: true, hasDockerNode: true });
     await cluster.manager.dockerOk(['network', 'rm', 'ingress'], { input: 'y\n' });
     for (const [name, flags] of Object.entries(networks)) await docker(`network create -d overlay ${flags} ${name}`);
     const common = '-q -d --no-resolve-image --mode global --hostname {{.Node.Hostname}} --stop-grace-period 2m';

@@ -4,6 +4,7 @@ import { ownerName } from '../../../src/node/runtime/owner-name.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { findLeftovers } from '../../support/leftovers.ts';
 import { MountNamespace } from '../../support/mount-namespace.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
@@ -53,7 +54,7 @@ beforeAll(async () => {
   await importBusybox(manager);
   await manager.initSwarm();
   // Use a long heartbeat period, so that tasks are not rescheduled while a test has killed their daemon.
-  await manager.dockerOk(['swarm', 'update', '--dispatcher-heartbeat', '60s']);
+  await setHeartbeat(manager.socket, 'longest');
   const token = await manager.dockerOk(['swarm', 'join-token', '-q', 'worker']);
   await worker.dockerOk(['swarm', 'join', '--token', token, manager.address]);
 });
@@ -183,7 +184,7 @@ test('leaving the swarm leaves nothing behind on the host', async () => {
 
 test('after nft is installed, a restarted daemon routes clients to existing tasks and preserves their address', async () => {
   await manager.initSwarm();
-  await manager.dockerOk(['swarm', 'update', '--dispatcher-heartbeat', '60s']);
+  await setHeartbeat(manager.socket, 'longest');
   await create('web', '-p', '8080:80');
   await waitForResponse(`tcp/${FIRST}/8080`, `web ${HOST_ADDRESS}`);
   const container = await containerOf('web');

@@ -5,7 +5,7 @@ import { Traffic } from '../../support/traffic/traffic.ts';
 
 let swarm: LabSwarm;
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`traffic-${process.pid}`, { managers: 3, workers: 0 });
+  swarm = await LabSwarm.up(`traffic-${process.pid}`, { managers: 3, workers: 0, heartbeat: 'long' });
 });
 let traffic: Traffic | undefined;
 afterAll(async () => {

@@ -2,12 +2,13 @@ import { readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../support/command.ts';
+import { mainThreadCpuMs } from '../../support/cpu-time.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { openRaw, openStalledReader, type RawClient, requestRaw } from '../../support/raw-client.ts';
 import { startService } from '../../support/services.ts';
 
-/** The maximum response time for other clients during an attack, in milliseconds. */
-const MAX_RESPONSE_TIME_MS = 1_000;
+/** The most CPU time that the daemon may spend on an attack while another client waits, in milliseconds. */
+const MAX_BUSY_MS = 1_000;
 /** More connections than the daemon keeps open. */
 const CONNECTIONS = 5_000;
 /**
@@ -45,11 +46,12 @@ function startSlowRequests() {
 
 /** Asserts that a client on a new connection, such as the CLI, gets a timely response. */
 async function expectResponsive(): Promise<void> {
-  const startedAt = performance.now();
-  expect(await requestRaw(fixture.daemon.socket, 'GET /services HTTP/1.1\r\nHost: d\r\n\r\n')).toMatch(
-    /^HTTP\/1.1 200 /,
-  );
-  expect(performance.now() - startedAt).toBeLessThan(MAX_RESPONSE_TIME_MS);
+  const busyMs = await mainThreadCpuMs(fixture.daemon.pid, async () => {
+    expect(await requestRaw(fixture.daemon.socket, 'GET /services HTTP/1.1\r\nHost: d\r\n\r\n')).toMatch(
+      /^HTTP\/1.1 200 /,
+    );
+  });
+  expect(busyMs).toBeLessThan(MAX_BUSY_MS);
 }
 
 async function residentBytes(): Promise<number> {

@@ -35,8 +35,7 @@ function socketOf(task: string, status: number, path = '/var/run/docker.sock'): 
 }
 
 beforeAll(async () => {
-  swarm = await LabSwarm.up('read-only', { managers: 3, workers: 1 });
-  await docker('swarm update --dispatcher-heartbeat 20s');
+  swarm = await LabSwarm.up('read-only', { managers: 3, workers: 1, heartbeat: 'long' });
 }, 300_000);
 afterAll(() => swarm?.down());
 

@@ -57,7 +57,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     await write('app/Dockerfile', DOCKERFILE);
     await write('password', 'correct horse battery\n');
     dockerd = await startDockerd('client');
-    swarm = await LabSwarm.up('deploy-build', { managers: 1, workers: 1 }, '--separate-images');
+    swarm = await LabSwarm.up('deploy-build', { managers: 1, workers: 1, heartbeat: 'long' }, '--separate-images');
     const fingerprint = /sha256:\w+/.exec(await ok('root', 'ruche', 'endpoint', 'enable'))?.[0] ?? '';
     const password = ['--password-file', join(directory, 'password')];
     await ok('root', 'ruche', 'user', 'create', 'alice', '--role', 'operator', '--stack', 'shop', ...password);

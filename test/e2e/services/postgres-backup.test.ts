@@ -50,9 +50,8 @@ describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 },
   const transactions = async () => Number(await sql('select count(*) from pgbench_history'));
 
   async function createCluster(name: string, workers: number): Promise<string> {
-    swarm = await LabSwarm.up(name, { managers: 1, workers });
+    swarm = await LabSwarm.up(name, { managers: 1, workers, heartbeat: 'short' });
     await importPostgres(swarm.socketOf('node1'), 'postgres:15');
-    await docker('swarm update --dispatcher-heartbeat 2s');
     stopS3 = await serveS3(swarm, 'node1', join(directory, 's3'));
     await ruche(`deploy --yes --name shop -f ${directory}/compose.yaml`);
     return await ruche(

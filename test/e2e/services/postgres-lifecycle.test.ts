@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { commandsOn } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
+import { setHeartbeat } from '../../support/heartbeat.ts';
 import { lab, labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
@@ -85,7 +86,7 @@ describe('PostgreSQL under writes', withRelease('0.3.0'), () => {
       await writeFile(join(directory, 'compose.json'), composeFile(suffix));
       return await ruche(`deploy --name shop -f ${directory}/compose.json --pull never --yes`);
     };
-    await docker('swarm update --dispatcher-heartbeat 20s');
+    await setHeartbeat(swarm.socketOf('node1'), 'long');
     await importPostgres(swarm.socketOf('node1'), 'named:15', 'VOLUME /data');
     await docker('tag named:15 implicit:15');
     await deploy('');

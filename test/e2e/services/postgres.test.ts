@@ -65,9 +65,8 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     );
 
   beforeAll(async () => {
-    swarm = await LabSwarm.up('postgres', { managers: 1, workers: 2 });
+    swarm = await LabSwarm.up('postgres', { managers: 1, workers: 2, heartbeat: 'short' });
     await importPostgres(swarm.socketOf('node1'), 'postgres:15');
-    await docker(...words('swarm update --dispatcher-heartbeat 2s'));
     await createSecret('password-1');
     await docker(
       ...words('service create --detach --no-resolve-image --name db --stop-signal INT --constraint node.role==worker'),

@@ -50,8 +50,7 @@ async function addressOn(node: string): Promise<string> {
 const setStatuses = (address: string, query: string) => inClient(`wget -qO- 'http://${address}:3000/set?${query}'`);
 
 beforeAll(async () => {
-  swarm = await LabSwarm.up(`probes-${process.pid}`, { managers: 1, workers: 1 });
-  await docker('swarm update --dispatcher-heartbeat 20s');
+  swarm = await LabSwarm.up(`probes-${process.pid}`, { managers: 1, workers: 1, heartbeat: 'long' });
   await swarm.switchToDockerEngine('node2');
   const archive = await succeed('tar', words('-cf - -T /dev/null'));
   for (const node of swarm.hosts)

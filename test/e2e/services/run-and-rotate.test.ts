@@ -73,8 +73,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     await writeFile(join(directory, 'token'), 'one');
     await writeFile(join(directory, 'password'), 'correct horse battery\n');
     await writeFile(join(directory, 'data'), randomBytes(20_000_000));
-    swarm = await LabSwarm.up('run-and-rotate', { managers: 1, workers: 2 }, '--separate-images');
-    await ok('docker swarm update --dispatcher-heartbeat 20s', asRoot());
+    swarm = await LabSwarm.up('run-and-rotate', { managers: 1, workers: 2, heartbeat: 'long' }, '--separate-images');
     await swarm.switchToDockerEngine('node3');
     const fingerprint = /sha256:\w+/.exec(await ok(`${RUCHE} endpoint enable 2>&1`, asRoot()))?.[0];
     await ok(`${RUCHE} user create alice --role operator --stack shop --password-file password`, asRoot());

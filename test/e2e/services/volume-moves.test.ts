@@ -41,8 +41,7 @@ describe('volume moves', { timeout: 400_000 }, () => {
     );
 
   beforeAll(async () => {
-    swarm = await LabSwarm.up('moves', { managers: 3, workers: 2 }, '--separate-images');
-    await docker('swarm update --dispatcher-heartbeat 2s');
+    swarm = await LabSwarm.up('moves', { managers: 3, workers: 2, heartbeat: 'short' }, '--separate-images');
   }, 400_000);
   afterAll(() => swarm?.down(), 120_000);
 

@@ -46,8 +46,7 @@ async function deploy(stack: string, name: string, keys: object = {}, data: obje
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-records-'));
   await writeFile(join(directory, 'password'), 'example-password');
-  swarm = await LabSwarm.up('records', { managers: 1, workers: 2 });
-  await docker('swarm update --dispatcher-heartbeat 5s');
+  swarm = await LabSwarm.up('records', { managers: 1, workers: 2, heartbeat: 'long' });
 }, 400_000);
 afterAll(async () => {
   await swarm?.down();

@@ -12,9 +12,7 @@ export const INSTALL_TIMEOUT_MS = 300_000;
 /** Builds packages for this machine's architecture into `output`. */
 export async function buildPackages(output: string, ...flags: string[]): Promise<void> {
   const args = ['tools/package.ts', '--fast', '--arch', ARCHITECTURE, '--output', output, ...flags];
-  // With the memory limit that the tests set for the docker CLI, esbuild would spend its time on garbage collection.
-  const env = { GOGC: '100', GOMEMLIMIT: 'off' };
-  await succeedOnline(process.execPath, args, { env, timeoutMs: INSTALL_TIMEOUT_MS });
+  await succeedOnline(process.execPath, args, { timeoutMs: INSTALL_TIMEOUT_MS });
 }
 
 /** Servers named `server1` and so on, which run systemd and sshd, and a workstation on the same network. */

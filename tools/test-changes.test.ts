@@ -1,0 +1,54 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, describe, expect, test } from 'vitest';
+import { skipUnless } from '../test/support/skip.ts';
+import { canAffect, changesOfBranch, changesSince, takeSnapshot } from './test-changes.ts';
+
+const SUITES = ['api', 'dashboard', 'demos', 'unit', 'sim-data'];
+
+test.each([
+  ['test/e2e/api/top.test.ts', ['api']],
+  ['src/store/store.test.ts', ['unit']],
+  ['test/sim/run.ts', ['unit', 'sim-data']],
+  ['docs/tutorial.md', ['demos']],
+  ['web/main.tsx', ['dashboard', 'demos', 'unit']],
+  ['src/cli/main.ts', ['api', 'dashboard', 'demos', 'unit']],
+  ['test/smoke/cluster.test.ts', []],
+  ['src/store/store.ts', SUITES],
+  ['unknown/file', SUITES],
+])('a change to %s selects %j', (file, suites) => {
+  expect(SUITES.filter((suite) => canAffect(file, suite))).toEqual(suites);
+});
+
+describe('in a checkout', skipUnless(spawnSync('git', ['--version']).status === 0, 'Git is not installed'), () => {
+  const COMMIT = 'git add . && git -c user.name=test -c user.email=test@example.org commit -m change';
+  let checkout: string;
+  const shell = (script: string) =>
+    execFileSync('sh', ['-ec', script], { cwd: checkout, env: { PATH: process.env.PATH } });
+  beforeEach(() => {
+    checkout = mkdtempSync(join(tmpdir(), 'ruche-changes-'));
+    shell(`git init -b main; for name in a b c; do echo $name > $name; done; ${COMMIT}`);
+    return () => rmSync(checkout, { recursive: true });
+  });
+
+  test('a snapshot stays current when its files are committed, but not when they change back', () => {
+    shell('echo changed > a; touch new; rm b');
+    const snapshot = takeSnapshot(checkout) ?? expect.unreachable('no snapshot');
+    shell(COMMIT);
+    expect(changesSince(snapshot, checkout)).toEqual([]);
+    shell('echo a > a; rm new c');
+    expect(changesSince(snapshot, checkout)?.sort()).toEqual(['a', 'c', 'new']);
+  });
+
+  test("a branch's changes include both names of a moved file, but no later commits of its base", () => {
+    shell(`git branch topic; echo later > c; ${COMMIT}; git switch -q topic; mv a moved; ${COMMIT}; touch new`);
+    expect(changesOfBranch('main', checkout)).toEqual(['a', 'moved', 'new']);
+  });
+
+  test('an unknown commit does not count as unchanged', () => {
+    expect(changesSince({ commit: '1'.repeat(40), uncommitted: {} }, checkout)).toBeUndefined();
+    expect(() => changesOfBranch('missing', checkout)).toThrow('cannot find the commit "missing"');
+  });
+});
