@@ -12,8 +12,8 @@ let daemon: Daemon;
 beforeAll(async () => {
   daemon = await Daemon.start({ engine: 'embedded' });
   await importBusybox(daemon);
-}, 60_000);
-afterAll(() => daemon?.dispose(), 60_000);
+});
+afterAll(() => daemon?.dispose());
 
 test('an idle client with open stdin does not block a container that writes a lot of output', async () => {
   const script = `head -c ${LARGE_PAYLOAD_BYTES} /dev/zero; exit 7`;
@@ -43,4 +43,4 @@ test('clients that disconnect mid-stream leave no relay processes and do not blo
   }
   await waitFor('all relay processes have exited', async () => relays().length === 0);
   await daemon.dockerOk(['rm', '-f', id], { timeoutMs: 20_000 });
-}, 60_000);
+});

@@ -8,8 +8,8 @@ import { waitForReplicas } from '../../support/services.ts';
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 2, heartbeat: 'long' });
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 const docker = (line: string) => cluster.docker(...line.split(' '));
 

@@ -77,7 +77,7 @@ test.each(engineKinds)('reports the usage and the restarts of tasks on the %s en
   expect(await value('ruche_service_restarts_total', 'service="web"')).toBe(0);
 
   await daemon.dockerOk(['kill', id]);
-  await expect.poll(() => value('ruche_task_restarts_total', 'slot="1"'), { timeout: 60_000 }).toBe(1);
+  await expect.poll(() => value('ruche_task_restarts_total', 'slot="1"')).toBe(1);
   expect(await ofTask('container_last_seen')).toBeNaN();
 });
 
@@ -86,10 +86,10 @@ test('reports failed scheduled backups, and the age of the last good one', async
   onTestFinished(() => rm(backupDirectory, { recursive: true }));
   const backupPassphraseFile = join(backupDirectory, 'passphrase');
   const { value } = await startSwarm('embedded', { backupDirectory, backupPassphraseFile, backupInterval: '3s' });
-  await expect.poll(() => value('ruche_backup_failures_total'), { timeout: 60_000 }).toBeGreaterThan(0);
+  await expect.poll(() => value('ruche_backup_failures_total')).toBeGreaterThan(0);
   expect(await value('ruche_backup_age_seconds')).toBe(Number.POSITIVE_INFINITY);
   await writeFile(backupPassphraseFile, 'sesame\n');
-  await expect.poll(() => value('ruche_backup_age_seconds'), { timeout: 60_000 }).toBeLessThan(60);
+  await expect.poll(() => value('ruche_backup_age_seconds')).toBeLessThan(60);
   const [file = ''] = (await readdir(backupDirectory)).filter((name) => name.endsWith('.backup'));
   expect(await readBackup(join(backupDirectory, file), 'sesame')).toMatchObject({ nodes: 1 });
 });

@@ -8,8 +8,8 @@ let cluster: Cluster;
 beforeAll(async () => {
   const gpus = { nodeGenericResources: ['gpu=one', 'gpu=two'] };
   cluster = await Cluster.start({ workers: 1, heartbeat: 'long', configuration: (at) => (at === 1 ? gpus : {}) });
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 /** Returns the output of `ruche explain`, which is text, or the API response with `--json`. */
 async function explain(name: string, ...flags: readonly string[]): Promise<string> {
@@ -52,7 +52,7 @@ test('reports that a node is deprioritized after a spec fails on it repeatedly',
   // Use several replicas, because each slot retains only its last few tasks.
   const flags = ['--replicas', '3', '--restart-delay', '1ms', '--constraint', 'node.hostname==node2'];
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'broken', ...flags, 'busybox', 'false');
-  await waitFor('node2 is avoided', async () => (await explain('broken')).includes('deprioritized'), 40_000);
+  await waitFor('node2 is avoided', async () => (await explain('broken')).includes('deprioritized'));
   const [, explanation] = JSON.parse(await explain('broken', '--json')).Nodes;
   expect(explanation).toMatchObject({ Hostname: 'node2', Fits: true, Avoided: true });
   await cluster.docker('service', 'rm', 'broken');

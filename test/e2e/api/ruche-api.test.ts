@@ -54,8 +54,8 @@ beforeAll(async () => {
     '-c',
     load,
   );
-}, 300_000);
-afterAll(() => swarm?.down(), 120_000);
+});
+afterAll(() => swarm?.down());
 
 const crash = ['busybox', 'sh', '-c', 'echo cannot open the database >&2; exit 3'];
 const unhealthy = [

@@ -44,7 +44,7 @@ describe('the ruche CLI', skipUnless(existsSync(SSHD), `requires ${SSHD}`), () =
     ssh = await sshTransport(directory, daemon.socket);
     initOutput = await ok(`ruche init --listen-addr ${daemon.address} --advertise-addr ${daemon.address}`);
     await ok('docker service create -q --no-resolve-image --stop-signal KILL --name web busybox sleep 999');
-  }, 120_000);
+  });
   afterAll(async () => {
     await ssh?.close?.();
     await fixture?.dispose();

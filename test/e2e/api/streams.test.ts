@@ -89,7 +89,7 @@ class Conversation {
   /** Sends `text` and waits until `expected` has been received. */
   async send(text: string, expected: string): Promise<void> {
     this.#input.write(text, 'latin1');
-    await expect.poll(() => this.received, { timeout: 60_000 }).toContain(expected);
+    await expect.poll(() => this.received).toContain(expected);
   }
 
   /** Ends the input and waits for the end of the output. */

@@ -33,7 +33,7 @@ function testUnreadOutput(engine: EngineKind): void {
     ['run', 'kill'],
     ['attach', 'stop'],
     ['attach', 'kill'],
-  ] as const)('%s is complete or fails after a %s of the daemon', { timeout: 120_000 }, async (client, ending) => {
+  ] as const)('%s is complete or fails after a %s of the daemon', async (client, ending) => {
     const { daemon } = fixture;
     const name = `${client}-${ending}`;
     const [started, resume] = [join(directory, `${name}.started`), join(directory, `${name}.resume`)];
@@ -45,7 +45,7 @@ function testUnreadOutput(engine: EngineKind): void {
     const reader = `{ head -c 1 >&2; touch ${started}; until test -e ${resume}; do sleep 0.1; done; tr -d . | wc -c; }`;
     const env = { DOCKER_HOST: `unix://${daemon.socket}`, DOCKER_CONTEXT: '' };
     const result = run('bash', ['-c', `set -o pipefail; ${command} | ${reader}`], { env, timeoutMs: 100_000 });
-    await waitFor('the client is attached', async () => existsSync(started), 60_000);
+    await waitFor('the client is attached', async () => existsSync(started));
     await daemon.dockerOk(['kill', '-s', 'USR1', name]);
     expect(await daemon.dockerOk(['wait', name])).toBe('0');
     await daemon[ending]();

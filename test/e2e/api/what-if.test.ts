@@ -6,8 +6,8 @@ import { runUntilStopped } from '../../support/engines.ts';
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 2, heartbeat: 'long' });
-}, 180_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 const ruche = (...args: readonly string[]) =>
   run(process.execPath, ['dist/ruche.mjs', ...args, '--socket', cluster.manager.socket]);
@@ -18,7 +18,7 @@ const create = (name: string, ...flags: string[]) =>
 const allOn = (node: string, count: number) => (nodes: readonly string[]) =>
   nodes.length === count && nodes.every((name) => name === node);
 
-test('predicts that a group moves as one, which it then does', { timeout: 300_000 }, async () => {
+test('predicts that a group moves as one, which it then does', async () => {
   await cluster.docker('node', 'update', '--availability', 'pause', 'node3');
   const group = ['--label', 'ruche.placement.with=app,cache', '--constraint', 'node.role==worker'];
   await create('app', '--replicas', '2', ...group);

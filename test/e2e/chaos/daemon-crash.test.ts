@@ -24,15 +24,15 @@ async function statusOf(host: string): Promise<Node['Status'] | undefined> {
 beforeAll(async () => {
   swarm = await LabSwarm.up(`crash-${process.pid}`, { managers: 3, workers: 1 });
   await docker('node1', 'service create -q --no-resolve-image --name resident --mode global busybox sleep 9999');
-}, 400_000);
+});
 
-afterAll(() => swarm.down(), 240_000);
+afterAll(() => swarm.down());
 
 test.each([
   { role: 'a worker', pick: async () => 'node4' },
   { role: 'a follower', pick: async () => otherManager(await swarm.leader()) },
   { role: 'the leader', pick: () => swarm.leader() },
-])('keeps the tasks of $role whose daemon crashes', { timeout: 120_000 }, async ({ pick }) => {
+])('keeps the tasks of $role whose daemon crashes', async ({ pick }) => {
   const host = await pick();
   const before = await tasks(otherManager(host));
   await swarm.kill(host);

@@ -88,4 +88,4 @@ test('a path that hangs blocks only its users, which name it and continue after 
   for (const service of ['bind', 'volume'])
     await expect.poll(() => countTasks(service, 'Running'), POLL).toBe(REPLICAS);
   await expect.poll(() => daemon.output, POLL).toContain('wrote a scheduled backup');
-}, 300_000);
+});

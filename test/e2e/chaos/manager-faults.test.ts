@@ -15,8 +15,8 @@ const CLIENTS = 4;
 let swarm: LabSwarm;
 beforeAll(async () => {
   swarm = await LabSwarm.up(`chaos-${process.pid}`, { managers: 3, workers: 2 });
-}, 120_000);
-afterAll(() => swarm?.down(), 60_000);
+});
+afterAll(() => swarm?.down());
 
 interface Fault {
   readonly description: string;

@@ -302,9 +302,9 @@ describe.each([
         await lab.command('start', host);
       }
       await lab.createService('resident', '--mode', 'global', '-p', `${port}:80`);
-    }, 400_000);
+    });
 
-    afterAll(() => lab.dispose(), 240_000);
+    afterAll(() => lab.dispose());
 
     /** Waits until `ruche status` has named the cause for each victim. The cause need not show for both at once. */
     async function expectReported({ cause, stopsManager }: Fault): Promise<void> {
@@ -320,7 +320,7 @@ describe.each([
       await expect.poll(probe, { timeout: REPORT_MS, interval: 1_000 }).toBe('exit code 2');
     }
 
-    test.for(faults)('$name', { timeout: 400_000 }, async (fault) => {
+    test.for(faults)('$name', async (fault) => {
       const residents = await lab.waitForTasks('resident', 5);
       await lab.waitUntilHealthy();
       const options = ['--replicas', '5', '-p', `${port + 1}:80`];
@@ -368,7 +368,7 @@ describe.each([
       });
 
     if (engine === 'embedded')
-      test('no condition for a container that cannot start because of its spec', { timeout: 200_000 }, async () => {
+      test('no condition for a container that cannot start because of its spec', async () => {
         await lab.waitUntilHealthy();
         await lab.createService('broken', '--constraint', `node.hostname==${WORKER}`, '--workdir', '/bin/sh');
         try {

@@ -41,8 +41,8 @@ beforeAll(async () => {
   swarm = await LabSwarm.up(`random-${process.pid}`, { managers: 3, workers: 2 });
   isUp = true;
   await importBusybox({ socket: swarm.socketOf('node1') }, IMAGE);
-}, 180_000);
-afterAll(() => (isUp ? swarm.down() : undefined), 120_000);
+});
+afterAll(() => (isUp ? swarm.down() : undefined));
 
 const get = async <T>(path: string, host = 'node1') => (await apiCallOk(swarm.socketOf(host), 'GET', path)) as T;
 const readKernelState = (name: string) =>

@@ -17,8 +17,8 @@ const SERVICES = SNAPSHOT_MB / 2;
 let swarm: LabSwarm;
 beforeAll(async () => {
   swarm = await LabSwarm.up(`slow-${process.pid}`, { managers: 3, workers: 0 });
-}, 120_000);
-afterAll(() => swarm?.down(), 60_000);
+});
+afterAll(() => swarm?.down());
 
 interface LogEntry {
   readonly msg: string;

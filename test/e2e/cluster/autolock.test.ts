@@ -66,4 +66,4 @@ test('a locked manager requires its key after a restart and then resumes with it
   await daemon.dockerOk(['swarm', 'update', '--autolock=false']);
   await restart();
   expect(await daemon.dockerOk(state)).toBe('active');
-}, 120_000);
+});

@@ -13,12 +13,12 @@ let directory: string;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-'));
   cluster = await Cluster.start({ workers: 1 });
-}, 120_000);
+});
 afterAll(async () => {
   await cluster?.dispose();
   await restored?.dispose();
   await rm(directory, { recursive: true, force: true });
-}, 120_000);
+});
 
 const ruche = (...args: string[]) => run(process.execPath, ['dist/ruche.mjs', ...args], { input: 'open sesame\n' });
 
@@ -45,14 +45,10 @@ test('restores a swarm from a backup on a new host, and its workers reconnect', 
   restored = await Daemon.start({ engine: 'embedded', directory, configuration: { hostname: 'node9' } });
 
   const nodes = ['node', 'ls', '--format', '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'];
-  await waitFor(
-    'the worker has reconnected',
-    async () => {
-      const lines = (await restored?.dockerOk(nodes))?.split('\n').map((line) => line.trim());
-      return lines?.sort().join() === 'node2 Ready,node9 Ready Leader';
-    },
-    40_000,
-  );
+  await waitFor('the worker has reconnected', async () => {
+    const lines = (await restored?.dockerOk(nodes))?.split('\n').map((line) => line.trim());
+    return lines?.sort().join() === 'node2 Ready,node9 Ready Leader';
+  });
   expect(await restored.dockerOk(['service', 'ls', '--format', '{{.Name}} {{.Replicas}}'])).toBe('web 1/1');
   expect(await running()).toBe(container);
-}, 180_000);
+});

@@ -48,7 +48,7 @@ function start(line: string) {
   let output = '';
   child.stdout.on('data', (chunk) => (output += chunk));
   return {
-    match: (pattern: RegExp) => waitFor(`${line} prints ${pattern}`, async () => pattern.test(output), 90_000),
+    match: (pattern: RegExp) => waitFor(`${line} prints ${pattern}`, async () => pattern.test(output)),
     result: once(child, 'close').then(([status]) => ({ status, output })),
   };
 }
@@ -56,7 +56,7 @@ function start(line: string) {
 async function restore(host: string): Promise<void> {
   await swarm.start(host);
   await swarm.waitUntilRejoined(host);
-  await waitFor('the cluster is healthy', async () => (await attempt(`${RUCHE} status`)).status === 0, 90_000);
+  await waitFor('the cluster is healthy', async () => (await attempt(`${RUCHE} status`)).status === 0);
 }
 
 /** Returns the address of one manager with the user's certificate, and without failover. */
@@ -76,16 +76,16 @@ beforeAll(async () => {
   fingerprint = /sha256:\w+/.exec(await root(`${RUCHE} endpoint enable`))?.[0] ?? '';
   await root(`${RUCHE} user create alice --role operator --stack shop --password-file password`);
   await waitFor('all managers listen', async () => (await loginTo('node1').catch(() => undefined)) !== undefined);
-}, 300_000);
+});
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true });
-}, 120_000);
+});
 
 test('ruche deploy follows a deployment through the loss of its manager', { timeout: TIMEOUT_MS }, async () => {
   const deploy = start(`${RUCHE} deploy --yes`);
   await deploy.match(/Deploying revision 1/);
-  await waitFor('the task starts', async () => (await root('docker ps -q -f name=shop_web')) !== '', 60_000);
+  await waitFor('the task starts', async () => (await root('docker ps -q -f name=shop_web')) !== '');
   await swarm.kill('node1');
   await deploy.match(/is unavailable\. Using/);
   await root('docker exec $(docker ps -q -f name=shop_web) touch /ready');
@@ -147,7 +147,7 @@ test('the docker CLI works through one name for all managers', { timeout: TIMEOU
   await root(`${RUCHE} endpoint enable --name swarm.test`);
   // Each manager renews its certificate within a second.
   const login = `${RUCHE} login swarm.test --fingerprint ${fingerprint} -u alice --password-file password`;
-  await waitFor('the name is certified', async () => (await attempt(named(login))).status === 0, 60_000);
+  await waitFor('the name is certified', async () => (await attempt(named(login))).status === 0);
   const exec = start(named('docker exec shop_web.1 sh -c "echo started; sleep 600"'));
   await exec.match(/started/);
   await swarm.kill('node1');
@@ -177,7 +177,7 @@ test('ruche top and its log leave a manager that is cut off from the others', { 
 });
 
 test('a pipeline deploys with three variables while its first manager is down', { timeout: TIMEOUT_MS }, async () => {
-  await waitFor('the cluster is healthy', async () => (await attempt(`${RUCHE} status`)).status === 0, 90_000);
+  await waitFor('the cluster is healthy', async () => (await attempt(`${RUCHE} status`)).status === 0);
   const token = await root(`${RUCHE} token create ci --user alice --stack shop`);
   const urls = ['node1', 'node2'].map((name) => `https://${addressOf(name)}`);
   const pipeline = `env -i HOME=/nonexistent RUCHE_URL=${urls.join()} RUCHE_TOKEN=${token} RUCHE_FINGERPRINT=${fingerprint} ${RUCHE}`;

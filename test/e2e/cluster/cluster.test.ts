@@ -8,8 +8,8 @@ import { setHeartbeat } from '../../support/heartbeat.ts';
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 3 });
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 const names = ['node1', 'node2', 'node3', 'node4'];
 const notManagerMessage =
@@ -198,9 +198,7 @@ test('a killed worker is marked down, its tasks are rescheduled, and it returns 
   await cluster.waitForStatus('node2', 'Ready');
   expect(await nodeIdOf('node2')).toBe(id);
   // The old container of the rescheduled task kept running while the daemon was down. The daemon now stops it.
-  await expect
-    .poll(async () => (await worker.dockerOk(['ps', '-q', '--no-trunc'])) === '', { timeout: 20_000 })
-    .toBe(true);
+  await expect.poll(async () => (await worker.dockerOk(['ps', '-q', '--no-trunc'])) === '').toBe(true);
   expect(await worker.dockerOk(['ps', '-aq', '--no-trunc'])).toContain(container);
   expect(await cluster.runningTaskNodes('steady')).not.toContain('node2');
   await cluster.docker('service', 'rm', 'steady');
@@ -235,7 +233,7 @@ test('removing a ready node requires --force, after which the node stops its tas
   );
   await cluster.docker('node', 'rm', '--force', 'node4');
   await cluster.waitForTaskNodes('moved', (taskNodes) => taskNodes.length === 4 && !taskNodes.includes('node4'));
-  await expect.poll(() => worker.dockerOk(['ps', '-aq']), { timeout: 20_000 }).toBe('');
+  await expect.poll(() => worker.dockerOk(['ps', '-aq'])).toBe('');
   const info = await worker.dockerOk(['info', '--format', '{{.Swarm.LocalNodeState}} {{.Swarm.Error}}']);
   expect(info).toContain('error this node was removed from the swarm');
   await worker.dockerOk(['swarm', 'leave']);

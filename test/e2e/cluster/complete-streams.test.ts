@@ -45,7 +45,7 @@ async function failure(line: string, path?: Path): Promise<string> {
   return stderr + stdout;
 }
 
-const eventually = (line: string) => waitFor(line, async () => (await sh(line)).status === 0, 90_000);
+const eventually = (line: string) => waitFor(line, async () => (await sh(line)).status === 0);
 const onWorker = (line: string) => `DOCKER_HOST=unix://${swarm.socketOf('node2')} ${line}`;
 
 async function peakMemoryBytes(host: string): Promise<number> {
@@ -76,13 +76,13 @@ beforeAll(async () => {
   await ok(`unset DOCKER_HOST; ${RUCHE} login ${url} --fingerprint ${fingerprint} -u alice --password-file password`);
   await startPrinter('task');
   await ok('tar -cf layer.tar data && docker import layer.tar large && docker save large > image.tar');
-}, 300_000);
+});
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true });
-}, 120_000);
+});
 
-test('1 GB passes through run and exec to a reader that pauses, in bounded memory', { timeout: 600_000 }, async () => {
+test('1 GB passes through run and exec to a reader that pauses, in bounded memory', async () => {
   const files = (path: string) => `${path} `.repeat(1e9 / DATA_BYTES);
   const expected = await ok(`cat ${files('data')} | cksum`);
   const before = await Promise.all(swarm.hosts.map(peakMemoryBytes));

@@ -41,8 +41,8 @@ describe('the history', () => {
 
   beforeAll(async () => {
     swarm = await LabSwarm.up('history', { managers: 3, workers: 1 });
-  }, 300_000);
-  afterAll(() => swarm?.down(), 120_000);
+  });
+  afterAll(() => swarm?.down());
 
   test('a crash and its log outlive five updates and the restart of all daemons', async () => {
     const script = String.raw`printf "\033[31mthe database is corrupt\033[0m\n"; exit 7`;
@@ -62,7 +62,7 @@ describe('the history', () => {
     await swarm.start(...swarm.hosts);
     for (const host of swarm.managers) await expectCrash(host);
     expect(readFileSync(swarm.logOf('node4'), 'utf8')).toMatch(/"service":"web".*"to":"failed"/);
-  }, 400_000);
+  });
 
   test('a crash loop is one entry with the same count on every manager', async () => {
     await ok(`${CREATE} --name loop --restart-max-attempts 5 busybox sh -c 'echo again; exit 1'`);
@@ -70,7 +70,7 @@ describe('the history', () => {
       const entries = await entriesOn(host, ['loop', '--kind', 'failure'], ([first]) => first?.Count === 6);
       expect(entries).toMatchObject([{ Logs: [{ Lines: ['again'] }] }]);
     }
-  }, 300_000);
+  });
 
   test('a manager that is cut off reports that, and later has the failure that it missed', async () => {
     await swarm.isolate('node3');
@@ -87,7 +87,7 @@ describe('the history', () => {
     await swarm.heal();
     const entries = await entriesOn('node3', ['brief', '--kind', 'failure'], hasLog);
     expect(entries).toMatchObject([{ Count: 1, Logs: [{ Lines: ['gone'] }] }]);
-  }, 300_000);
+  });
 
   test('a manager that starts from a snapshot copies the history, which then outlives all earlier managers', async () => {
     await ok('docker swarm update --snapshot-interval 5 --max-snapshots 0');
@@ -126,5 +126,5 @@ describe('the history', () => {
     await swarm.start('node4');
     await expectCrash('node4');
     expect(await history('node4', 'wbe')).toMatchObject({ status: 1, stderr: expect.stringContaining('no service') });
-  }, 400_000);
+  });
 });

@@ -29,16 +29,16 @@ beforeAll(async () => {
     { managers: 1, workers: 2, heartbeat: 'long' },
     '--separate-images',
   );
-}, 300_000);
-afterAll(() => swarm?.down(), 120_000);
+});
+afterAll(() => swarm?.down());
 
-test("a manager's image reaches a worker only when a task needs it", { timeout: 120_000 }, async () => {
+test("a manager's image reaches a worker only when a task needs it", async () => {
   const id = await imagesOn('node1');
   expect(await Promise.all(swarm.workers.map(imagesOn))).toEqual(['', '']);
   expect(await runEverywhere('by-name', 'busybox')).toEqual([id, id, id]);
 });
 
-test("a worker's image runs on all hosts by its ID", { timeout: 120_000 }, async () => {
+test("a worker's image runs on all hosts by its ID", async () => {
   await importImages({ socket: swarm.socketOf('node2') }, { 'made-there:1': ['LABEL made=there'] });
   const id = await docker('node2', 'image ls -q --no-trunc made-there:1');
   for (const host of ['node1', 'node3']) expect(await imagesOn(host)).not.toContain(id);

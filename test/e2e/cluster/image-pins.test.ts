@@ -110,7 +110,7 @@ for (const engine of ['embedded', 'docker'] as const)
       // The test of a leader change does not depend on the engine.
       const hosts = engine === 'docker' ? { managers: 1, workers: 1 } : { managers: 3, workers: 1 };
       swarm = await LabSwarm.up(`pins-${process.pid}`, hosts, ...flags);
-    }, 300_000);
+    });
     afterEach(async () => {
       const services = await docker('service ls -q');
       if (services !== '') await docker(`service rm ${services.replaceAll('\n', ' ')}`);
@@ -118,7 +118,7 @@ for (const engine of ['embedded', 'docker'] as const)
     afterAll(async () => {
       await swarm?.down();
       await rm(directory, { recursive: true });
-    }, 120_000);
+    });
 
     const everywhere = (version: string) => swarm.hosts.map(() => version).join(' ');
     const worker = () => swarm.workers[0] ?? '';

@@ -81,14 +81,14 @@ for (const engine of ['embedded', 'docker'] as const)
       await ok('node1', 'ruche user create alice --role operator --stack shop --password-file password');
       const url = `https://${labHostAddress(swarm.lab, { name: 'node2' })}:2378`;
       const login = `ruche login ${url} --fingerprint ${fingerprint} -u alice --password-file password`;
-      await waitFor('the login', async () => (await sh('node1', `unset DOCKER_HOST; ${login}`)).status === 0, 60_000);
-    }, 400_000);
+      await waitFor('the login', async () => (await sh('node1', `unset DOCKER_HOST; ${login}`)).status === 0);
+    });
     afterAll(async () => {
       vi.unstubAllEnvs();
       for (const store of mounted) await succeed('umount', ['--lazy', store]);
       await swarm?.down();
       await rm(directory, { recursive: true });
-    }, 180_000);
+    });
 
     test('full disks leave an image with one copy, which the status reports until there is space', slow, async () => {
       const full = ['node2', 'node3'].map(storeOf);
@@ -226,7 +226,7 @@ for (const engine of ['embedded', 'docker'] as const)
         await ok('node1', `${CREATE} --name app --constraint node.hostname==node3 127.0.0.1:1/app:v1 sleep 9999`);
         await runs('app', 'node3', id);
         await labOk(['kill', '--lab', swarm.lab.name, 'node3']);
-        await waitFor('a leader', async () => (await sh('node1', 'docker node ls')).status === 0, 60_000);
+        await waitFor('a leader', async () => (await sh('node1', 'docker node ls')).status === 0);
         await swarm.join('node4');
         const spread =
           '--constraint-rm node.hostname==node3 --replicas 3 --replicas-max-per-node 1 --update-parallelism 0';

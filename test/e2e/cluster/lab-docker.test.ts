@@ -26,12 +26,12 @@ test('a lab of Docker Engines runs services, survives a power failure and leaves
   await labOk(onManager(`docker service create ${flags} busybox httpd -f -h /etc`));
   const responds = async () =>
     (await lab(onManager('curl -s -m 2 --noproxy * 127.0.0.1:21980/passwd'))).stdout.startsWith('root:');
-  await waitFor('the service responds', responds, 60_000);
+  await waitFor('the service responds', responds);
   expect(await labOk(onManager(`docker -H unix://${dockerSocket} ps`))).toContain('web.1.');
   await labOk(['kill', '--lab', name, 'node2']);
   expect(await responds()).toBe(false);
   await labOk(['start', '--lab', name, 'node2'], slow);
-  await waitFor('the service responds again', responds, 60_000);
+  await waitFor('the service responds again', responds);
 });
 
 test.each([

@@ -199,7 +199,7 @@ describe('a lab', () => {
 
     await labOk(['kill', '--lab', name, 'hub', 'node3']);
     await labOk(['start', '--lab', name, 'node3']);
-    await waitFor('the service responds without a manager', responds, 45_000);
+    await waitFor('the service responds without a manager', responds);
     expect([await running('kept'), await running('locked')]).toEqual([before, '']);
     const { log } = hostPaths(await findLab(name), { name: 'node3' });
     await expect.poll(() => readFile(log, 'utf8')).toContain('waiting for a manager to send secret word');
@@ -207,7 +207,7 @@ describe('a lab', () => {
     await labOk(['start', '--lab', name]);
     await waitFor('the task with the secret is running again', async () => (await running('locked')) !== '');
     await waitFor('the service still responds', responds);
-  }, 120_000);
+  });
 });
 
 describe('a partially created lab', () => {

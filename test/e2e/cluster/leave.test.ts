@@ -53,7 +53,7 @@ test('a daemon killed during a leave finishes leaving after a restart', async ()
   await daemon.kill();
   expect((await leaving).status).not.toBe(0);
   await daemon.launch();
-  await waitFor('the node has left the swarm', async () => (await membership()) === 'inactive', 40_000);
+  await waitFor('the node has left the swarm', async () => (await membership()) === 'inactive');
   await expectNothingLeft(taskIds);
 });
 
@@ -80,4 +80,4 @@ test("waits for a task whose shutdown takes longer than the API's request timeou
   await waitFor('the task has started', () => exists(join(out, 'started')));
   await daemon.dockerOk(['swarm', 'leave', '--force'], { timeoutMs: 60_000 });
   expect(await exists(join(out, 'finished'))).toBe(true);
-}, 90_000);
+});

@@ -49,11 +49,11 @@ beforeAll(async () => {
   await waitForManagers('node3', (status) => status('node2') === 'Reachable' && status('node3') === 'Reachable');
   const command = ['busybox', 'sh', '-c', 'echo started; exec sleep 86400'];
   await docker('node2', 'service', 'create', '-q', '--name', 'web', '--mode', 'global', ...command);
-}, 120_000);
+});
 afterAll(async () => {
   await lab(['down', '--lab', name]);
   await rm(directory, { recursive: true, force: true });
-}, 60_000);
+});
 
 test('a three-manager cluster survives the loss of its leader, and any manager accepts commands', async () => {
   expect((await docker('node3', 'service', 'logs', '--raw', 'web')).split('\n')).toEqual(Array(4).fill('started'));
@@ -74,7 +74,7 @@ test('a three-manager cluster survives the loss of its leader, and any manager a
     'the restarted manager has caught up',
     async () => (await docker(leader, 'service', 'inspect', '--format', '{{.Spec.Labels.after}}', 'web')) === 'leader',
   );
-}, 120_000);
+});
 
 test('every manager reports events for changes made through any manager', async () => {
   const managers = hosts.slice(0, 3);
@@ -117,7 +117,7 @@ test('a leader partitioned with a worker rejects writes, the quorum continues, a
 
   onTestFinished(async () => void (await labOk(['heal', '--lab', name])));
   await labOk(['partition', '--lab', name, `${leader} node4 / ${other} ${third}`]);
-  await waitFor('the quorum marks both nodes down', () => areDown(leader, 'node4'), 45_000);
+  await waitFor('the quorum marks both nodes down', () => areDown(leader, 'node4'));
   const noLeader = { status: 500, body: { message: expect.stringContaining('The swarm does not have a leader') } };
   expect(await create(leader, 'of-the-minority')).toMatchObject(noLeader);
   expect(await apiCall(socketOf(leader), 'GET', '/configs')).toMatchObject(noLeader);
@@ -131,7 +131,7 @@ test('a leader partitioned with a worker rejects writes, the quorum continues, a
   const replicas = () => docker(leader, 'service', 'ls', '--filter', 'name=web', '--format', '{{.Replicas}}');
   await expect.poll(replicas).toBe('4/4');
   await expect.poll(() => Promise.all(hosts.map(containers))).toEqual([1, 1, 1, 1]);
-}, 120_000);
+});
 
 /**
  * Starts writing through the managers in round-robin order. The returned function stops and returns the names of the

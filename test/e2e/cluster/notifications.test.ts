@@ -58,7 +58,7 @@ beforeAll(async () => {
 afterAll(async () => {
   server.close().closeAllConnections();
   await swarm?.down();
-}, 180_000);
+});
 
 test('the test command reports whether a destination responds', { timeout: TIMEOUT_MS }, async () => {
   for (const line of [`ops ${origin}/ops/confidential`, `dead ${origin}/dead/confidential --format slack`])

@@ -51,10 +51,10 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     swarm = await LabSwarm.up('pastlogs', { managers: 1, workers: 2 });
     await swarm.switchToDockerEngine('node3');
     await docker('swarm', 'update', '--task-history-limit', '0');
-  }, 300_000);
-  afterAll(() => swarm?.down(), 120_000);
+  });
+  afterAll(() => swarm?.down());
 
-  test('finds the lines of tasks that updates have replaced', { timeout: 240_000 }, async () => {
+  test('finds the lines of tasks that updates have replaced', async () => {
     // The long line is split into fragments on both engines.
     const script = 'echo "version $V"; (head -c 16380 /dev/zero | tr "\\0" x; echo "needle é $V") >&2; sleep 999';
     await create('web', script, '--mode', 'global', '-e', 'V=1');
@@ -77,7 +77,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     expect((await logs('web', '-g', 'version', '-n', '1')).stdout).toMatch(/^\S{24} web\.\w{8}@node\d \| version 3\n$/);
   });
 
-  test('keeps them after the service is removed and the daemons restart', { timeout: 240_000 }, async () => {
+  test('keeps them after the service is removed and the daemons restart', async () => {
     const before = await found('web');
     await remove('web');
     for (const host of ['node1', 'node2']) await swarm.kill(host);
@@ -90,7 +90,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     });
   });
 
-  test('follows new tasks and a restarting node without losing or repeating a line', { timeout: 240_000 }, async () => {
+  test('follows new tasks and a restarting node without losing or repeating a line', async () => {
     await create(
       'counter',
       'i=0; while :; do i=$((i+1)); echo "n $i"; echo noise; sleep 0.1; done',
@@ -133,10 +133,10 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
 
     await remove('counter');
     const complete = byTask((await logs('counter', '--json', '--grep', '^n \\d')).stdout);
-    await expect.poll(() => byTask(output.stdout), { timeout: 30_000 }).toEqual(complete);
+    await expect.poll(() => byTask(output.stdout)).toEqual(complete);
   });
 
-  test('says when the start of a log is gone', { timeout: 180_000 }, async () => {
+  test('says when the start of a log is gone', async () => {
     const script = 'for i in $(seq 0 11); do seq $((i * 1000 + 1)) $((i * 1000 + 1000)); sleep 0.1; done; sleep 999';
     const rotation = ['--log-driver', 'json-file', '--log-opt', 'max-size=100k', '--log-opt', 'max-file=2'];
     await create('rotated', script, '--constraint', 'node.hostname==node2', ...rotation);
@@ -152,7 +152,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     }
   });
 
-  test('reports a log that a node fails to keep, in the search and in the status', { timeout: 180_000 }, async () => {
+  test('reports a log that a node fails to keep, in the search and in the status', async () => {
     const directory = join(hostPaths(swarm.lab, { name: 'node2' }).state, 'task-logs');
     await create('unlucky', 'echo line; sleep 999', '--constraint', 'node.hostname==node2');
     await waitForLines(1, 'unlucky');
@@ -185,7 +185,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     await waitFor('the helper is gone', async () => !(await hasHelper()));
   });
 
-  test("shows a user nothing of another stack's logs after a name is reused", { timeout: 180_000 }, async () => {
+  test("shows a user nothing of another stack's logs after a name is reused", async () => {
     const ruche = (...args: string[]) => succeed(process.execPath, ['dist/ruche.mjs', ...args, ...connection()]);
     await ruche('endpoint', 'enable');
     const search = async (stack: string) => {
@@ -215,7 +215,7 @@ describe('ruche logs on a manager, a worker, and a worker with a Docker Engine',
     expect(await search('other')).toContain('service shared not found');
   });
 
-  test('deletes the logs of a node that leaves', { timeout: 120_000 }, async () => {
+  test('deletes the logs of a node that leaves', async () => {
     const directory = join(hostPaths(swarm.lab, { name: 'node2' }).state, 'task-logs');
     expect(readdirSync(directory)).not.toEqual([]);
     await swarm.leave('node2');

@@ -24,7 +24,7 @@ describe('tasks on other nodes', requiresDockerd, () => {
   const envOf = (host: string) => ({ DOCKER_HOST: `unix://${swarm.socketOf(host)}` });
   const sh = (line: string, host = 'node1') => run('sh', ['-c', line], { env: envOf(host) });
   const ok = (line: string, host = 'node1') => succeed('sh', ['-c', line], { env: envOf(host) });
-  const waitForSuccess = (line: string) => waitFor(line, async () => (await sh(line)).status === 0, 90_000);
+  const waitForSuccess = (line: string) => waitFor(line, async () => (await sh(line)).status === 0);
 
   /** Starts a command that runs until it exits or the test ends. */
   function start(line: string, host = 'node1') {
@@ -48,11 +48,11 @@ describe('tasks on other nodes', requiresDockerd, () => {
     const script = 'echo started; nc -ll -p 80 -e cat';
     await ok(`${CREATE} --name web --replicas 2 --constraint node.hostname==node3 busybox sh -c '${script}'`);
     await waitForSuccess('test $(docker service ps agent web | grep -c "Running.*Running") = 6');
-  }, 300_000);
+  });
   afterAll(async () => {
     await swarm?.down();
     await rm(directory, { recursive: true });
-  }, 120_000);
+  });
 
   // A worker has its session with one manager, so the other manager's requests are relayed. node4 has a Docker Engine.
   describe.each([

@@ -127,7 +127,7 @@ describe('an upgrade from the real version 0.2.0', withRelease('0.2.0'), () => {
   });
 
   // This manager is the leader as soon as it starts, before it has reported its version.
-  test('can be undone on a single manager', { timeout: 180_000 }, async () => {
+  test('can be undone on a single manager', async () => {
     const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 0);
     await ruche('cluster', 'hold');
     await install(newRelease, 'node1');
@@ -154,17 +154,17 @@ describe('an upgrade from the real version 0.2.0', withRelease('0.2.0'), () => {
       await dockerOk('node1', `node update --label-add n=${writes} node1`);
       return readFile(swarm.logOf('node1'), 'utf8');
     };
-    await expect.poll(logAfterWrite, { timeout: 30_000 }).toContain('snapshot written');
+    await expect.poll(logAfterWrite).toContain('snapshot written');
     await install(newRelease, 'node1');
     const history = (...args: string[]) =>
       run(process.execPath, [newRelease.program, 'history', ...args, '--socket', swarm.socketOf('node1')]);
     const stderr = expect.stringContaining('no current manager recorded that period');
-    await expect.poll(() => history(), { timeout: 60_000 }).toMatchObject({ status: 0, stderr });
+    await expect.poll(() => history()).toMatchObject({ status: 0, stderr });
     expect(await history('--since', '1d')).toMatchObject({ status: 2, stderr });
     expect(await history('misspelled')).toMatchObject({ status: 1 });
   });
 
-  test('never gives a task the privileges of a label that the old version stored', { timeout: 240_000 }, async () => {
+  test('never gives a task the privileges of a label that the old version stored', async () => {
     const { swarm, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 0);
     const socket = swarm.socketOf('node1');
     await importBusybox({ socket });
@@ -187,7 +187,7 @@ describe('an upgrade from the real version 0.2.0', withRelease('0.2.0'), () => {
       const running = () => dockerOk('node1', 'ps -q --filter name=planted');
       const before = await running();
       await dockerOk('node1', `service ${command} -d planted`);
-      await expect.poll(running, { timeout: 60_000 }).toMatch(new RegExp(`^(?!${before})\\w+$`));
+      await expect.poll(running).toMatch(new RegExp(`^(?!${before})\\w+$`));
       return dockerOk('node1', `inspect --format {{.HostConfig.Privileged}} ${await running()}`);
     };
     expect(await isPrivilegedAfter('update --force')).toBe('false');

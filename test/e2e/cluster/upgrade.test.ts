@@ -46,7 +46,7 @@ describe('an upgrade from the real version 0.3.0', withRelease('0.3.0'), () => {
   }, 700_000);
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  test('loses no request, explains failures on mixed versions, and can be undone', { timeout: 600_000 }, async () => {
+  test('loses no request, explains failures on mixed versions, and can be undone', async () => {
     const { swarm, runLab, ruche, docker, dockerOk, install, featureLevel } = await startOldCluster(
       oldRelease,
       newRelease,
@@ -67,9 +67,7 @@ describe('an upgrade from the real version 0.3.0', withRelease('0.3.0'), () => {
       );
       for (const manager of swarm.managers) {
         const explain = () => apiCallOk(swarm.socketOf(manager), 'GET', '/ruche/v1/services/crash/explanation');
-        await expect
-          .poll(explain, { timeout: 60_000 })
-          .toMatchObject({ Problems: [{ Reason: 'crash', Count: swarm.hosts.length }] });
+        await expect.poll(explain).toMatchObject({ Problems: [{ Reason: 'crash', Count: swarm.hosts.length }] });
       }
       await dockerOk('node1', 'service rm crash');
     };

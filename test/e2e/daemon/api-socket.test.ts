@@ -52,7 +52,7 @@ describe.each(engineKinds)('the %s engine', (engine) => {
         'run -d --name tool --network none -v /run/docker.sock:/short:ro',
         ...words(`-v ${daemon.socket}:/own --mount type=bind,src=/var/run//docker.sock,dst=/long busybox sleep 86400`),
       );
-      const container = await waitFor('the task is running', async () => (await task()) || undefined, 60_000);
+      const container = await waitFor('the task is running', async () => (await task()) || undefined);
       await waitFor('the task is healthy', async () => (await docker('service ls --format {{.Replicas}}')) === '1/1');
       await docker('exec -d', container, 'sleep', '4242');
       const [taskPid, toolPid] = [await pidOf(container), await pidOf('tool')];
@@ -99,21 +99,13 @@ describe.each(engineKinds)('the %s engine', (engine) => {
       const [oldTask, toolPid] = [await task(), await pidOf('tool')];
       const oldPid = restarts ? await pidOf('always') : '';
       for (const pid of await relays()) process.kill(pid, 'SIGKILL');
-      const replacement = await waitFor(
-        'the task is replaced',
-        async () => {
-          const id = await task();
-          return id !== '' && id !== oldTask && id;
-        },
-        60_000,
-      );
+      const replacement = await waitFor('the task is replaced', async () => {
+        const id = await task();
+        return id !== '' && id !== oldTask && id;
+      });
       expect(await versionAt(await pidOf(replacement), '/docker.sock')).toBe(engineVersion(NEXT_VERSION));
       if (restarts) {
-        await waitFor(
-          'the container has restarted',
-          async () => ![oldPid, '0'].includes(await pidOf('always')),
-          60_000,
-        );
+        await waitFor('the container has restarted', async () => ![oldPid, '0'].includes(await pidOf('always')));
         expect(await versionAt(await pidOf('always'), '/s')).toBe(engineVersion(NEXT_VERSION));
       }
       await expect.poll(() => daemon.output).toMatch(/tool.*restart the container/);

@@ -171,7 +171,7 @@ describe('on a full disk', () => {
     expect(nodes.stderr).toMatch(/the disk that holds the cluster state is full/);
     expect((await daemon.docker(['swarm', 'init'])).stderr).toMatch(/already part of a swarm/);
     await truncate(ballast(), 0);
-    await waitFor('the manager is back', async () => (await daemon.get('/services')).status === 200, 40_000);
+    await waitFor('the manager is back', async () => (await daemon.get('/services')).status === 200);
     expect(await serviceIds()).toEqual(before);
     for (const id of lastWrites.ids) expect(before).toContain(id);
     expect(await daemon.dockerOk(['ps', '-q', '--no-trunc'])).toContain(steady);
@@ -195,7 +195,7 @@ describe('on a full disk', () => {
       /no space left|disk pressure/i.test(await taskErrors('squeezed')),
     );
     await freeSpace();
-    await waitFor('the task is running', async () => /^Running/m.test(await taskErrors('squeezed')), 40_000);
+    await waitFor('the task is running', async () => /^Running/m.test(await taskErrors('squeezed')));
   });
 
   test('a node can leave the swarm and removes all swarm state', async () => {

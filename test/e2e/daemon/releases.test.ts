@@ -32,7 +32,7 @@ describe.each(releases)('an upgrade from version %s', (release) => {
     const daemon = await Daemon.start({ engine: 'embedded', network, directory, configuration: { hostname: 'node1' } });
     onTestFinished(() => daemon.dispose());
     const specs = JSON.parse(await readFile(join(fixture, 'specs.json'), 'utf8'));
-    await expect.poll(() => readSpecs(daemon), { timeout: 60_000 }).toMatchObject(specs);
+    await expect.poll(() => readSpecs(daemon)).toMatchObject(specs);
     const shell = (line: string) => shellOn(daemon, network, line);
     const fingerprint = /sha256:\w+/.exec(await shell('ruche endpoint enable'))?.[0];
     await shell(`echo "$PASSWORD" | ruche login 127.0.0.1 --fingerprint ${fingerprint} -u alice --password-file -`);

@@ -8,7 +8,7 @@ const PORT = 18_443;
 const ORIGIN = `https://127.0.0.1:${PORT}`;
 const CALLBACK = `${ORIGIN}/ui/callback`;
 
-test('single sign-on returns to the view that the user opened', { timeout: 600_000 }, async () => {
+test('single sign-on returns to the view that the user opened', async () => {
   const daemon = await Daemon.start({ engine: 'embedded' });
   onTestFinished(() => daemon.dispose());
   const provider = await startIdentityProvider({ sam: { preferred_username: 'sam', groups: ['support'] } }, CALLBACK);

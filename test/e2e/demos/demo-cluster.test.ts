@@ -155,7 +155,7 @@ test('three managers survive the loss of one, and report the lost quorum when tw
   await waitFor('all managers are reachable again', async () =>
     (await nodes('node2')).slice(1).every((row) => /Ready Active (Leader|Reachable)/.test(row)),
   );
-}, 120_000);
+});
 
 test("force-new-cluster keeps the last manager's address, and the former managers rejoin as workers", async () => {
   for (const host of ['node2', 'node3']) await labOk(['kill', '--lab', name, host]);
@@ -167,4 +167,4 @@ test("force-new-cluster keeps the last manager's address, and the former manager
     const rows = (await nodes('node1')).slice(1).map((row) => row.replace(/ \S+$/, ''));
     return rows.join() === states.join();
   });
-}, 120_000);
+});

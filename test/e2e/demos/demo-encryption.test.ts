@@ -12,8 +12,8 @@ let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 1, heartbeat: 'long', isolateNetworks: true });
   await importImages(cluster.node('node2'), { 'web:1': [`CMD ${JSON.stringify(['sh', '-c', serverScript])}`] });
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 const docker = (line: string) => cluster.docker(...line.split(' '));
 const create = 'service create --detach --no-resolve-image';

@@ -44,8 +44,8 @@ describe('network demos from the talks, on 3 managers and 5 workers', { ...requi
     } finally {
       await rm(empty, { recursive: true });
     }
-  }, 300_000);
-  afterAll(() => swarm?.down(), 180_000);
+  });
+  afterAll(() => swarm?.down());
 
   const cli = (host: string, line: string, extraArgs: readonly string[]) => [
     ...['-H', `unix://${swarm.socketOf(host)}`],

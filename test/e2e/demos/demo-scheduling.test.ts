@@ -14,8 +14,8 @@ beforeAll(async () => {
   });
   await importSlip(cluster, 'v0.0.1');
   await runShell('docker network create --driver overlay disco');
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 afterEach(async () => {
   const services = await cluster.docker('service', 'ls', '-q');
   if (services !== '') await cluster.docker('service', 'rm', ...services.split('\n'));
@@ -88,7 +88,7 @@ test('spreads tasks across label values and constrains tasks to a hostname', asy
 test('accepts a constraint with an unknown key, and its pending tasks report the reason', async () => {
   await runShell(`docker service create --detach --name lost --constraint 'region!=east' ${slip}`);
   await expect
-    .poll(async () => (await runShell('docker service ps --no-trunc lost')).out, { timeout: 10_000 })
+    .poll(async () => (await runShell('docker service ps --no-trunc lost')).out)
     .toMatch(
       /Pending .*no suitable node \(scheduling constraints not satisfied on 3 nodes; constraint key 'region' is unknown, did you mean 'node.labels.region'\?\)/,
     );
@@ -104,7 +104,7 @@ test('a 4 GB node fits one 3 GB reservation, so three tasks run and three stay p
     );
     return out.split('\n').filter((line) => / Pending /.test(line));
   };
-  await expect.poll(async () => (await pendingTasks()).length, { timeout: 10_000 }).toBe(3);
+  await expect.poll(async () => (await pendingTasks()).length).toBe(3);
   await expect
     .poll(async () => (await pendingTasks()).every((line) => /insufficient resources on 3 nodes/.test(line)))
     .toBe(true);

@@ -54,7 +54,7 @@ beforeAll(async () => {
     '--separate-images',
   );
   await shell(`docker image build -t ${SLIP} slip`);
-}, 300_000);
+});
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true });

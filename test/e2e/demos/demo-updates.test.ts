@@ -34,8 +34,8 @@ let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 2, heartbeat: 'long', isolateNetworks: true });
   for (const name of ['node1', 'node2', 'node3']) await importImages(cluster.node(name), images);
-}, 180_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 /** Splits a docker command from a slide into arguments, honoring single quotes. */
 const splitArgs = (line: string) => (line.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/, '$1'));
@@ -70,7 +70,7 @@ describe('update demos from the talks', () => {
     expect([runningRange.min, runningRange.max]).toEqual([3, 4]);
     // The CLI does not wait for the last old task to stop.
     const stopped = async () => (await tasks('slip')).filter(({ Status }) => Status.State === 'shutdown');
-    await expect.poll(stopped, { timeout: 60_000 }).toHaveLength(3);
+    await expect.poll(stopped).toHaveLength(3);
     const all = await tasks('slip');
     const newTasks = all
       .filter((task) => versionOf(task) === 'v2.0.0')

@@ -29,7 +29,7 @@ describe('the README of the example', { ...requiresMicromamba, timeout: 600_000 
       '--separate-images',
       '--daemon-config=examples/monitoring/daemon.json',
     );
-  }, 600_000);
+  });
 
   afterAll(async () => {
     await swarm?.down();
@@ -103,6 +103,6 @@ async function checkQueries(shell: Shell): Promise<void> {
 
   const rules = (await shell('cat alerts.yml')).match(/(?<=expr: ).+/g) ?? expect.unreachable();
   await expect
-    .poll(async () => (await get('rules')).groups[0].rules, { timeout: 60_000 })
+    .poll(async () => (await get('rules')).groups[0].rules)
     .toMatchObject(rules.map(() => ({ health: 'ok' })));
 }

@@ -91,11 +91,11 @@ describe('docker commit and docker diff', { ...requiresDockerd, timeout: 180_000
     ];
     const { archive } = dockerSaveArchive(['base:latest'], layers, { config: { Env: ['PATH=/bin'] } });
     for (const socket of [fixture.daemon.socket, dockerd.socket]) await cli(socket, ['load'], archive);
-  }, 180_000);
+  });
   afterAll(async () => {
     await fixture?.dispose();
     await dockerd?.stop();
-  }, 120_000);
+  });
 
   test.each(['running', 'stopped'])('find every kind of change in a %s container', async (state) => {
     const { changes, files } = await compare(async (socket) => {
@@ -151,7 +151,7 @@ describe('docker commit and docker diff', { ...requiresDockerd, timeout: 180_000
     const filter = ['-f', `container=${id}`, '--format', '{{.Action}}'];
     const events = async (pattern: RegExp) =>
       (await docker('events', '--since', '1', '--until', '0s', ...filter)).match(pattern)?.join(' ');
-    await expect.poll(() => events(/commit/g), { timeout: 30_000 }).toBe('commit commit commit commit');
+    await expect.poll(() => events(/commit/g)).toBe('commit commit commit commit');
     expect(await events(/(un)?pause/g)).toBe('pause unpause pause unpause pause');
   });
 

@@ -65,7 +65,7 @@ describe('Compose 5 on the embedded engine', requiresMicromamba, () => {
     network = await NetworkNamespace.create();
     fixture = await createDaemonFixture('embedded', { network });
     await writeFile(file(), PROJECT);
-  }, 360_000);
+  });
   afterAll(() => fixture?.dispose());
 
   test('up starts a service after its dependency is healthy', async () => {

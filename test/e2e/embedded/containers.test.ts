@@ -352,7 +352,7 @@ describe('container configuration', () => {
       Cmd: ['sh', '-c', 'head -c 60m /dev/zero | tail; echo $?; sleep 999'],
       HostConfig: { Memory: 16_777_216, MemorySwap: 16_777_216 },
     });
-    await expect.poll(async () => (await readOutput(engine, id)).stdout, { timeout: 20_000 }).toBe('137\n');
+    await expect.poll(async () => (await readOutput(engine, id)).stdout).toBe('137\n');
     await engine.killContainer(id, 'KILL');
     await engine.waitContainer(id, 'not-running', stepTimeout());
     expect((await engine.inspectContainer(id, stepTimeout()))?.State).toMatchObject({

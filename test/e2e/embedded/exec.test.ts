@@ -417,7 +417,7 @@ describe('health', () => {
       const health = (await engine.inspectContainer(id, stepTimeout()))?.State.Health;
       return (health as { Log: readonly { ExitCode: number; Output: string }[] }).Log;
     };
-    await expect.poll(async () => (await log()).length, { timeout: 30_000 }).toBeGreaterThanOrEqual(count);
+    await expect.poll(async () => (await log()).length).toBeGreaterThanOrEqual(count);
     return { id, results: await log() };
   }
 
@@ -433,7 +433,7 @@ describe('health', () => {
   test('kills a check that times out, and reports one that cannot start', async () => {
     const slow = await runChecks(['CMD', 'sleep', `86400.${process.pid}`], 1, 3);
     expect(slow.results[0]).toMatchObject({ ExitCode: -1, Output: 'Health check exceeded timeout (1ms)' });
-    await expect.poll(() => findByArgument(`86400.${process.pid}`), { timeout: 30_000 }).toEqual([]);
+    await expect.poll(() => findByArgument(`86400.${process.pid}`)).toEqual([]);
     const missing = await runChecks(['CMD', '/missing'], 30_000);
     expect(missing.results[0]).toMatchObject({ ExitCode: 126, Output: expect.stringContaining('/missing') });
     for (const { id } of [slow, missing]) await engine.removeContainer(id, stepTimeout());
@@ -450,7 +450,7 @@ describe('health', () => {
     const cancel = engine.subscribe(({ Action, Actor }) => {
       if (Action === 'exec_die' && Actor.ID === id) checks++;
     });
-    await expect.poll(() => checks, { timeout: 30_000 }).toBeGreaterThanOrEqual(3);
+    await expect.poll(() => checks).toBeGreaterThanOrEqual(3);
     cancel();
     unsubscribe('child_process', countFork);
     expect(forks).toBe(0);

@@ -146,7 +146,7 @@ test('keeps the newest files complete and in order across repeated rotations', a
   expect(await readLines(id, { tail: 50_000 })).toHaveLength(50_000);
 });
 
-test('a follower sees every line across rotations', { timeout: 180_000 }, async () => {
+test('a follower sees every line across rotations', async () => {
   const { id, run } = await createCounter(8, 125_000, { 'max-size': '10m', 'max-file': '20' });
   // A million lines take a few seconds, or ten times as long on a busy host.
   const following = readLines(id, { follow: true }, AbortSignal.timeout(150_000));

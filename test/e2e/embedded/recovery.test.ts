@@ -120,7 +120,7 @@ test('keeps acknowledged steps and exit codes, and leaves no partial containers,
     ({ State }) => State,
   );
   expect(states.filter((state) => state !== 'exited' && state !== 'created')).toEqual([]);
-}, 600_000);
+});
 
 test('recovers the exit code, exit time, OOM status and output of containers that exited while the daemon was down', async () => {
   engine = await openEngine(directories);
@@ -374,8 +374,8 @@ test('leaves no files and no runc process behind when it closes during a health 
   await startLongRunning(engine, { Healthcheck: { Test, Interval: 50e6, Timeout: 3600e9 } });
   const execs = join(directories.root, 'run/exec');
   const hasStarted = () => readdirSync(execs).some((name) => existsSync(join(execs, name, 'pid')));
-  await expect.poll(hasStarted, { timeout: 30_000 }).toBe(true);
-  await expect.poll(() => findByArguments((args) => args[1] === '7771'), { timeout: 30_000 }).toHaveLength(1);
+  await expect.poll(hasStarted).toBe(true);
+  await expect.poll(() => findByArguments((args) => args[1] === '7771')).toHaveLength(1);
   await engine.close();
   try {
     expect(readdirSync(execs)).toEqual([]);

@@ -29,11 +29,11 @@ const events: Array<{ readonly Action: string; readonly Actor: { readonly ID: st
 beforeAll(async () => {
   daemon = await Daemon.start({ engine: 'embedded' });
   await importBusybox(daemon);
-}, 60_000);
+});
 afterAll(async () => {
   await daemon.docker(['volume', 'prune', '-af']);
   await daemon.dispose();
-}, 60_000);
+});
 
 const uniqueVolumeName = (): string => `v${randomUUID().slice(0, 8)}`;
 const listVolumes = async (...filters: string[]): Promise<string[]> => {

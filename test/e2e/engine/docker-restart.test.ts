@@ -40,8 +40,8 @@ describe('restarting a manager that uses a Docker Engine', requiresDockerd, () =
     );
     await waitForReplicas(cluster.manager, 'web');
     await waitFor('both ports respond', async () => (await requestBothPorts()) === expectedResponses);
-  }, 120_000);
-  afterAll(() => cluster?.dispose(), 120_000);
+  });
+  afterAll(() => cluster?.dispose());
 
   test('keeps traffic flowing while the swarm is locked, and reuses the same networks after unlocking', async () => {
     const { manager } = cluster;
@@ -64,7 +64,7 @@ describe('restarting a manager that uses a Docker Engine', requiresDockerd, () =
     await manager.dockerOk(['swarm', 'unlock'], { input: `${unlockKey}\n` });
     for (let round = 0; round < ROUNDS; round++) expect(await requestBothPorts()).toBe(expectedResponses);
     expect(await sandboxes()).toEqual(before);
-  }, 120_000);
+  });
 
   test("removes the swarm's networks when the node is no longer a member", async () => {
     const { manager } = cluster;
@@ -75,5 +75,5 @@ describe('restarting a manager that uses a Docker Engine', requiresDockerd, () =
     await docker('rm', '-f', await docker('ps', '-q'));
     const overlays = () => docker('network', 'ls', '-q', '--filter', 'label=ruche.network');
     await waitFor('the engine has no overlay networks', async () => (await overlays()) === '');
-  }, 120_000);
+  });
 });

@@ -101,17 +101,13 @@ describe('Docker Engine outage', requiresDockerd, () => {
     await waitForConvergence({ web: 2, shrinking: 1, newcomer: 2 });
     expect(await listContainers('leaving')).toEqual([]);
     const [first = ''] = await listContainers('web');
-    await waitFor(
-      'the update is done',
-      async () => {
-        const ids = await listContainers('web');
-        const envs = await Promise.all(
-          ids.map(async (id) => (await daemon.docker(['inspect', '--format', '{{.Config.Env}}', id])).stdout),
-        );
-        return ids.length === 2 && envs.every((env) => env.includes('A=2'));
-      },
-      40_000,
-    );
+    await waitFor('the update is done', async () => {
+      const ids = await listContainers('web');
+      const envs = await Promise.all(
+        ids.map(async (id) => (await daemon.docker(['inspect', '--format', '{{.Config.Env}}', id])).stdout),
+      );
+      return ids.length === 2 && envs.every((env) => env.includes('A=2'));
+    });
     expect(first).not.toBe('');
     await waitForConvergence({ web: 2, shrinking: 1, newcomer: 2 });
   });
@@ -137,7 +133,7 @@ describe('Docker Engine outage', requiresDockerd, () => {
     }
     await waitForConvergence({ web: 2, newcomer: 1, patient: 1 });
     expect(JSON.stringify((await daemon.get('/info')).body)).not.toContain('Cannot connect');
-  }, 90_000);
+  });
 
   test('converges to one container per task when the engine is killed while it creates and stops containers', async () => {
     await create('burst', 8);
@@ -147,5 +143,5 @@ describe('Docker Engine outage', requiresDockerd, () => {
     await dockerd.restart();
     await waitForConvergence({ web: 2, newcomer: 1, patient: 1, burst: 4 });
     expect(daemon.output).not.toContain('"level":"fatal"');
-  }, 90_000);
+  });
 });

@@ -30,12 +30,12 @@ describe('non-root daemons with access to a Docker Engine', requiresDockerd, () 
     await manager?.initSwarm();
     const token = (await manager?.dockerOk(['swarm', 'join-token', '-q', 'worker'])) ?? '';
     await worker?.dockerOk(['swarm', 'join', '--token', token, manager?.address ?? '']);
-  }, 120_000);
+  });
   afterAll(async () => {
     for (const daemon of daemons.reverse()) await daemon.dispose();
     await dockerd?.stop();
     for (const network of networks) await network.dispose();
-  }, 120_000);
+  });
 
   test('serves published ports on all nodes even while a daemon is down, and reports that overlay networks are unavailable', async () => {
     const [manager] = daemons;

@@ -49,7 +49,7 @@ const route = (host: string, stack: string) =>
   `-l ruche.http.host=${host} -l ruche.http.port=3000 -l com.docker.stack.namespace=${stack}`;
 
 async function waitForRoute(name: string): Promise<void> {
-  for (const node of swarm.hosts) await expect.poll(() => statusOf(secure(node, name)), { timeout: 60_000 }).toBe(200);
+  for (const node of swarm.hosts) await expect.poll(() => statusOf(secure(node, name))).toBe(200);
 }
 
 /** Returns the certificate files in the run directory of a node. */
@@ -62,7 +62,7 @@ async function certificateFiles(node: string): Promise<string[]> {
 
 beforeAll(async () => {
   swarm = await LabSwarm.up(`ingress-${process.pid}`, { managers: 1, workers: 2, heartbeat: 'long' });
-}, 300_000);
+});
 afterAll(() => swarm?.down());
 
 test('enabling fails if a service publishes one of its ports, and reports a node on which the port is taken', async () => {
@@ -84,7 +84,7 @@ test('enabling fails if a service publishes one of its ports, and reports a node
     stdout: expect.stringContaining('the HTTP proxy is failing on node3'),
   });
   blocker.kill();
-  await expect.poll(async () => (await ruche('status')).status, { timeout: 60_000 }).toBe(0);
+  await expect.poll(async () => (await ruche('status')).status).toBe(0);
   expect((await ruche('ingress enable')).stdout).toContain('ports 80 and 443 on 3 of 3 nodes');
   expect((await ingressStatus()).Network?.Addresses).toBeGreaterThan(4_000);
   for (const node of swarm.hosts) expect(await statusOf({ ...plain(node, 'any'), path: HEALTH_PATH })).toBe(200);
@@ -165,7 +165,6 @@ test('no request fails through an update, a new route, a drain, a scale-down and
   await waitFor(
     'node3 is empty',
     async () => (await succeed('docker', ['-H', `unix://${swarm.socketOf('node3')}`, 'ps', '-q'])) === '',
-    60_000,
   );
   await waitForConvergence(swarm, 'web', 3);
   await swarm.restart();
@@ -179,7 +178,7 @@ test('no request fails through an update, a new route, a drain, a scale-down and
   expect(requests).toBeGreaterThan(100);
   expect(servers.size).toBeGreaterThanOrEqual(5);
   for (const socket of sockets) expect(await socket.echo('still open')).toBe('still open');
-}, 400_000);
+});
 
 test('only the selected nodes run the proxy and have the keys, and disabling or leaving stops it', async () => {
   expect(await certificateFiles('node1')).toHaveLength(3);

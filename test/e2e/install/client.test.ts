@@ -56,7 +56,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true });
-}, 120_000);
+});
 
 test('the package installs without root or a network, and contains no daemon', async () => {
   const archive = join(directory, `ruche-client-${version}.tgz`);
@@ -70,7 +70,7 @@ test('the package installs without root or a network, and contains no daemon', a
   expect(program.match(/["'`](nft|runc|conmon|nsenter|setpriv|unshare|flock|\/proc\/[\w/]*)["'`]/g)).toBeNull();
 });
 
-test('it logs in, and keeps working while each manager is stopped in turn', { timeout: 600_000 }, async () => {
+test('it logs in, and keeps working while each manager is stopped in turn', async () => {
   const socket = swarm.socketOf('node1');
   const root = (line: string, input = '') =>
     succeed(process.execPath, [resolve('dist/ruche.mjs'), ...line.split(' '), '--socket', socket], { input });
@@ -93,6 +93,6 @@ test('it logs in, and keeps working while each manager is stopped in turn', { ti
     expect(await ok('exec -n shop_web env')).toContain(`RELEASE=${manager}`);
     await swarm.start(manager);
     await swarm.waitUntilRejoined(manager);
-    await waitFor('the cluster is healthy', async () => (await ruche('status')).status === 0, 90_000);
+    await waitFor('the cluster is healthy', async () => (await ruche('status')).status === 0);
   }
 });

@@ -82,7 +82,7 @@ test('the Debian package serves docker, keeps tasks through an upgrade and state
   expect(await server('man ruche')).toContain('ruche join-token');
   await expectRunc('/usr');
   await docker('service create -d --no-resolve-image --name web -p 8080:80 busybox sleep 4545');
-  await expect.poll(taskPid, { timeout: 60_000 }).not.toBe('');
+  await expect.poll(taskPid).not.toBe('');
   const [task, daemon] = [await taskPid(), await daemonPid()];
 
   await server(`dpkg -i ${stem}.deb`);
@@ -91,14 +91,14 @@ test('the Debian package serves docker, keeps tasks through an upgrade and state
 
   const crashed = await daemonPid();
   await server(`kill -KILL ${crashed}`);
-  await expect.poll(daemonPid, { timeout: 60_000 }).not.toMatch(new RegExp(`^(0|${crashed})$`));
+  await expect.poll(daemonPid).not.toMatch(new RegExp(`^(0|${crashed})$`));
   await server('systemctl start ruche');
   expect(await taskPid()).toBe(task);
 
   expect(await server('dpkg --remove ruche 2>&1')).not.toContain('ruche: ');
   expect(await taskPid()).toBe('');
   await server(`dpkg -i ${stem}.deb`);
-  await expect.poll(taskPid, { timeout: 60_000 }).not.toBe('');
+  await expect.poll(taskPid).not.toBe('');
 
   await server('dpkg --purge ruche');
   await expect.poll(leftovers).toBe('');

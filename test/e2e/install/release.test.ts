@@ -40,13 +40,13 @@ beforeAll(async () => {
     await gpg('--armor', '--output', path(`${name}.asc`), '--export', `${name}@example.org`);
   }
   for (const version of ['1.1.0', '1.0.1', '1.2.0-rc.1']) expect(await release(version)).toMatchObject({ status: 0 });
-}, 300_000);
+});
 afterAll(async () => {
   await run('gpgconf', ['--kill', 'gpg-agent'], options());
   await rm(directory, { recursive: true, force: true });
 });
 
-test('apt trusts the repository with its key, and finds the final releases', { timeout: 120_000 }, async () => {
+test('apt trusts the repository with its key, and finds the final releases', async () => {
   await mkdir(path('lists/partial'), { recursive: true });
   await writeFile(
     path('sources.list'),
@@ -69,14 +69,14 @@ test('apt trusts the repository with its key, and finds the final releases', { t
   expect(JSON.parse(await readFile(path('site/latest.json'), 'utf8'))).toMatchObject({ version: '1.1.0' });
 });
 
-test('a published version cannot be replaced', { timeout: 120_000 }, async () => {
+test('a published version cannot be replaced', async () => {
   expect(await release('1.1.0', 'another build')).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('must not change'),
   });
 });
 
-test('packages are accepted only with an intact signature of the given key', { timeout: 120_000 }, async () => {
+test('packages are accepted only with an intact signature of the given key', async () => {
   const source = path('site/1.1.0');
   for (const key of ['site/ruche-keyring.gpg', 'release.asc'])
     expect((await Packages.open(source, path(key))).version).toBe('1.1.0');

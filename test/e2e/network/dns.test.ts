@@ -347,7 +347,7 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
       for (const { Spec, Endpoint } of (await apiCallOk(socket, 'GET', '/services')) as readonly Service[])
         for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
           addresses.set(`VIP ${Spec.Name}@${networks.get(NetworkID)}`, Addr.replace(/\/.*/, ''));
-    }, 240_000);
+    });
     afterAll(async () => {
       const errors: unknown[] = [];
       for (const cleanup of cleanups.toReversed()) await cleanup().catch((error: unknown) => errors.push(error));

@@ -20,8 +20,8 @@ describe(
     let cluster: Cluster;
     beforeAll(async () => {
       cluster = await Cluster.start({ workers: 1, heartbeat: 'long', isolateNetworks: true, hasDockerNode: true });
-    }, 120_000);
-    afterAll(() => cluster?.dispose(), 120_000);
+    });
+    afterAll(() => cluster?.dispose());
 
     const docker = (...args: string[]) => cluster.docker(...args);
     const create = (name: string, script: string, ...flags: string[]) =>
@@ -318,7 +318,7 @@ describe(
       await node.dockerOk(['network', 'create', '-d', plugin.name, 'first-use']);
       const options = ['--scope', 'swarm', '--subnet', '10.99.0.0/24', '--opt', 'colour=blue'];
       const plugins = () => docker('node', 'inspect', '--format', '{{.Description.Engine.Plugins}}', 'node2');
-      await waitFor('the node reports the plugin', async () => (await plugins()).includes(plugin.name), 45_000);
+      await waitFor('the node reports the plugin', async () => (await plugins()).includes(plugin.name));
       await docker('network', 'create', '-d', plugin.name, ...options, 'foreign');
       const service = [
         'service',

@@ -22,8 +22,8 @@ const RESPONSE_TIMEOUT_MS = 5_000;
 let swarm: LabSwarm;
 beforeAll(async () => {
   swarm = await LabSwarm.up(`eight-${process.pid}`, { managers: 3, workers: 5, heartbeat: 'long' });
-}, 180_000);
-afterAll(() => swarm?.down(), 120_000);
+});
+afterAll(() => swarm?.down());
 
 const docker = (host: string, ...args: string[]) =>
   succeed('docker', ['-H', `unix://${swarm.socketOf(host)}`, ...args]);
@@ -107,7 +107,7 @@ test('serves a published port on all eight hosts and on loopback, and preserves 
         expected,
       );
     }
-}, 300_000);
+});
 
 test('the ruche.mesh label selects SNAT or local routing for each port of a range', async () => {
   const placement = '--mode global --constraint node.role==manager';
@@ -124,7 +124,7 @@ test('the ruche.mesh label selects SNAT or local routing for each port of a rang
   await waitForBackends(['node2'], 'tcp', hostAddress('node2'), 18_091);
   expect(await distinctResponses(6, 'tcp', hostAddress('node2'), 18_091)).toEqual([`node2 ${labGateway(swarm.lab)}`]);
   expect(await request('tcp', hostAddress('node8'), 18_091)).toBe('ECONNREFUSED');
-}, 300_000);
+});
 
 test('ruche.lb=random distributes connections to all tasks, but not in round-robin order', async () => {
   await create('any', '--mode global --constraint node.role==manager --publish 18095:8080 --label ruche.lb=random');
@@ -137,7 +137,7 @@ test('ruche.lb=random distributes connections to all tasks, but not in round-rob
   await waitFor('all three tasks respond', allManagersRespond, 120_000);
   // The probability that no two consecutive requests out of 60 reach the same task is 1 in 2 * 10^10.
   expect((await hosts(60)).some((host, index, all) => host === all[index - 1])).toBe(true);
-}, 300_000);
+});
 
 // As in Docker Swarm, the MTU option includes the encapsulation overhead.
 test.each([
@@ -160,11 +160,11 @@ test.each([
     for (const host of ['node4', 'node6'])
       await create(`${name}-${host}`, `--network ${name} --constraint node.hostname==${host}`);
     const running = async () => (await docker('node4', 'ps', '-q', '-f', `name=${name}-node4`)) || undefined;
-    const task = await waitFor('the task is running', running, 60_000);
+    const task = await waitFor('the task is running', running);
     const inside = (script: string) => docker('node4', 'exec', task, 'sh', '-c', script);
     expect(await inside('cat /sys/class/net/eth0/mtu')).toBe(String(mtu));
     const ping = `ping -c1 -W2 -s ${mtu - 28} tasks.${name}-node6 > /dev/null 2>&1 && echo passed || :`;
-    await waitFor('a full-size packet gets through', async () => (await inside(ping)) === 'passed', 60_000);
+    await waitFor('a full-size packet gets through', async () => (await inside(ping)) === 'passed');
   },
   300_000,
 );

@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const daemon of daemons.reverse()) await daemon.dispose();
   for (const each of namespaces) await each.dispose();
-}, 120_000);
+});
 
 test('the join command that init prints works with the default listen address', async () => {
   const [join = ''] = /swarm join --token.*/.exec(await first.docker('swarm init --advertise-addr FD18:0::1')) ?? [];

@@ -314,11 +314,11 @@ test('a restarting container keeps its network from being pruned, and its retrie
   const count = async () => Number(await docker('inspect --format {{.RestartCount}} loop'));
   await docker('network create needed');
   await docker('run -d --name loop --network needed --restart on-failure:99 busybox false');
-  await expect.poll(count, { timeout: 60_000 }).toBeGreaterThan(2);
+  await expect.poll(count).toBeGreaterThan(2);
   expect(await docker('network prune --force')).toBe('');
-  await expect.poll(() => errorOf('network rm needed'), { timeout: 60_000 }).toBe('');
+  await expect.poll(() => errorOf('network rm needed')).toBe('');
   expect(await docker('network ls')).not.toContain('needed');
   const before = await count();
-  await expect.poll(() => daemon.output, { timeout: 60_000 }).toContain('network needed not found');
+  await expect.poll(() => daemon.output).toContain('network needed not found');
   expect(await count()).toBe(before);
 });

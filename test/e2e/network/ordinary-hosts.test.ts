@@ -25,7 +25,7 @@ const client = () => cluster.clientNsenterPrefix;
 const shell = ([program = '', ...args]: Place, script: string) => succeed(program, [...args, 'sh', '-ec', script]);
 const works = async ([program = '', ...args]: Place, script: string) =>
   (await run(program, [...args, 'sh', '-ec', script])).status === 0;
-const until = (place: Place, script: string) => waitFor(`this succeeds: ${script}`, () => works(place, script), 30_000);
+const until = (place: Place, script: string) => waitFor(`this succeeds: ${script}`, () => works(place, script));
 const ping = (address: string) => `busybox ping -c1 -W1 ${address}`;
 const curl = (url: string) => `curl -sfg -m2 --noproxy '*' ${url}`;
 const resolves = (name: string) => `timeout 2 busybox nslookup -type=a ${name}. 169.254.255.53 | grep -q '^Name'`;
@@ -65,8 +65,8 @@ describe('on ordinary hosts', requiresDockerd, () => {
     await docker('network create -d overlay --attachable --subnet 10.0.1.0/24 --ipv6 --subnet fd81::/64 both');
     await createService('web', '--network both -p 8080:8080 --mode global', 2);
     await createService('plain', '--constraint node.hostname==node1');
-  }, 240_000);
-  afterAll(() => cluster?.dispose(), 120_000);
+  });
+  afterAll(() => cluster?.dispose());
 
   describe('a task on an IPv6 network', () => {
     test.each(NODES)('on %s reaches the outside, which cannot reach it', async (node) => {
@@ -263,7 +263,7 @@ describe('on ordinary hosts', requiresDockerd, () => {
       await expect.poll(() => addressesOf(name), promptly).toEqual([]);
     });
 
-    test('when the engine restarts it while the daemon is down', { timeout: 240_000 }, async () => {
+    test('when the engine restarts it while the daemon is down', async () => {
       const onNode2 = dockerOn('node2');
       await onNode2('run -d --name db --restart always --stop-signal KILL --network both busybox sleep 9999');
       await expect.poll(() => addressesOf('db'), promptly).toHaveLength(1);

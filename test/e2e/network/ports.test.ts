@@ -36,11 +36,11 @@ beforeAll(async () => {
     return /inet6 fe80\S+ scope link \\/.test(text) ? text : undefined;
   });
   await daemon.initSwarm();
-}, 120_000);
+});
 afterAll(async () => {
   await daemon?.dispose();
   for (const network of networks) await network.dispose();
-}, 120_000);
+});
 
 const create = (name: string, ...flags: readonly string[]) =>
   daemon.dockerOk(['service', 'create', '-q', '-d', '--name', name, '--env', `NAME=${name}`, ...flags, 'who:1']);

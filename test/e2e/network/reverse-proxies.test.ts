@@ -85,7 +85,7 @@ describe(
     /** Returns the servers of a Traefik service according to the second poll from now. */
     async function serversAfterTwoPolls(service: string): Promise<readonly string[] | undefined> {
       const { length } = await polls();
-      const poll = await waitFor('Traefik has polled twice', async () => (await polls())[length + 1], 60_000);
+      const poll = await waitFor('Traefik has polled twice', async () => (await polls())[length + 1]);
       return poll.config.http.services?.[service]?.loadBalancer.servers.map(({ url }) => new URL(url).hostname).sort();
     }
 
@@ -124,7 +124,7 @@ describe(
       for (const address of [...addresses(TRAEFIK_PORT), ...addresses(NGINX_PORT)])
         await waitFor(`${address} responds`, () => fetchText(address), 120_000);
       traefikContainer = await docker(words('ps -q -f label=com.docker.swarm.service.name=traefik'));
-    }, 600_000);
+    });
     afterAll(() => swarm?.down());
 
     test('serve every request through a restart of every daemon and a rolling update', async () => {
@@ -150,7 +150,7 @@ describe(
       expect(await proxyTasks()).toEqual(proxiesBefore);
       const vip = await docker(['service', 'inspect', '-f', '{{(index .Endpoint.VirtualIPs 0).Addr}}', 'backend']);
       expect(await serversAfterTwoPolls('backend')).toEqual([vip.split('/')[0]]);
-    }, 400_000);
+    });
 
     test('Traefik has the task IPs of a new, updated or scaled service within two polls', async () => {
       const expectCurrentRoutes = async (replicas: number, body: string) => {

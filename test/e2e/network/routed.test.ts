@@ -78,8 +78,8 @@ describe('a cluster behind a router', requiresDockerd, () => {
     const networks = '--network plain --network secret --network closed';
     await createService('web', `${networks} -p 8080:80 -p 5353:5353/udp --constraint node.hostname==node2`);
     await createService('edge', `${networks} --mode global -p mode=host,published=8081,target=80`, 3);
-  }, 240_000);
-  afterAll(() => cluster?.dispose(), 120_000);
+  });
+  afterAll(() => cluster?.dispose());
 
   test.each([
     ['a plain', '10.0.1.0/24'],

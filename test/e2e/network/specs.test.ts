@@ -56,13 +56,13 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       for (const node of NODES)
         containers.set(`${node} ${name}`, await cluster.node(node).dockerOk(['ps', '-q', '-f', `name=${name}`]));
     }
-  }, 180_000);
+  });
   afterAll(async () => {
     // Without this, a killed task could be restarted and delay the cleanup by its grace period.
     await cluster?.manager.docker(['service', 'rm', ...Object.keys(services)]);
     for (const [key, id] of containers) await cluster.node(key.split(' ')[0] ?? '').docker(['kill', id]);
     await cluster?.dispose();
-  }, 120_000);
+  });
 
   const canReachOutside = `ping -c1 -W2 ${OUTSIDER} > /dev/null 2>&1 && echo yes || echo no`;
   const lookup = (name: string) => `nslookup -type=a ${name} | grep -c '^Address: 10'`;
@@ -85,7 +85,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       ['the endpoint mode vip', 'web', lookup('www'), /^1$/],
       ['the endpoint mode dnsrr', 'hidden', lookup('hidden'), /^2$/],
     ])('%s takes effect in a task', async (_field, service, script, expected) => {
-      await expect.poll(() => inTask(node, service, script), { timeout: 30_000 }).toMatch(expected);
+      await expect.poll(() => inTask(node, service, script)).toMatch(expected);
     });
 
     test('ingress, host-mode and automatic ports reach the right tasks', async () => {
@@ -96,7 +96,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
         [automatic, NODES.join()],
         ['8090', node],
       ] as const)
-        await expect.poll(() => responders(() => request(node, port)), { timeout: 30_000 }).toBe(expected);
+        await expect.poll(() => responders(() => request(node, port))).toBe(expected);
     });
 
     test('a UDP port delivers datagrams to the task', async () => {
@@ -105,7 +105,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       const before = await received();
       const send = [...cluster.bridgeNsenterArgs, 'socat', '-u', '-', `UDP:${addressOf('node1')}:8053`];
       const sendAndCount = () => succeed('nsenter', send, { input: 'ping' }).then(received);
-      await expect.poll(sendAndCount, { timeout: 30_000 }).toBeGreaterThan(before);
+      await expect.poll(sendAndCount).toBeGreaterThan(before);
     });
   });
 
@@ -159,12 +159,12 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       'add table ip outage { chain input { type filter hook prerouting priority -400; udp dport 4789 drop; }; }',
     );
     try {
-      await expect.poll(observe, { timeout: 60_000 }).toEqual(['node1', 'node1', '1']);
+      await expect.poll(observe).toEqual(['node1', 'node1', '1']);
     } finally {
       await nft('delete table ip outage');
     }
-    await expect.poll(observe, { timeout: 60_000 }).toEqual([NODES.join(), 'node1 node2', '2']);
-  }, 150_000);
+    await expect.poll(observe).toEqual([NODES.join(), 'node1 node2', '2']);
+  });
 
   test('tasks keep their networks, DNS and peers until they stop, although their service and networks are removed', async () => {
     const peer = await inTask('node2', 'web', `ip -o -4 address | grep -o '10\\.61\\.0\\.[0-9]*' | head -n 1`);
@@ -180,7 +180,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       'service create -q -d --no-resolve-image --mode global --stop-signal KILL --name next --network pool busybox sleep 999',
     );
     for (const node of NODES) {
-      await expect.poll(() => inTask(node, 'web', 'ls /'), { timeout: 30_000 }).toContain('stopping');
+      await expect.poll(() => inTask(node, 'web', 'ls /')).toContain('stopping');
       expect(await inTask(node, 'web', canReachOutside)).toBe('yes');
       // The DNS server responds only to the tasks that it knows.
       expect(await inTask(node, 'web', 'nslookup -type=a missing 2>&1 || :')).toContain('NXDOMAIN');
@@ -190,5 +190,5 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
       await cluster.node(node).docker(['exec', containers.get(`${node} web`) ?? '', 'touch', '/stop']);
     await waitForReplicas(cluster.manager, 'next', 2);
     expect(await succeed('ls', ['/run/netns'])).not.toContain(id);
-  }, 150_000);
+  });
 });

@@ -85,7 +85,7 @@ async function query(address: string, from = networks.at(-1)): Promise<string> {
 }
 
 const waitForResponse = (address: string, expected: string, from?: NetworkNamespace) =>
-  waitFor(`${address} responds with "${expected}"`, async () => (await query(address, from)) === expected, 40_000);
+  waitFor(`${address} responds with "${expected}"`, async () => (await query(address, from)) === expected);
 
 /** Each published address with its expected response. */
 const published = ['tcp', 'udp'].flatMap((protocol) => [
@@ -164,7 +164,7 @@ test('tasks have no outbound access even on a host that has forwarding enabled',
     expect(await ping(OUTSIDER, 15)).toBe(0);
     await manager.launch();
     const sysctls = () => runOnHost('sort -u /proc/sys/net/ipv4/conf/ruche.*/forwarding');
-    await waitFor('forwarding is disabled on all task links', async () => (await sysctls()) === '0', 40_000);
+    await waitFor('forwarding is disabled on all task links', async () => (await sysctls()) === '0');
     expect(await ping(FIRST, 15)).toBe(0);
     expect(await ping(OUTSIDER, 1)).toBe(1);
     expect(await runOnHost('sysctl -n net.ipv4.ip_forward')).toBe('1');

@@ -48,4 +48,4 @@ test('no request fails while a service is scaled, updated with and without a can
   expect([keepAlive.failures, newConnections.failures, lookups.failures]).toEqual([[], [], []]);
   expect(keepAlive.all.length).toBeGreaterThan(100);
   expect(newConnections.all.length).toBeGreaterThan(100);
-}, 360_000);
+});

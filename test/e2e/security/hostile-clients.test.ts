@@ -256,7 +256,7 @@ describe('streams that the client does not read', () => {
       'the container is removed',
       async () => (await fixture.daemon.dockerOk(['ps', '-aq', '--filter', `id=${id}`])) === '',
     );
-  }, 120_000);
+  });
 });
 
 test('rejects exec in an exited container, and keeps an attach to it open until it is removed', async () => {

@@ -8,8 +8,8 @@ import { waitFor } from '../../support/command.ts';
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ workers: 1 });
-}, 120_000);
-afterAll(() => cluster?.dispose(), 120_000);
+});
+afterAll(() => cluster?.dispose());
 
 test('a manager rejects and logs a worker that advertises shell syntax as its address', async () => {
   const [worker] = cluster.workers;

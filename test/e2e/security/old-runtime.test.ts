@@ -34,7 +34,7 @@ test.each(engineKinds)(
 
     const status = () => fetchApi<ClusterStatus>(daemon.socket, '/ruche/v1/status');
     await daemon.initSwarm();
-    await expect.poll(async () => (await status()).Health, { timeout: 30_000 }).toBe('healthy');
+    await expect.poll(async () => (await status()).Health).toBe('healthy');
     // The status includes the summary of a paused node.
     await daemon.dockerOk(['node', 'update', '--availability', 'pause', await daemon.dockerOk(['node', 'ls', '-q'])]);
     const messages = (await status()).Nodes.Attention.map(({ RuntimeWarning }) => RuntimeWarning?.Message);

@@ -23,20 +23,16 @@ const bind = (source: string, target = source) => `--mount type=bind,ro,src=${so
 
 /** Waits until a task runs and has a socket that responds to `GET /secrets` with `status`. Returns the socket's path. */
 function socketOf(task: string, status: number, path = '/var/run/docker.sock'): Promise<string> {
-  return waitFor(
-    `${path} of ${task} responds with ${status}`,
-    async () => {
-      const { body } = await apiCall(swarm.socketOf('node1'), 'GET', `/containers/${task}/json`);
-      const socket = `/proc/${(body as { State?: { Pid: number } }).State?.Pid}/root${path}`;
-      return (await apiCall(socket, 'GET', '/secrets').catch(() => undefined))?.status === status && socket;
-    },
-    60_000,
-  );
+  return waitFor(`${path} of ${task} responds with ${status}`, async () => {
+    const { body } = await apiCall(swarm.socketOf('node1'), 'GET', `/containers/${task}/json`);
+    const socket = `/proc/${(body as { State?: { Pid: number } }).State?.Pid}/root${path}`;
+    return (await apiCall(socket, 'GET', '/secrets').catch(() => undefined))?.status === status && socket;
+  });
 }
 
 beforeAll(async () => {
   swarm = await LabSwarm.up('read-only', { managers: 3, workers: 1, heartbeat: 'long' });
-}, 300_000);
+});
 afterAll(() => swarm?.down());
 
 test('the label replaces a mounted socket, and a rollback restores it', async () => {
@@ -89,7 +85,7 @@ test('Traefik discovers services from a worker, as an unprivileged user', requir
   await docker('service rm traefik site');
 });
 
-test("a worker's socket survives the loss of each daemon", { timeout: 300_000 }, async () => {
+test("a worker's socket survives the loss of each daemon", async () => {
   await docker(`${CREATE} ${VIEWER} --name reader busybox sleep 999`);
   const socket = await socketOf('reader.1', 403);
   const types = await dockerAt(socket, 'events --since 1h --until 0s --format {{.Type}}');

@@ -53,7 +53,7 @@ const script = (line: string) => [
 const ok = (line: string) => succeed('sh', script(line));
 const failure = (line: string) => ok(`! ${line} 2>&1`);
 const root = (line: string) => ok(`export DOCKER_HOST=unix://${socket}; ${line}`);
-const eventually = (line: string) => waitFor(line, async () => (await run('sh', script(line))).status === 0, 90_000);
+const eventually = (line: string) => waitFor(line, async () => (await run('sh', script(line))).status === 0);
 const loginTo = (address: string) => `${RUCHE} login https://${address}:2378 --fingerprint ${fingerprint}`;
 const addressOf = (name: string) => (swarm ? labHostAddress(swarm.lab, { name }) : '');
 
@@ -84,11 +84,11 @@ beforeAll(async () => {
   swarm = await LabSwarm.up('users', { managers: 3, workers: 0 });
   socket = swarm.socketOf('node1');
   await enableEndpoint();
-}, 300_000);
+});
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true });
-}, 120_000);
+});
 
 test('a user logs in from outside the cluster, and only to the endpoint that they trust', async () => {
   expect(await failure(`${loginTo(addressOf('node1'))}0 -u alice --password-file password`)).toContain(
@@ -135,7 +135,7 @@ test('an operator deploys and runs their stack, and nothing else', async () => {
   expect(await failure(`${deploy} blog`)).toContain('not an operator of stack blog');
   expect(await failure('docker service update --mount-add type=bind,src=/,dst=/host shop_web')).toContain('bind:/');
   expect(await failure('docker run busybox true')).toContain('permission denied');
-}, 180_000);
+});
 
 test('an operator cannot mount an existing volume that leads to the host', async () => {
   await root('docker volume create -o type=none -o o=bind -o device=/etc shop_host');
@@ -144,7 +144,7 @@ test('an operator cannot mount an existing volume that leads to the host', async
   await ok(`docker service create -d --no-resolve-image --name shop_thief -l ${label} ${options} busybox true`);
   await eventually('docker service ps --no-trunc shop_thief | grep "mounts a host path"');
   await ok('docker service rm shop_thief');
-}, 120_000);
+});
 
 test('an operator cannot claim a volume of another stack or of no stack, whatever its name', async () => {
   const label = 'com.docker.stack.namespace';
@@ -155,7 +155,7 @@ test('an operator cannot claim a volume of another stack or of no stack, whateve
     await eventually(`docker service ps --no-trunc ${name} | grep "belongs to ${owner}"`);
     await ok(`docker service rm ${name}`);
   }
-}, 120_000);
+});
 
 test('after a rotation of the CA, the docker CLI tells users how to log in again', async () => {
   const login = (address: string) => `${RUCHE} login ${addressOf(address)} -u alice --password-file password`;
@@ -173,7 +173,7 @@ test('after a rotation of the CA, the docker CLI tells users how to log in again
   await eventually('docker service ls 2>&1 | grep "unknown authority"');
   expect(await failure(`${RUCHE} whoami`)).toContain('ruche endpoint show');
   await ok(`${login('node1')} --fingerprint ${fingerprint} && docker service ls`);
-}, 120_000);
+});
 
 test('revoking a token on one manager ends its terminal on another', async () => {
   const { ID, Token } = JSON.parse(await ok(`${RUCHE} token create ci --ttl 1d --json`));
@@ -196,7 +196,7 @@ test('users and grants survive the loss of the leader', async () => {
   await ok('docker --context next service scale -d shop_web=1');
   expect(await ok('docker --context next service ls --format {{.Name}}')).toBe('shop_web');
   await ok('docker --context next stack rm shop');
-}, 120_000);
+});
 
 test('a restored cluster accepts earlier certificates and passwords, and single sign-on', async () => {
   await swarm?.down();
@@ -227,7 +227,7 @@ test('a restored cluster accepts earlier certificates and passwords, and single 
   expect(await ok('docker service inspect --pretty shop_web')).toContain('KEY=<redacted>');
   await ok(`${RUCHE} logout`);
   expect(await failure('docker service ls')).toContain('revoked');
-}, 240_000);
+});
 
 test("a Docker Engine's responses are filtered too", { ...requiresDockerd, timeout: 180_000 }, async () => {
   const dockerd = await startDockerd('users');

@@ -43,7 +43,7 @@ const hookSpec = (directory: string) => ({
   ],
 });
 
-describe.each(engineKinds)('services from a Compose file on the %s engine', { timeout: 180_000 }, (engine) => {
+describe.each(engineKinds)('services from a Compose file on the %s engine', (engine) => {
   let fixture: DaemonFixture;
   let networks: readonly NetworkNamespace[] = [];
   let directory: string;
@@ -116,12 +116,12 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', { ti
     await fixture.daemon.initSwarm();
     for (const { name, ...rest } of stackOf({ files: { 'compose.yaml': 'services: {a: {image: a}}' } }).networks)
       await api('POST', '/networks/create', { ...('spec' in rest && rest.spec), Name: name });
-  }, 180_000);
+  });
   afterAll(async () => {
     await fixture?.dispose();
     await networks.at(-1)?.dispose();
     await rm(directory, { recursive: true });
-  }, 120_000);
+  });
 
   test(
     'opens /dev/fuse only with the device or a rule',

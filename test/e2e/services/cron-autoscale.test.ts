@@ -49,14 +49,14 @@ beforeAll(async () => {
   page.setDefaultTimeout(patiently.timeout);
   await page.goto(dashboard.link);
   await page.getByText('No services yet').waitFor();
-}, 400_000);
+});
 afterAll(async () => {
   dashboard?.stop();
   await browser?.close();
   await swarm?.down();
-}, 180_000);
+});
 
-describe('scheduled jobs', { timeout: 600_000 }, () => {
+describe('scheduled jobs', () => {
   const create = 'service create --no-resolve-image --mode replicated-job --restart-condition none';
 
   test('the docker CLI returns without a run, and a manual run has the output and the status of its task', async () => {

@@ -63,12 +63,12 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     await ok('root', 'ruche', 'user', 'create', 'alice', '--role', 'operator', '--stack', 'shop', ...password);
     const url = `https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378`;
     const login = ['login', url, '--fingerprint', fingerprint, '-u', 'alice', ...password];
-    await waitFor('the login', async () => (await as('operator', 'ruche', ...login)).status === 0, 60_000);
-  }, 400_000);
+    await waitFor('the login', async () => (await as('operator', 'ruche', ...login)).status === 0);
+  });
   afterAll(async () => {
     await Promise.all([swarm?.down(), dockerd?.stop()]);
     await rm(directory, { recursive: true, force: true });
-  }, 180_000);
+  });
 
   /** Deploys two versions, and returns the output of the first deployment and of the dry run of the second. */
   async function release(user: 'operator' | 'root', stack: string, ...flags: string[]): Promise<[string, string]> {

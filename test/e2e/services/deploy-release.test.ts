@@ -98,7 +98,7 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
       '--password-file',
       join(directory, 'password'),
     ];
-    await waitFor('the login', async () => (await asOperator(...login)).status === 0, 60_000);
+    await waitFor('the login', async () => (await asOperator(...login)).status === 0);
   }
 
   async function edit(version: number, { migration = migrationTo(version), check = 'true' } = {}): Promise<void> {
@@ -133,12 +133,12 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
     await logIn('node1');
     const laptop = ['context', 'create', 'laptop', '--docker', `host=unix://${dockerd.socket}`];
     await succeed('docker', laptop, { env: operatorEnv() });
-  }, 600_000);
+  });
   afterAll(async () => {
     await load?.stop();
     await Promise.all([swarm?.down(), dockerd?.stop()]);
     await rm(directory, { recursive: true, force: true });
-  }, 180_000);
+  });
 
   test('an operator who may not use the host name is told so', async () => {
     await edit(1);
@@ -152,7 +152,7 @@ describe('a release with ruche deploy', { ...requiresDockerd, ...requiresPostgre
     const { status, stdout, stderr } = await asOperator(...deployment());
     expect(status, stderr + stdout).toBe(0);
     expect(stdout).toContain('https://shop.test\n');
-    for (const site of sites) await expect.poll(() => statusOf(site), { timeout: 30_000 }).toBe(200);
+    for (const site of sites) await expect.poll(() => statusOf(site)).toBe(200);
     expect(await served()).toEqual(new Set(['image 1, schema 1']));
     load = startLoad(sites, 200);
   });

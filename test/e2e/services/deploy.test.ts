@@ -53,11 +53,11 @@ beforeAll(async () => {
   await writeFile(join(directory, 'token'), 'hunter2');
   await writeFile(join(directory, 'db.yaml'), version3);
   swarm = await LabSwarm.up('ruche-deploy', { managers: 3, workers: 0 });
-}, 300_000);
+});
 afterAll(async () => {
   await swarm?.down();
   await rm(directory, { recursive: true, force: true });
-}, 120_000);
+});
 
 const address = () => ['-H', `unix://${swarm.socketOf(host)}`];
 const docker = (...args: string[]) => succeed('docker', [...address(), ...args]);
@@ -77,7 +77,7 @@ async function deployArguments(options: Parameters<typeof application>[0]): Prom
 
 const deploy = async (options: Parameters<typeof application>[0]) => ruche(...(await deployArguments(options)));
 
-test('adopts, deploys, rolls back and removes a stack, with a true exit status', { timeout: 600_000 }, async () => {
+test('adopts, deploys, rolls back and removes a stack, with a true exit status', async () => {
   await docker('stack', 'deploy', '-c', join(directory, 'db.yaml'), 'shop');
   const id = await waitFor('the database runs', () => inside('db', 'cat /data/id').catch(() => undefined));
   const [db, secrets] = [await tasksOf('db'), await docker('secret', 'ls', '-q')];

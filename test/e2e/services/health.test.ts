@@ -173,7 +173,7 @@ function testHealth(engine: EngineKind): void {
     const action = ['--update-failure-action', 'rollback', '--rollback-monitor', '200ms', '--detach'];
     await docker('service', 'update', ...action, '--no-resolve-image', '--image', 'slip:v3.0.0', 'slip');
     const updateState = () => docker('service', 'inspect', 'slip', '--format', '{{.UpdateStatus.State}}');
-    await waitFor('the update is rolled back', async () => (await updateState()) === 'rollback_completed', 40_000);
+    await waitFor('the update is rolled back', async () => (await updateState()) === 'rollback_completed');
     expect(await docker('service', 'inspect', 'slip', '--format', '{{.Spec.TaskTemplate.ContainerSpec.Image}}')).toBe(
       'slip:v2.0.0',
     );

@@ -28,8 +28,8 @@ describe('jobs on multiple nodes', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ workers: 2 });
-  }, 120_000);
-  afterAll(() => cluster?.dispose(), 120_000);
+  });
+  afterAll(() => cluster?.dispose());
 
   const create = (name: string, ...args: string[]) =>
     cluster.docker('service', 'create', '-q', '--no-resolve-image', '--restart-delay', '0s', '--name', name, ...args);

@@ -84,7 +84,7 @@ describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 },
     await labOk(['kill', '--lab', swarm.lab.name, node]);
     await rm(join(hostPaths(swarm.lab, { name: node }).state, 'engine/volumes'), { recursive: true });
     const isWaiting = async () => (await docker('service ps --no-trunc shop_db')).includes(`waiting for ${node}`);
-    await waitFor('the task waits for its data', isWaiting, 60_000);
+    await waitFor('the task waits for its data', isWaiting);
     await docker(`node rm ${node}`);
   }
 
@@ -96,19 +96,19 @@ describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 },
     expect(await createCluster('backup-old', 3)).toContain('Created a new repository');
     home = (await runningTask('shop_db')).node;
     await ruche('exec -n shop_db pgbench --initialize --quiet');
-  }, 600_000);
+  });
   afterAll(async () => {
     await stopS3?.();
     await swarm?.down();
     await rm(directory, { recursive: true, force: true });
-  }, 120_000);
+  });
 
   test('saves a dump and the files under load, without a restart or a failed transaction', async () => {
     const before = await runningTask('shop_db');
     const load = tryRuche('exec -n shop_db pgbench --no-vacuum --client=2 --rate=100 --time=200');
     let hasLoadEnded = false;
     void load.finally(() => (hasLoadEnded = true));
-    await waitFor('pgbench commits', async () => (await transactions()) > 100, 60_000);
+    await waitFor('pgbench commits', async () => (await transactions()) > 100);
     for (const kind of ['dump', 'files'] as const) {
       const committed = await transactions();
       const output = await ruche(`volume backup shop_db${kind === 'files' ? ' --files' : ''}`);

@@ -58,10 +58,8 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
   }
 
   const waitUntilWaiting = () =>
-    waitFor(
-      'the replacement waits for the node',
-      async () => (await tasks('{{.Error}}')).includes(`waiting for ${home}`),
-      60_000,
+    waitFor('the replacement waits for the node', async () =>
+      (await tasks('{{.Error}}')).includes(`waiting for ${home}`),
     );
 
   beforeAll(async () => {
@@ -80,15 +78,15 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
       ...words(`service create --detach --no-resolve-image --name load --constraint node.hostname==${home}`),
       ...words('--replicas 2 --stop-grace-period 0s busybox sleep 86400'),
     );
-  }, 300_000);
-  afterAll(() => swarm?.down(), 120_000);
+  });
+  afterAll(() => swarm?.down());
 
-  test('keeps all rows through an update', { timeout: 180_000 }, async () => {
+  test('keeps all rows through an update', async () => {
     await expectRowsSurvive(() => docker(...words('service update --detach --env-add TZ=UTC0 db')));
     expect(await explain()).toContain('slot 1: last ran here with volume pgdata');
   });
 
-  test('keeps all rows through a secret rotation', { timeout: 180_000 }, async () => {
+  test('keeps all rows through a secret rotation', async () => {
     await createSecret('password-2');
     await expectRowsSurvive(() =>
       docker(
@@ -98,7 +96,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     expect(await exec('cat', '/run/secrets/password')).toBe('password-2');
   });
 
-  test('keeps all rows through a 20 s partition, and reports what it waits for', { timeout: 240_000 }, async () => {
+  test('keeps all rows through a 20 s partition, and reports what it waits for', async () => {
     await expectRowsSurvive(async () => {
       await swarm.isolate(home);
       await Promise.all([sleep(PARTITION_MS), waitUntilWaiting()]);
@@ -108,7 +106,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     expect(await events()).toMatch(new RegExp(`volume.node=${home}, volume.state=waiting`));
   });
 
-  test('keeps all rows through a reboot of its node', { timeout: 240_000 }, async () => {
+  test('keeps all rows through a reboot of its node', async () => {
     await expectRowsSurvive(async () => {
       await labOk(['kill', '--lab', swarm.lab.name, home]);
       await waitUntilWaiting();
@@ -123,7 +121,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     await docker(...words('service update --detach --update-order stop-first db'));
   });
 
-  test('reports where the data is after a drain has moved the task', { timeout: 180_000 }, async () => {
+  test('reports where the data is after a drain has moved the task', async () => {
     const before = await runningTask();
     await docker('node', 'update', '--availability', 'drain', home);
     expect((await runningTask(before.id)).node).not.toBe(home);

@@ -67,10 +67,10 @@ beforeAll(async () => {
     async () => (await docker('service ls --format {{.Replicas}}')) === '2/2',
     120_000,
   );
-}, 400_000);
+});
 afterAll(() => swarm?.down());
 
-describe('probes', { timeout: 300_000 }, () => {
+describe('probes', () => {
   test.each([
     ['node1', 'node2'],
     ['node2', 'node1'],

@@ -110,7 +110,7 @@ test('the login error for an unreachable registry includes its address', async (
   expect(down.stderr).toMatch(/Get "http:\/\/localhost:1\/v2\/": dial tcp .*:1: connect: connection refused/);
 });
 
-test('ruche deploy follows a private tag with the login that it has sent once', { timeout: 180_000 }, async () => {
+test('ruche deploy follows a private tag with the login that it has sent once', async () => {
   registry.intercept = withPassword;
   await login(password);
   const file = join(daemon.directory, 'compose.yaml');

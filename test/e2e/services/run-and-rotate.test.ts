@@ -59,7 +59,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     return {
       child,
       result: once(child, 'close').then(([status]) => ({ status, output })),
-      see: (text: string) => waitFor(`${line} prints ${text}`, async () => output.includes(text), 60_000),
+      see: (text: string) => waitFor(`${line} prints ${text}`, async () => output.includes(text)),
     };
   }
 
@@ -79,13 +79,13 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     await ok(`${RUCHE} user create alice --role operator --stack shop --password-file password`, asRoot());
     const url = `https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378`;
     const login = `${RUCHE} login ${url} --fingerprint ${fingerprint} -u alice --password-file password`;
-    await waitFor('the login', async () => (await sh(login)).status === 0, 60_000);
+    await waitFor('the login', async () => (await sh(login)).status === 0);
     await deploy(1);
-  }, 400_000);
+  });
   afterAll(async () => {
     await swarm?.down();
     await rm(directory, { recursive: true, force: true });
-  }, 180_000);
+  });
 
   describe.each([
     ['embedded', 'node2'],
@@ -149,7 +149,7 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
       expect((await sh(`${RUCHE} exec shop_embedded sh -c '${probe}'`)).stdout).toBe(`${'refused\n'.repeat(4)}one`);
       expect(await deploy(1)).toContain('is unchanged');
       session.child.kill('SIGKILL');
-      await waitFor('the run is removed', async () => (await runs()).length === 0, 90_000);
+      await waitFor('the run is removed', async () => (await runs()).length === 0);
     },
   );
 

@@ -45,18 +45,18 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     swarm = await LabSwarm.up('backups', { managers: 3, workers: 2 });
     await swarm.switchToDockerEngine('node5');
     await importBusybox({ socket: swarm.socketOf('node5') });
-  }, 400_000);
+  });
   afterAll(async () => {
     await swarm?.down();
     await rm(directory, { recursive: true, force: true });
-  }, 120_000);
+  });
 
   test('reports a schedule without a repository, and runs it once there is one', async () => {
     await createService('timed', 'node1', '--label', ['ruche.backup.schedule=*/5 * * * * *']);
     expect((await tryRuche('status')).stdout).toContain('the backup of timed cannot run');
     await setRepository(`--password-file ${directory}/password --cluster-schedule`, ['*/5 * * * * *']);
     for (const name of ['timed', 'the cluster state'])
-      await waitFor(`${name} is backed up`, async () => (await statusOf(name))?.State === 'complete', 90_000);
+      await waitFor(`${name} is backed up`, async () => (await statusOf(name))?.State === 'complete');
     await docker('service rm timed');
     await setRepository('--cluster-schedule=');
 
@@ -127,10 +127,10 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       await createService(service, node, '--label', ['ruche.backup.command=echo start; sleep 7777 | cat; echo end']);
       const isRunning = async () => (await ruche(`exec -n ${service} ps`)).includes('sleep 7777');
       const backup = tryRuche(`volume backup ${service}`);
-      await waitFor('the command runs', isRunning, 60_000);
+      await waitFor('the command runs', isRunning);
       await ruche(`volume backup --cancel ${service}`);
       expect((await backup).stderr).toContain('it was canceled');
-      await waitFor('the command has ended', async () => !(await isRunning()), 60_000);
+      await waitFor('the command has ended', async () => !(await isRunning()));
     });
 
     test('changes nothing while a container outside the swarm uses the volume', async () => {
@@ -203,7 +203,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
   describe('with faults', () => {
     let checksum: string;
     const readChecksum = async () => shell('cksum < "$1/file"', await pathOf('node4', 'large'));
-    const waitForPause = () => waitFor('the task is paused', async () => (await pausedOn('node4')) !== '', 60_000);
+    const waitForPause = () => waitFor('the task is paused', async () => (await pausedOn('node4')) !== '');
 
     /** Returns the file that says whether a container is frozen, with either version of cgroups. */
     const freezerOf = (id: string) =>
@@ -229,7 +229,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       checksum = await readChecksum();
       // A copy then takes long enough to be interrupted.
       await swarm.limitBandwidth(60);
-    }, 120_000);
+    });
 
     test("resumes the task when its node's daemon is killed, and stores no partial snapshot", async () => {
       const backup = tryRuche('volume backup large');
@@ -255,7 +255,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
     test('repeats a backup whose leader is killed, and stores no partial snapshot', async () => {
       await killLeader(waitForPause, 'volume backup large');
       expect((await snapshots('large')).map(({ SizeBytes }) => SizeBytes > 60_000_000)).toEqual([true]);
-      await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '', 60_000);
+      await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
     });
 
     test('finishes a restore whose leader is killed', async () => {
@@ -263,7 +263,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       await ruche('exec -n large rm /data/file');
       const isStaging = async () => (await volumesOn('node4')).join().includes('large-staged-');
       await killLeader(
-        () => waitFor('the restore is staging', isStaging, 60_000),
+        () => waitFor('the restore is staging', isStaging),
         'volume restore large --snapshot latest --yes',
       );
       await runningTask('large', before.id);
@@ -275,7 +275,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd, timeout: 400
       await ruche('exec -n large-docker sh -c', ['head -c 60000000 /dev/urandom > /data/file']);
       const backup = tryRuche('volume backup large-docker');
       const freezer = await freezerOf(
-        await waitFor('the task is paused', async () => (await pausedOn('node5')) || undefined, 60_000),
+        await waitFor('the task is paused', async () => (await pausedOn('node5')) || undefined),
       );
       await swarm.kill('node5');
       expect((await backup).stderr).toContain('the connection to node5 failed');

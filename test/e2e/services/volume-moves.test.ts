@@ -19,7 +19,7 @@ import { isSoak } from '../../support/tier.ts';
 const PHASES = ['copying', 'stopping', 'finishing', 'swapping', 'starting'] as const;
 const WAIT_MS = 180_000;
 
-describe('volume moves', { timeout: 400_000 }, () => {
+describe('volume moves', () => {
   let swarm: LabSwarm;
   /** A manager that the current test does not kill. */
   let client = 'node1';
@@ -42,8 +42,8 @@ describe('volume moves', { timeout: 400_000 }, () => {
 
   beforeAll(async () => {
     swarm = await LabSwarm.up('moves', { managers: 3, workers: 2, heartbeat: 'short' }, '--separate-images');
-  }, 400_000);
-  afterAll(() => swarm?.down(), 120_000);
+  });
+  afterAll(() => swarm?.down());
 
   describe('of PostgreSQL under load', { ...requiresPostgres }, () => {
     const sql = (statement: string) => ruche('exec -n db psql -Atc', [statement]);
@@ -88,7 +88,11 @@ describe('volume moves', { timeout: 400_000 }, () => {
       const { ID = expect.unreachable(JSON.stringify(started.body)) } = started.body as MovePlanInfo;
       const earlier: readonly string[] = PHASES.slice(0, PHASES.indexOf(phase));
       let seen = await readMove(ID);
-      while (seen === undefined || earlier.includes(seen.Phase)) seen = await readMove(ID);
+      while (seen === undefined || earlier.includes(seen.Phase)) {
+        // `waitFor` backs off, so it would miss a short phase.
+        await sleep(10);
+        seen = await readMove(ID);
+      }
       process.kill(pid, 'SIGKILL');
       // The source loses its power too, so that PostgreSQL has to recover. The others lose only their daemon.
       if (role === 'source') await labOk(['kill', '--lab', swarm.lab.name, victim]);
@@ -119,7 +123,7 @@ describe('volume moves', { timeout: 400_000 }, () => {
         '--health-cmd pg_isready --health-interval 1s --health-timeout 1m --health-start-period 2m postgres:15',
       );
       await sql('create table journal (id int primary key)');
-    }, 400_000);
+    });
     afterAll(() => docker('service rm db'));
 
     // The simulator's plan `data` interrupts moves in the other tiers.

@@ -15,11 +15,11 @@ beforeAll(async () => {
   device = join(daemon.directory, 'small');
   await mkdir(device);
   await succeed('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'small', device]);
-}, 60_000);
+});
 afterAll(async () => {
   if (device !== undefined) await succeed('umount', [device]);
   await fixture?.dispose();
-}, 60_000);
+});
 
 test("fails a task whose volume is too small for the image's content and applies its restart policy", async () => {
   const options = ['volume-opt=type=none', 'volume-opt=o=bind', `volume-opt=device=${device}`].join(',');
