@@ -176,7 +176,11 @@ function continuedRecord(
   id: string | undefined,
 ): VolumeRecord | undefined {
   const keys = MovedSlots.map(({ ServiceID, Slot }) => slotKey(ServiceID, { kind: 'slot', slot: Slot }));
-  const claimed = keys.flatMap((key) => recordsOfSlot(view, key)).filter(({ Name }) => Name === name);
+  const hasName = ({ Name }: VolumeRecord) => Name === name;
+  const confirmed = keys.flatMap((key) => recordsOfSlot(view, key)).filter(hasName);
+  // A replica that has not run yet, as after a rename, has only a pending claim on its data.
+  const pending = keys.flatMap((key) => [...view.find('volumeRecord', 'slot', key)]).filter(hasName);
+  const claimed = confirmed.length > 0 ? confirmed : pending;
   const original = findOriginal(view, name, id, Stack);
   const unclaimed = original?.Claims.length === 0 ? original : undefined;
   return (

@@ -95,8 +95,9 @@ class Scheduler implements Loop {
         for (const group of this.#waiting.of(changed.id)) this.#volumeQueue.mark(group);
       if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec)
         this.#mayHaveNewRules ||= this.#awaitingPeers.size > 0;
-      // The cluster object holds the eviction pause, which extends the wait for a down node.
-      if (changed.table === 'cluster') for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
+      // The cluster object holds the eviction pause, which extends the wait for a down node. The end of a restore ends a wait.
+      if (changed.table === 'cluster' || changed.table === 'volumeRestore')
+        for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
       if (changed.table === 'volumeRecord') this.#markRecord(changed.before, changed.after);
       if (changed.table === 'volumeHold') this.#markHeld();
       if (changed.table === 'template') {

@@ -12,6 +12,7 @@ import {
   type Task,
   unreachableTimeoutMs,
   type VolumeRecord,
+  type VolumeRestore,
   type VolumeSite,
   volumeAffinityOf,
 } from '../../model/index.ts';
@@ -21,6 +22,7 @@ import { blockingConditions, isAssigned, isLive, isMigrating, isNewer } from '..
 import {
   dataQueryOf,
   describeSplit,
+  findAwaitedRestore,
   findDeclaredSite,
   findFormerWriter,
   findStartingSite,
@@ -69,6 +71,8 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   const { service, task } = query;
   // A one-off task has a constraint for the node of the replica that it stands in for.
   if (service.Internal.Run !== undefined) return undefined;
+  const restore = hasVolumeRecords(view) ? findAwaitedRestore(view, task) : undefined;
+  if (restore !== undefined) return planForRestore(restore);
   const site = findVolumeSite(view, service.ID, task.Slot);
   const declared = site === undefined ? findDeclaredSite(view, task) : undefined;
   if (declared !== undefined && !hasDataMoved(view, task)) {
@@ -78,6 +82,11 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
   const plan = hasVolumeRecords(view) ? planForRecords(view, query) : site && planForSite(view, query, site);
   return plan ?? planForStartingSite(view, query);
+}
+
+function planForRestore({ ID, Spec: { NodeID, Hostname, Volumes } }: VolumeRestore): VolumePlan {
+  const site = { NodeID, Hostname, Volumes: Volumes.map(({ Volume }) => Volume.Name) };
+  return { kind: 'await-node', site, reason: `restore ${ID} is in progress` };
 }
 
 /** The label `ruche.volume.nodes` tends to stay in a file. It must not send a renamed service to the node that its data has since left. */

@@ -16,7 +16,7 @@ export {
   type SlotSite,
 } from './locate.ts';
 export { volumeLocationLoop } from './location-loop.ts';
-export { findConflictingOperation, moveClaims, restoreClaims } from './operations.ts';
+export { findAwaitedRestore, findConflictingOperation, moveClaims, restoreClaims } from './operations.ts';
 export {
   bindVolumes,
   copiesOf,

@@ -1,5 +1,15 @@
-import { isMoveFinished, isRestoreFinished, type VolumeMove, type VolumeRestore } from '../../model/index.ts';
+import {
+  isMoveFinished,
+  isRestoreFinished,
+  STACK_LABEL,
+  type Task,
+  type VolumeMove,
+  type VolumeRestore,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { slotKeyOf } from '../tasks/index.ts';
+import { recordsOfSlot } from './records.ts';
+import { isForeign, namedAfter, volumeUses } from './uses.ts';
 
 /** An operation on the data of volumes, with the keys of the slots and of the volumes that it needs for itself. */
 export interface VolumeOperation {
@@ -28,4 +38,25 @@ export function findConflictingOperation(view: View, claims: readonly string[]):
     ...moves.map(({ ID, Spec }) => ({ kind: 'move' as const, id: ID, claims: moveClaims(Spec) })),
   ];
   return active.find((operation) => operation.claims.some((claim) => claims.includes(claim)));
+}
+
+/**
+ * Returns a restore or an import of a volume that a task would begin to use. Its plan does not cover that task, which would otherwise
+ * start with the old data or an empty volume, and keep it.
+ */
+export function findAwaitedRestore(view: View, task: Task): VolumeRestore | undefined {
+  if (view.count('volumeRestore') === 0) return undefined;
+  const key = slotKeyOf(task);
+  const claimed = recordsOfSlot(view, key).map(({ Name }) => Name);
+  const newUses = volumeUses(view, task, undefined).filter(
+    ({ name, isWritable }) => isWritable && !claimed.includes(name),
+  );
+  return [...view.list('volumeRestore')].find((restore) => {
+    const { HeldSlots, Volumes } = restore.Spec;
+    if (isRestoreFinished(restore) || HeldSlots.includes(key)) return false;
+    return Volumes.some(({ Volume: { Name, Labels } }) => {
+      const owner = namedAfter({ name: Name, stack: Labels[STACK_LABEL] });
+      return newUses.some((use) => use.name === Name && !isForeign(owner, use));
+    });
+  });
 }

@@ -36,6 +36,18 @@ export function formatChange(changed: Changed, view: View): string | undefined {
       const services = Rollback.map(({ Name, Action, State, Message = '' }) => `${Name} ${Action} ${State} ${Message}`);
       return `${changed.id} r${record?.Number} ${record?.State} ${Phase}: ${services.join('; ')}`;
     }
+    case 'volumeRecord': {
+      const name = `volume ${(changed.after ?? changed.before)?.Name} ${shortId(changed.id)}`;
+      if (changed.after === undefined) return `${name} removed`;
+      const { Hostname, Generation, State, Claims, Released, Problem } = changed.after;
+      const details = [State, `${Claims.length} claims`, Released?.Reason, Problem].filter(Boolean);
+      return `${name} on ${Hostname} g${Generation}: ${details.join(', ')}`;
+    }
+    case 'volumeMove':
+    case 'volumeRestore': {
+      const { Phase = 'removed', Error: reason = '' } = changed.after?.Status ?? {};
+      return `${changed.table} ${shortId(changed.id)} ${Phase} ${reason}`;
+    }
     default:
       return undefined;
   }
