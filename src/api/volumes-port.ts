@@ -34,6 +34,16 @@ export interface VolumesPort {
   ): Promise<boolean>;
   /** Has a node drop its mark of a volume, and optionally delete the volume. */
   forgetVolume(nodeId: NodeId, volume: VolumeReference, deletesData: boolean, signal: AbortSignal): Promise<void>;
+  /** Has a node unpack a tar archive of about `sizeBytes` beside a volume. Returns the receipt for the swap. */
+  stageImport(
+    nodeId: NodeId,
+    staging: { readonly operationId: string; readonly volume: VolumeReference },
+    sizeBytes: number,
+    archive: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string>;
+  /** Streams a tar archive of a volume while its writers are paused. The stream is complete, or it throws. */
+  exportVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */

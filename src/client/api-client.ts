@@ -174,10 +174,22 @@ export function upgradeApi(daemon: DaemonAddress, path: string, body: object = {
   });
 }
 
+/** Posts `body` as JSON, and returns the body of the response. Reading it throws `ECONNRESET` if it is cut off. */
+export async function openDownload(
+  daemon: DaemonAddress,
+  path: string,
+  body: unknown,
+  signal?: AbortSignal,
+): Promise<AsyncIterable<Buffer>> {
+  const options = { path, ...postJson, ...(signal && { signal }) };
+  const response = await sendWrite(daemon, options, (req) => void req.end(JSON.stringify(body)));
+  if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
+  return response;
+}
+
 /** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only when complete. */
 export async function downloadTo(file: string, daemon: DaemonAddress, path: string, body: unknown): Promise<void> {
-  const response = await sendWrite(daemon, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
-  if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
+  const response = await openDownload(daemon, path, body);
   const partial = `${file}.part`;
   try {
     await pipeline(response, createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }));
@@ -213,18 +225,19 @@ export async function uploadTo(daemon: DaemonAddress, path: string, archive: Asy
   return lines.map(({ stream = '' }) => stream).join('');
 }
 
-/** Sends bytes as the body of a `PUT` request without a deadline. An early error response stops the transfer. */
+/** Sends bytes as the body of a `PUT` request without a deadline. An early error response stops the transfer. Returns the response's body. */
 export async function putBytes(
   daemon: DaemonAddress,
   path: string,
   chunks: AsyncIterable<Buffer>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<string> {
   const options = { path, method: 'PUT', signal, headers: { 'content-type': 'application/octet-stream' } };
   const finished = new AbortController();
   const response = await sendWrite(daemon, options, (req) => pipeline(chunks, req, { signal: finished.signal }));
   const received = await text(response).finally(() => finished.abort());
   if (response.statusCode !== 200) throw rejectionOf(response, received);
+  return received;
 }
 
 const failoverOf = (daemon: DaemonAddress) => (typeof daemon === 'string' ? undefined : daemon.failover);

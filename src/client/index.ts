@@ -5,6 +5,7 @@ export {
   callApi,
   downloadTo,
   fetchApi,
+  openDownload,
   openPost,
   putBytes,
   responseError,

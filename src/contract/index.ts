@@ -169,6 +169,8 @@ export {
   restoreRequestSchema,
   restoreSchema,
   snapshotsSchema,
+  type TransferPlan,
+  transferPlanSchema,
   VOLUME_TRANSFER_PATH,
   type VolumeRecordInfo,
   type VolumeResetRequest,

@@ -255,6 +255,17 @@ export const discardPlanSchema = Type.Object(
 );
 export type DiscardPlan = Type.Static<typeof discardPlanSchema>;
 
+export const transferPlanSchema = Type.Object(
+  {
+    NodeID: Type.String(),
+    Hostname: Type.String(),
+    Steps: Type.Array(text('What happens, as a sentence.')),
+    NeedsConfirmation: Type.Boolean({ description: 'Whether it replaces data or interrupts tasks.' }),
+  },
+  { title: 'TransferPlan' },
+);
+export type TransferPlan = Type.Static<typeof transferPlanSchema>;
+
 export const dataReplicasSchema = Type.Array(
   Type.Object(
     {

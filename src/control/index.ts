@@ -48,6 +48,7 @@ export {
   backupSubjects,
   findRepository,
   planBackup,
+  planImport,
   planRestore,
   type RestoreIo,
   type RestorePlan,
@@ -57,6 +58,11 @@ export {
   restoreCreation,
   restoreProgress,
   type SwapResult,
+  stagingCompletion,
+  stagingFailure,
+  storedError,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
 } from './backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './backups/state.ts';
 export { manualRun, requireSchedule, runCancellation } from './cron/index.ts';

@@ -5,6 +5,7 @@ import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
 import {
   BackupRunner,
+  exportVolume,
   moveRunner,
   prepareTask,
   Restic,
@@ -82,6 +83,8 @@ export async function openNodeVolumes(
       findPaths: (...request) => transport.findPaths(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),
       forgetVolume: (...request) => transport.forget(...request),
+      stageImport: (...request) => transport.stageImport(...request),
+      exportVolume: (...request) => exportVolume(options, manager().view(), ...request),
       prune: (filters, signal) => host.prune(filters, signal),
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),

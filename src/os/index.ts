@@ -79,4 +79,5 @@ export { removeTree } from './remove-tree.ts';
 export { findRunc, parseRuncVersion, type RuncProgram } from './runc.ts';
 export { type Retention, SegmentedFile } from './segmented-file.ts';
 export { parseSignal } from './signals.ts';
+export { streamProgram } from './stream-program.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';

@@ -14,6 +14,7 @@ import {
   describeVolumes,
   isRestoreFinished,
   nameOf,
+  nameOfRestore,
   type Permissions,
   timestamp,
 } from '../model/index.ts';
@@ -102,7 +103,7 @@ export function backupWarnings(
   for (const restore of view.list('volumeRestore')) {
     const { ID, Spec, Status } = restore;
     if (isRestoreFinished(restore) || permissions?.views(Spec.Stack) === false) continue;
-    const what = `restore ${ID} of ${describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name))} on ${Spec.Hostname}`;
+    const what = `${nameOfRestore(restore)} of ${describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name))} on ${Spec.Hostname}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };
     if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
     else problems.push({ Key: `restore/${ID}`, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });

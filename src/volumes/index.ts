@@ -7,6 +7,7 @@
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
 export { restoreRunner } from './backups/restore-runner.ts';
+export { exportVolume } from './export.ts';
 export { type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';

@@ -20,7 +20,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
   status: ['base', 'model', 'store', 'control', 'contract'],
   history: ['base', 'model', 'os', 'store', 'control', 'contract'],
-  volumes: ['base', 'model', 'os', 'store', 'control', 'contract', 'engine', 'agent'],
+  volumes: ['base', 'model', 'os', 'store', 'control', 'contract', 'engine', 'agent', 'images'],
   distribution: [
     'base',
     'model',

@@ -68,6 +68,22 @@ export function authorizeRestore(view: View, permissions: Permissions | undefine
   return { ...plan, spec: { ...plan.spec, Volumes } };
 }
 
+/** Requires the operator role for the owner of a volume, before a plan reveals anything about it. `stack` is the owner of a new one. */
+export function authorizeImport(
+  view: View,
+  permissions: Permissions | undefined,
+  name: string,
+  stack: string | undefined,
+): void {
+  if (permissions === undefined || permissions.isAdmin) return;
+  const owners = Array.from(view.find('volumeRecord', 'volume', name), ({ Stack }) => Stack);
+  if (stack !== undefined || owners.length === 0) owners.push(stack);
+  if (!owners.every((owner) => permissions.operates(owner)))
+    throw denied(
+      `importing to ${name} requires the operator role for its stack; name the stack of a new volume with --stack`,
+    );
+}
+
 /** Like `authorizeRestore`, for a move. */
 export function authorizeMove(view: View, permissions: Permissions | undefined, plan: MovePlan): MovePlan {
   if (permissions === undefined || permissions.isAdmin) return plan;
@@ -77,10 +93,10 @@ export function authorizeMove(view: View, permissions: Permissions | undefined, 
 }
 
 /**
- * Requires the right to mount a volume and to change its users, in order to remove or reset it. Returns the reference for its node, which
+ * Requires the right to mount a volume and to change its users, in order to export, remove or reset it. Returns the reference for its node, which
  * checks that the volume belongs to the operator's stack.
  */
-export function authorizeDiscard(
+export function authorizeVolumeAccess(
   view: View,
   permissions: Permissions | undefined,
   { Name, Stack }: Pick<VolumeRecord, 'Name' | 'Stack'>,
@@ -90,7 +106,7 @@ export function authorizeDiscard(
   if (permissions === undefined || permissions.isAdmin) return volume;
   if (isHostPath(Name)) throw denied('giving up a host path requires the admin role');
   checkUsers(view, permissions, users);
-  return claimVolume(permissions, Stack, volume, 'giving up');
+  return claimVolume(permissions, Stack, volume, 'access to');
 }
 
 function checkUsers(view: View, permissions: Permissions, services: readonly Service[]): void {

@@ -94,7 +94,14 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   backupRepository: { read: adminOnly, update: adminOnly, delete: adminOnly },
   // These handlers filter their own responses, and they call the functions of `backup-rules.ts`.
   volumeLocation: { list: anyUser },
-  volumeRecord: { list: anyUser, update: backup.startRestore, delete: backup.startRestore },
+  volumeRecord: {
+    list: anyUser,
+    read: anyOperator,
+    create: anyOperator,
+    export: anyOperator,
+    update: backup.startRestore,
+    delete: backup.startRestore,
+  },
   backupRecord: { list: anyUser },
   snapshot: { list: anyOperator, export: anyOperator },
   volumeRestore: { create: backup.startRestore, read: anyOperator, update: anyOperator },

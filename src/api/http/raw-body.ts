@@ -1,9 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
+import type { Clock } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
 
 /** The whole body must arrive within this time, so that a stalled client does not hold memory indefinitely. */
 const BODY_TIMEOUT_MS = 20_000;
+/** An upload fails if its client sends nothing for this long. */
+const UPLOAD_IDLE_MS = 60_000;
 
 /** Reads the body of an ordinary request. Rejects as soon as it exceeds `limitBytes`. */
 export function readRequestBody(request: IncomingMessage, limitBytes: number): Promise<Buffer> {
@@ -71,4 +74,20 @@ function nextChunk(socket: Duplex): Promise<Buffer> {
     };
     socket.on('data', onData).on('close', onClose);
   });
+}
+
+/** Yields a request's body. After an early end, it discards the rest, so that the client can read the error. */
+export async function* bodyChunks(clock: Clock, request: IncomingMessage): AsyncGenerator<Buffer> {
+  const expire = () => request.destroy(apiError('body-too-slow', { timeoutMs: UPLOAD_IDLE_MS }));
+  let cancel = clock.after(UPLOAD_IDLE_MS, expire);
+  try {
+    for await (const chunk of request.iterator({ destroyOnReturn: false })) {
+      cancel();
+      yield chunk;
+      cancel = clock.after(UPLOAD_IDLE_MS, expire);
+    }
+  } finally {
+    cancel();
+    request.resume();
+  }
 }

@@ -6,6 +6,7 @@ import { listVolumes } from './list.ts';
 import { move } from './move.ts';
 import { discardVolumes, inspectVolumes } from './records.ts';
 import { restore } from './restore.ts';
+import { exportVolume, importVolume } from './transfer.ts';
 
 export function registerVolume(program: Command): void {
   const volume = program.command('volume').description('List, move, back up and restore the volumes of all nodes');
@@ -24,6 +25,19 @@ export function registerVolume(program: Command): void {
     .description('Let tasks that wait for lost data continue with an empty volume, or with the one that a node has now')
     .option('--to <node>', 'Node to continue on (default: the same node, or any other if it is down)')
     .action((names, flags) => discardVolumes('reset', names, flags));
+  withConnection(volume.command('import <volume> <source>'))
+    .description('Create a volume, or replace its data, from a directory or a tar archive ("-" for the standard input)')
+    .option('--node <node>', 'Node to import to (default: where the volume is)')
+    .option('--stack <stack>', 'Stack that owns a new volume. It need not be deployed yet')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt before replacing data')
+    .action(importVolume);
+  withConnection(volume.command('export <volume> <destination>'))
+    .description('Copy a volume to a .tar or .tar.gz file, or to a new directory. Its writers are paused meanwhile')
+    .option('--node <node>', 'Node that has the data, if several have a volume of that name')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Do not prompt before pausing tasks')
+    .action(exportVolume);
   withConnection(volume.command('move [service] [node]'))
     .description('Move a service or one replica (SERVICE.SLOT) to a node with its volumes, or list the recent moves')
     .option('--dry-run', 'Print the plan, and change nothing')
@@ -60,7 +74,7 @@ export function registerVolume(program: Command): void {
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before replacing data')
     .addOption(
-      new Option('--cancel <restore>', 'Cancel the restore with this ID').conflicts([
+      new Option('--cancel <restore>', 'Cancel the restore or the import with this ID').conflicts([
         'snapshot',
         'node',
         'as',

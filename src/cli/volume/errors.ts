@@ -9,7 +9,11 @@ export const volumeCliError = defineErrors({
   },
   'volume-restore-failed': {
     kind: 'internal',
-    message: ({ reason }: { reason: string }) => `the restore has failed: ${reason}`,
+    message: ({ operation, reason }: { operation: string; reason: string }) => `the ${operation} has failed: ${reason}`,
+  },
+  'volume-copy-failed': {
+    kind: 'internal',
+    message: ({ path, reason }: { path: string; reason: string }) => `${path}: ${reason}; nothing was changed`,
   },
   'volume-move-failed': {
     kind: 'internal',

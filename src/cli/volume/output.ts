@@ -1,3 +1,4 @@
+import { formatBytes } from '../../base/index.ts';
 import { printNote } from '../output.ts';
 
 export const shortId = (id: string): string => id.slice(0, 8);
@@ -9,4 +10,21 @@ export function progressPrinter(): (line: string) => void {
     if (line !== last) printNote(line);
     last = line;
   };
+}
+
+const PROGRESS_INTERVAL_MS = 3_000;
+
+/** Passes a stream on, and prints a line such as `Sent 12 MiB` every few seconds. */
+export async function* withByteProgress(verb: string, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const report = progressPrinter();
+  let bytes = 0;
+  const timer = setInterval(() => report(`${verb} ${formatBytes(bytes)}`), PROGRESS_INTERVAL_MS).unref();
+  try {
+    for await (const chunk of chunks) {
+      bytes += chunk.length;
+      yield chunk;
+    }
+  } finally {
+    clearInterval(timer);
+  }
 }

@@ -7,7 +7,7 @@ import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
-import { formatUtcTime, printable, printJson, printPlain, printTable } from '../output.ts';
+import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { confirm } from '../prompt.ts';
 import { usageError, volumeCliError } from './errors.ts';
@@ -128,18 +128,26 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
   const { ID = '', Services } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
+  await awaitRestore(daemon, ID, 'restore');
+  if (Services.length > 0) printPlain(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
+}
+
+/** Follows a restore or an import to its end, and prints the result. Ctrl-C cancels it. */
+export async function awaitRestore(daemon: DaemonAddress, id: string, operation: 'restore' | 'import'): Promise<void> {
+  printNote(`Started ${operation} ${id}`);
   const result = await cancelOnInterrupt(
-    () => cancel(daemon, ID, false),
-    () => follow(daemon, ID),
+    () => cancel(daemon, id, false),
+    () => follow(daemon, id),
   );
   if (result.Phase === 'failed')
-    throw volumeCliError('volume-restore-failed', { reason: printable(result.Error ?? '') });
-  printPlain(`Restored ${describeVolumes(result.Volumes)} on ${result.Hostname}.`);
+    throw volumeCliError('volume-restore-failed', { operation, reason: printable(result.Error ?? '') });
+  printPlain(
+    `${operation === 'import' ? 'Imported' : 'Restored'} ${describeVolumes(result.Volumes)} on ${result.Hostname}.`,
+  );
   if (result.KeptVolumes.length > 0)
     printPlain(
-      `The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you remove it there.`,
+      `The replaced data is in ${describeVolumes(result.KeptVolumes)} on that node, until you delete it with "ruche volume rm".`,
     );
-  if (Services.length > 0) printPlain(`To see the tasks start, run: docker service ps ${Services.join(' ')}`);
 }
 
 function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[]): string[] {
@@ -159,7 +167,6 @@ function describePlan(plan: RestorePlanInfo, snapshots: readonly BackupSnapshot[
 
 async function follow(daemon: DaemonAddress, id: string): Promise<RestoreInfo> {
   const report = progressPrinter();
-  report(`Started restore ${id}`);
   for (;;) {
     const status = await retryDuringOutage('restore', () => fetchApi<RestoreInfo>(daemon, `${RESTORES}/${id}`));
     const { Phase, ProgressBytes, TotalBytes, Error: problem } = status;

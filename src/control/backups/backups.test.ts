@@ -17,11 +17,15 @@ import {
   backupRequest,
   backupStateOf,
   planBackup,
+  planImport,
   planRestore,
   repositoryUpdate,
   restoreCancellation,
   restoreCreation,
   restoreJob,
+  stagingCompletion,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
 } from './index.ts';
 import { OVERDUE_GRACE_MS } from './state.ts';
 
@@ -215,6 +219,24 @@ describe('a restore', () => {
     expect(nodesOf(context)).toEqual([other.ID]);
   });
 
+  test.each(['before', 'during'])('continues the record of a service that is renamed just %s it', (when) => {
+    const context = start(database());
+    const { world, other } = context;
+    const [{ ID: recordId } = expect.unreachable()] = world.view.list('volumeRecord');
+    const early = when === 'during' ? begin(context, other) : undefined;
+    world.removeService(context.ID);
+    world.run(30);
+    if (when === 'before') world.agents.setBehavior('web:1', { startMs: 20_000 });
+    const { ID } = world.createService(database({}, 1, 'data', 'postgres'));
+    world.run(5);
+    const { reachSwap, succeed } = early ?? begin(context, other);
+    reachSwap();
+    succeed({ swap: { keptVolumes: [] } });
+    world.run(60);
+    expect(nodesOf({ ...context, ID })).toEqual([other.ID]);
+    expect([...world.view.list('volumeRecord')]).toMatchObject([{ ID: recordId, NodeID: other.ID }]);
+  });
+
   test('returns the replica to its old data if the node refuses the swap', () => {
     const context = start(database());
     const { reachSwap, succeed, stored } = begin(context, context.other);
@@ -272,5 +294,53 @@ describe('a restore', () => {
   test("refuses to move a replica onto another replica's data", () => {
     const context = start(database({}, 2));
     expect(() => begin(context, context.other)).toThrow('db.2 has its own data in that volume');
+  });
+});
+
+describe('an import', () => {
+  function begin() {
+    const context = start(database());
+    const { world, apply, now, home, record } = context;
+    apply(repositoryUpdate(world.view, undefined, now()));
+    const { spec } = planImport(world.view, { name: 'shop_data', stack: 'shop', node: home });
+    apply(restoreCreation(world.view, 'i', spec, now()));
+    const stored = () => world.view.get('volumeRestore', 'i') ?? expect.unreachable();
+    const succeed = (result = {}) => record(restores, 'i', { kind: 'succeeded', result });
+    return { ...context, stored, succeed };
+  }
+
+  test('keeps a service that is deployed during the upload waiting for the data', () => {
+    const { world, apply, now, home, stored, succeed } = begin();
+    const { ID } = world.createService(database({}, 1, 'shop_data', 'shop_db'));
+    world.run(10);
+    expect(world.live(ID)[0]?.Status.Err).toContain('import i is in progress');
+    apply(stagingCompletion(world.view, stored(), ['1-1'], now()));
+    succeed();
+    succeed({ swap: { keptVolumes: [] } });
+    world.run(10);
+    expect(world.running(ID)).toMatchObject([{ NodeID: home.ID }]);
+  });
+
+  test('fails once its manager no longer extends the deadline', () => {
+    const { world, apply, now, stored, succeed } = begin();
+    world.run(50);
+    apply(uploadRenewal(stored(), now()));
+    expect(restores.dueAt(world.view, 'i', undefined)).toBe(now() + UPLOAD_LEASE_MS);
+    world.run(50);
+    succeed();
+    expect(stored().Status.Phase).toBe('staging');
+    world.run(11);
+    succeed();
+    expect(stored().Status).toMatchObject({ Phase: 'failed', NeedsCleanup: true });
+  });
+
+  test('goes to another node than the volume only if that node is lost', () => {
+    const { world, home, other } = start(database());
+    const plan = (node?: Node) => planImport(world.view, { name: 'data', stack: undefined, node });
+    expect(plan()).toMatchObject({ spec: { NodeID: home.ID }, restarted: ['db.1'] });
+    expect(() => plan(other)).toThrow('is in use on');
+    world.loseNode(home.ID);
+    world.run(30);
+    expect(plan(other).moved).toEqual(['db.1']);
   });
 });

@@ -5,6 +5,7 @@
 export { type BackupIo, type BackupResult, backupJob, maintenanceJob } from './backup-job.ts';
 export { type BackupTarget, planBackup } from './backup-plan.ts';
 export { storedError } from './errors.ts';
+export { planImport } from './import-plan.ts';
 export { type RestoreIo, restoreJob, type SwapResult } from './restore-job.ts';
 export { planRestore, type RestorePlan } from './restore-plan.ts';
 export { type BackupState, backupStateOf, backupSubjects, findRepository, requireRepository } from './state.ts';
@@ -16,4 +17,8 @@ export {
   restoreCancellation,
   restoreCreation,
   restoreProgress,
+  stagingCompletion,
+  stagingFailure,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
 } from './writes.ts';

@@ -1,7 +1,7 @@
 import { isRetryable, unreachable } from '../../base/index.ts';
-import { describeVolumes, isRestoreFinished, type VolumeRecord, type VolumeRestore } from '../../model/index.ts';
+import { isImport, isRestoreFinished, type VolumeRecord, type VolumeRestore } from '../../model/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
-import { holdCreation, holdRelease, holdStatus } from '../holds/index.ts';
+import { holdRelease, holdStatus } from '../holds/index.ts';
 import type { JobOutcome, LeaderJob } from '../runtime/leader-job.ts';
 import { allOf } from '../runtime/writes.ts';
 import { slotKey } from '../tasks/index.ts';
@@ -9,7 +9,7 @@ import { dataRelocation, findVolumeRecord, recordsOfSlot } from '../volumes/inde
 import type { WriteContext } from '../writes/write.ts';
 import { storedError } from './errors.ts';
 import { findOriginal } from './restore-plan.ts';
-import { restoreFailure, restoreUpdate } from './writes.ts';
+import { restoreFailure, restoreUpdate, stagingCompletion, stagingFailure } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
 const RESTORE_HISTORY_MS = 24 * HOUR_MS;
@@ -30,7 +30,7 @@ export interface RestoreIo {
   discard(restore: Restore, signal: AbortSignal): Promise<void>;
 }
 
-type Step = 'stage' | 'await-stop' | 'swap' | 'abandon' | 'discard' | 'expire';
+type Step = 'stage' | 'await-upload' | 'await-stop' | 'swap' | 'abandon' | 'discard' | 'expire';
 
 interface RestoreInput {
   readonly step: Step;
@@ -68,6 +68,7 @@ export function restoreJob(io: RestoreIo): LeaderJob<RestoreInput, StepResult> {
     dueAt(view, id) {
       const restore = view.get('volumeRestore', id);
       const step = restore && stepOf(view, restore);
+      if (step === 'await-upload') return restore?.Status.UploadDeadline;
       if (step === 'expire') return (restore?.Status.FinishedAt ?? 0) + RESTORE_HISTORY_MS;
       if (step === 'discard' && view.get('node', restore?.Spec.NodeID ?? '')?.Status.State === 'down') return undefined;
       return step === 'await-stop' && holdStatus(view, id)?.stopping.length ? undefined : 0;
@@ -97,7 +98,7 @@ function stepOf(view: View, restore: VolumeRestore): Step {
   const hasNode = view.get('node', restore.Spec.NodeID) !== undefined;
   if (Phase === 'complete' || Phase === 'failed') return NeedsCleanup && hasNode ? 'discard' : 'expire';
   if (!hasNode) return 'abandon';
-  if (Phase === 'staging') return 'stage';
+  if (Phase === 'staging') return isImport(restore.Spec) ? 'await-upload' : 'stage';
   return Phase === 'stopping' ? 'await-stop' : 'swap';
 }
 
@@ -110,8 +111,7 @@ function recordStep(
   const { now } = context;
   const { ID, Spec, Status } = restore;
   const step = stepOf(view, restore);
-  const failUnchanged = (reason: string) =>
-    restoreFailure(view, restore, { Error: `${reason}; no data was changed`, NeedsCleanup: true }, now);
+  const failUnchanged = (reason: string) => stagingFailure(view, restore, reason, now);
   if (outcome.kind === 'failed') {
     const reason = storedError(outcome.error);
     const isFinal = !isRetryable(outcome.error) || outcome.failures >= MAX_STAGING_ATTEMPTS;
@@ -121,12 +121,10 @@ function recordStep(
   }
   const { receipts = Status.Receipts ?? [], swap } = outcome.result;
   switch (step) {
-    case 'stage': {
-      const volumes = describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name));
-      const Reason = `restore ${ID} to replace the data in ${volumes} on ${Spec.Hostname}`;
-      const hold = holdCreation(view, ID, { Slots: Spec.HeldSlots, Reason }, now);
-      return restoreUpdate(restore, { Phase: 'stopping', Receipts: receipts }, [hold]);
-    }
+    case 'stage':
+      return stagingCompletion(view, restore, receipts, now);
+    case 'await-upload':
+      return now < (Status.UploadDeadline ?? 0) ? undefined : failUnchanged('the upload was interrupted');
     case 'await-stop':
       return restoreUpdate(restore, { Phase: 'swapping', Receipts: receipts });
     case 'swap':

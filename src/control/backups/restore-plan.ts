@@ -81,6 +81,32 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   );
   const origin = original?.ID === first.VolumeIDs?.[0] ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, original ?? first);
+  const volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
+    name: names[at] ?? '',
+    ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
+    Snapshot: { ID, Path, SizeBytes },
+  }));
+  return planReplacement(replicas, { node, origin, stack: first.Stack, volumes });
+}
+
+interface Replacement {
+  readonly node: Node;
+  /** The replica that the data belongs to. */
+  readonly origin: Replica | undefined;
+  readonly stack: string | undefined;
+  readonly volumes: ReadonlyArray<Omit<VolumeRestore['Spec']['Volumes'][number], 'Volume'> & { readonly name: string }>;
+}
+
+/**
+ * Decides which of the cluster's replicas stop or move when a restore or an import puts data on a node.
+ *
+ * @throws {RucheError} `restore-impossible`
+ */
+export function planReplacement(
+  replicas: readonly Replica[],
+  { node, origin, stack, volumes }: Replacement,
+): RestorePlan {
+  const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
 
@@ -100,15 +126,11 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   if (users.length > MAX_HELD_SLOTS)
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
-  const Volumes = snapshots.map(({ ID, Path, SizeBytes, Volume, VolumeIDs: [RecordID] = [] }, at) => ({
-    ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
-    Volume: referenceOf(names[at] ?? '', first.Stack, mounts),
-    Snapshot: { ID, Path, SizeBytes },
-  }));
+  const Volumes = volumes.map(({ name, ...source }) => ({ ...source, Volume: referenceOf(name, stack, mounts) }));
   const spec = {
     NodeID: node.ID,
     Hostname: nameOf('node', node),
-    ...(first.Stack !== undefined && { Stack: first.Stack }),
+    ...(stack !== undefined && { Stack: stack }),
     Volumes,
     HeldSlots: users.filter(({ service }) => !isJob(service.Spec)).map(({ key }) => key),
     // A replica that has not run yet has no record, so even one that stays needs it in order to start with the data.
@@ -181,7 +203,9 @@ function referenceOf(Name: string, stack: string | undefined, mounts: readonly M
   const hasDriver = ({ VolumeOptions: { DriverConfig: driver = {} } = {} }: Mount) =>
     (driver.Name || 'local') !== 'local' || Object.keys(driver.Options ?? {}).length > 0;
   if (own.some(hasDriver))
-    throw impossible(`volume ${Name} has a driver or driver options; restore it under another name with --as`);
+    throw impossible(
+      `volume ${Name} has a driver or driver options; put the data in a volume with another name (in a restore, with --as)`,
+    );
   const ofStack = own.find(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack);
   const byName = stack !== undefined && Name.startsWith(`${stack}_`) ? { [STACK_LABEL]: stack } : {};
   return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };

@@ -4,16 +4,20 @@ import {
   type BackupRecord,
   type BackupRepository,
   backupRecordId,
+  describeVolumes,
+  isImport,
+  isReadingSnapshots,
   isRestoreFinished,
   nameOf,
+  nameOfRestore,
   type RepositoryCredentials,
   type Service,
   type VolumeRestore,
 } from '../../model/index.ts';
 import type { Change, Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
-import { holdRelease } from '../holds/index.ts';
-import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
+import { holdCreation, holdRelease } from '../holds/index.ts';
+import { allOf, putIfUnchanged, unchanged } from '../runtime/writes.ts';
 import { findConflictingOperation, restoreClaims } from '../volumes/index.ts';
 import { initialMeta } from '../writes/write.ts';
 import { backupError } from './errors.ts';
@@ -21,6 +25,8 @@ import { backupStateOf, findRepository, requireRepository } from './state.ts';
 
 /** The limit for one stack, so that its operators cannot keep others from restoring. */
 const MAX_ACTIVE_RESTORES = 4;
+/** An import fails this long after the last sign of the manager that receives its archive. It covers an election. */
+export const UPLOAD_LEASE_MS = 60_000;
 
 /**
  * Returns the transaction that sets the repository, or that removes it if `settings` is undefined.
@@ -34,7 +40,7 @@ export function repositoryUpdate(
 ): Transaction {
   const ID = BACKUP_REPOSITORY_ID;
   const stored = settings === undefined ? requireRepository(view) : findRepository(view);
-  const reader = [...view.list('volumeRestore')].find(({ Status }) => Status.Phase === 'staging');
+  const reader = [...view.list('volumeRestore')].find(isReadingSnapshots);
   if (reader !== undefined && stored?.Spec.Location !== settings?.Spec.Location)
     throw backupError('backup-repository-busy', { id: reader.ID });
   const preconditions = stored === undefined ? [] : [unchanged('backupRepository', stored)];
@@ -97,11 +103,40 @@ export function restoreCreation(view: View, ID: string, Spec: VolumeRestore['Spe
   if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
   if (active.filter((other) => other.Spec.Stack === Spec.Stack).length >= MAX_ACTIVE_RESTORES)
     throw backupError('restore-too-many', { limit: MAX_ACTIVE_RESTORES });
-  const Status = { Phase: 'staging' } as const;
+  const Status = { Phase: 'staging', ...(isImport(Spec) && { UploadDeadline: now + UPLOAD_LEASE_MS }) } as const;
   const object = { ID, ...initialMeta(view, now), Spec, Status, Internal: { Revision: 0 } };
-  // Rewriting the repository makes concurrent creations conflict, so that each sees the other.
-  const { preconditions, changes } = putIfUnchanged('backupRepository', requireRepository(view));
-  return { preconditions, changes: [...changes, { kind: 'put', table: 'volumeRestore', object }] };
+  // Rewriting these objects makes the creation conflict with that of a move or of another restore, so that each sees the other.
+  const cluster = isImport(Spec) ? view.cluster() : undefined;
+  const repository = isImport(Spec) ? findRepository(view) : requireRepository(view);
+  return allOf([
+    ...(cluster === undefined ? [] : [putIfUnchanged('cluster', cluster)]),
+    ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
+    { preconditions: [], changes: [{ kind: 'put', table: 'volumeRestore', object }] },
+  ]);
+}
+
+/** Returns the transaction that stops the tasks of a restore whose data is ready for the swap. */
+export function stagingCompletion(
+  view: View,
+  restore: VolumeRestore,
+  Receipts: readonly string[],
+  now: Instant,
+): Transaction {
+  const { ID, Spec } = restore;
+  const volumes = describeVolumes(Spec.Volumes.map(({ Volume }) => Volume.Name));
+  const Reason = `${nameOfRestore(restore)} to replace the data in ${volumes} on ${Spec.Hostname}`;
+  const hold = holdCreation(view, ID, { Slots: Spec.HeldSlots, Reason }, now);
+  return restoreUpdate(restore, { Phase: 'stopping', Receipts }, [hold]);
+}
+
+/** Returns the transaction that ends a restore which has replaced nothing. The leader then deletes the staged data. */
+export function stagingFailure(view: View, restore: VolumeRestore, reason: string, now: Instant): Transaction {
+  return restoreFailure(view, restore, { Error: `${reason}; no data was changed`, NeedsCleanup: true }, now);
+}
+
+/** Returns the transaction that extends the deadline of an import. */
+export function uploadRenewal(restore: VolumeRestore, now: Instant): Transaction {
+  return restoreUpdate(restore, { ...restore.Status, UploadDeadline: now + UPLOAD_LEASE_MS });
 }
 
 /** Returns the transaction that replaces the status of a restore, together with other changes. */

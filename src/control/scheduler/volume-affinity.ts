@@ -8,6 +8,7 @@ import {
   msToNanos,
   type Node,
   type NodeId,
+  nameOfRestore,
   type Service,
   type Task,
   unreachableTimeoutMs,
@@ -84,9 +85,10 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   return plan ?? planForStartingSite(view, query);
 }
 
-function planForRestore({ ID, Spec: { NodeID, Hostname, Volumes } }: VolumeRestore): VolumePlan {
+function planForRestore(restore: VolumeRestore): VolumePlan {
+  const { NodeID, Hostname, Volumes } = restore.Spec;
   const site = { NodeID, Hostname, Volumes: Volumes.map(({ Volume }) => Volume.Name) };
-  return { kind: 'await-node', site, reason: `restore ${ID} is in progress` };
+  return { kind: 'await-node', site, reason: `${nameOfRestore(restore)} is in progress` };
 }
 
 /** The label `ruche.volume.nodes` tends to stay in a file. It must not send a renamed service to the node that its data has since left. */

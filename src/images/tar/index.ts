@@ -2,3 +2,4 @@
 export { END_OF_ARCHIVE, encodeHeader, padding } from './encode.ts';
 export { BARE_HEADER, type TarHeader, type TarKind } from './header.ts';
 export { readTar, startsWithTarHeader, type TarEntry } from './reader.ts';
+export { validateTar } from './validate.ts';

@@ -51,17 +51,23 @@ const KINDS: Readonly<Record<string, TarKind>> = {
  * files in pax archives are read as zeros. Like Docker, it rejects sparse files in the GNU format.
  *
  * The source is read to its end, past the end-of-archive marker, so that a digest computed upstream covers all of it.
+ *
+ * @param options.requiresEnd Rejects an archive without the end marker, or with data after it. Docker accepts both.
  */
-export async function* readTar(source: AsyncIterable<Buffer>): AsyncGenerator<TarEntry> {
+export async function* readTar(source: AsyncIterable<Buffer>, { requiresEnd = false } = {}): AsyncGenerator<TarEntry> {
   const bytes = new ByteReader(source);
   try {
-    for (let next = await nextMember(bytes); next !== undefined; next = await nextMember(bytes)) {
+    for (
+      let next = await nextMember(bytes, requiresEnd);
+      next !== undefined;
+      next = await nextMember(bytes, requiresEnd)
+    ) {
       const { header, bodyBytes, sparse } = next;
       const body = new Body(bytes, bodyBytes);
       yield { header, body: () => (sparse ? fillHoles(sparse, (size) => body.read(size)) : body.read()) };
       await body.skip();
     }
-    await bytes.drain();
+    await (requiresEnd ? requireOnlyZeros(bytes) : bytes.drain());
   } finally {
     await bytes.close();
   }
@@ -126,11 +132,11 @@ interface NextMember {
   readonly sparse?: SparseFile;
 }
 
-async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
+async function nextMember(bytes: ByteReader, requiresEnd: boolean): Promise<NextMember | undefined> {
   const extended: ExtendedHeaders = { records: new Map() };
   for (let count = 0; count <= MAX_EXTENDED_HEADERS; count++) {
     const block = await bytes.read(BLOCK_BYTES);
-    if (block.length === 0 && count === 0) return undefined;
+    if (block.length === 0 && count === 0 && !requiresEnd) return undefined;
     if (block.length < BLOCK_BYTES) throw unexpectedEof();
     const raw = decodeHeader(block);
     if (raw === undefined) return await readEndOfArchive(bytes);
@@ -151,6 +157,14 @@ async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
 async function readEndOfArchive(bytes: ByteReader): Promise<undefined> {
   const block = await bytes.read(BLOCK_BYTES);
   if (block.some((byte) => byte !== 0)) throw invalidArchive('it is corrupt: a header consists of zeros');
+}
+
+async function requireOnlyZeros(bytes: ByteReader): Promise<void> {
+  for (;;) {
+    const chunk = await bytes.readSome(BODY_CHUNK_BYTES);
+    if (chunk.length === 0) return;
+    if (chunk.some((byte) => byte !== 0)) throw invalidArchive('it has data after its end marker');
+  }
 }
 
 /** Reads an extended header into `extended`. Returns false if the block is a regular header. */

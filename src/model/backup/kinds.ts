@@ -1,6 +1,6 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_3 } from '../cluster/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -139,7 +139,8 @@ export interface VolumeRestore extends Meta {
       readonly Volume: VolumeReference;
       /** The record that the snapshot was taken of, unless it is restored under another name. */
       readonly RecordID?: string;
-      readonly Snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+      /** It is absent in an import, whose archive a client uploads. */
+      readonly Snapshot?: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
     }>;
     /** The keys of the slots whose tasks stop for the swap. */
     readonly HeldSlots: readonly string[];
@@ -152,6 +153,8 @@ export interface VolumeRestore extends Meta {
     readonly Error?: string;
     /** The bytes that the node has received. It receives each snapshot twice: to unpack it, and to verify the result. */
     readonly ProgressBytes?: number;
+    /** An import fails at this store time, unless the manager that receives its archive extends it. */
+    readonly UploadDeadline?: Instant;
     /** What the node has returned for each volume, to recognize its staged data. */
     readonly Receipts?: readonly string[];
     /** The volumes that have the replaced data. */
@@ -163,7 +166,25 @@ export interface VolumeRestore extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const volumeRestoreKind: Kind<VolumeRestore> = { level: LEVEL_0_3, indexes: {} };
+export const volumeRestoreKind: Kind<VolumeRestore> = {
+  level: LEVEL_0_3,
+  features: ({ Spec }) => (isImport(Spec) ? [{ name: 'importing a volume', level: LEVEL_0_4 }] : []),
+  indexes: {},
+};
+
+export function isImport({ Volumes }: VolumeRestore['Spec']): boolean {
+  return Volumes.some(({ Snapshot }) => Snapshot === undefined);
+}
+
+/** Reports whether a restore still needs the backup repository. */
+export function isReadingSnapshots({ Spec, Status }: VolumeRestore): boolean {
+  return Status.Phase === 'staging' && !isImport(Spec);
+}
+
+/** Returns `restore ID` or `import ID`. */
+export function nameOfRestore({ ID, Spec }: VolumeRestore): string {
+  return `${isImport(Spec) ? 'import' : 'restore'} ${ID}`;
+}
 
 export function isRestoreFinished({ Status: { Phase } }: VolumeRestore): boolean {
   return Phase === 'complete' || Phase === 'failed';

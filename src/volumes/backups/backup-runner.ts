@@ -12,6 +12,7 @@ import {
 import {
   CLUSTER_BACKUP,
   clockOffsetMs,
+  isReadingSnapshots,
   type NodeId,
   nameOf,
   type SavedSnapshot,
@@ -95,7 +96,7 @@ export class BackupRunner implements BackupIo {
     const isBusy = () =>
       this.#running > 0 ||
       this.#maintenance !== undefined ||
-      [...manager().view().list('volumeRestore')].some(({ Status }) => Status.Phase === 'staging');
+      [...manager().view().list('volumeRestore')].some(isReadingSnapshots);
     while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
     signal.throwIfAborted();
     const view = manager().view();

@@ -7,9 +7,15 @@ import { pipeline } from 'node:stream/promises';
 import { assert, type Clock, RucheError, withTimeoutSignal } from '../../base/index.ts';
 import type { RepositoryAccess } from '../../control/index.ts';
 import { type BackupSnapshot, parseBackupLocation, type Retention } from '../../model/index.ts';
-import { describeExit, spawn, TOOL_ENVIRONMENT, waitForExit, withoutOomProtection } from '../../os/index.ts';
+import {
+  describeExit,
+  spawn,
+  streamProgram,
+  TOOL_ENVIRONMENT,
+  waitForExit,
+  withoutOomProtection,
+} from '../../os/index.ts';
 import { volumeDataError } from '../errors.ts';
-import { streamProgram } from '../streams.ts';
 import {
   backupOptions,
   parseSnapshot,

@@ -1,4 +1,4 @@
-import { withTimeout } from '../../base/index.ts';
+import { assert, withTimeout } from '../../base/index.ts';
 import { type RestoreIo, repositoryAccess, restoreProgress } from '../../control/index.ts';
 import { counted, withStallTimeout } from '../streams.ts';
 import type { RunnerOptions } from './backup-runner.ts';
@@ -19,6 +19,7 @@ export function restoreRunner({ clock, manager, transport, restic }: RunnerOptio
       return withProgress(clock, local, progress, async (onBytes) => {
         const receipts: string[] = [];
         for (const { Volume: volume, Snapshot } of Volumes) {
+          assert(Snapshot !== undefined, 'the leader does not stage an import');
           const staging = { operationId, volume };
           const archive = (inner: AbortSignal) => counted(restic.read(access, Snapshot, inner), onBytes);
           await withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>

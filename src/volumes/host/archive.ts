@@ -5,9 +5,9 @@
  * and file capabilities. It omits sockets, SELinux labels and the `trusted` attributes, which the jail cannot read. The other
  * `security` attributes, such as those of IMA, are saved but not unpacked, because the jail cannot set them.
  */
-import { describeExit, exec, type Jail, jailCommand, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { describeExit, exec, type Jail, jailCommand, streamProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed } from '../errors.ts';
-import { resultOf, streamProgram } from '../streams.ts';
+import { resultOf } from '../streams.ts';
 
 const COMMON = ['--file=-', '--directory=/volume', '--numeric-owner', '--blocking-factor=128'];
 const ATTRIBUTES = ['--xattrs', '--xattrs-include=*', '--xattrs-exclude=security.selinux'];
@@ -46,7 +46,8 @@ async function rejectLongPaths(directory: string, signal: AbortSignal): Promise<
 
 /** Unpacks an archive into an empty directory, which gets the owner and the mode of the archived one. */
 export async function unpack(directory: string, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-  const exact = ['--same-owner', '--same-permissions', '--warning=no-timestamp'];
+  // The tar of macOS adds keywords of its own.
+  const exact = ['--same-owner', '--same-permissions', '--warning=no-timestamp', '--warning=no-unknown-keyword'];
   const args = ['--extract', ...exact, ...SETTABLE_ATTRIBUTES, ...READ_ALL];
   await resultOf(tar('unpacking the archive', { directory, readOnly: false, args, input, signal }));
 }

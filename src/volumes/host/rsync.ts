@@ -5,9 +5,8 @@
  * A copy keeps what an archive keeps (see `archive.ts`), and also sockets.
  */
 import { createHash } from 'node:crypto';
-import { describeExit, exec, jailCommand, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { describeExit, exec, jailCommand, streamProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import { streamProgram } from '../streams.ts';
 import { isReadOnlyPass, type SyncPass } from '../transport/operations.ts';
 
 type Input = AsyncIterable<Uint8Array>;

@@ -7,6 +7,7 @@
 import { mkdir, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
+import { validateTar } from '../../images/tar/index.ts';
 import { normalPath, type VolumeReference } from '../../model/index.ts';
 import {
   execOutput,
@@ -57,6 +58,18 @@ export async function stage(
   using space = watchSpace(limits, directory, signal);
   await unpack(directory, input, space.signal);
   await syncFileSystem(directory, signal);
+}
+
+/** Like `stage`, for a user's archive, which can be read only once. Returns the receipt that `swap` needs. */
+export async function stageImport(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  staging: Staging & { readonly sizeBytes: number },
+  input: Input,
+  signal: AbortSignal,
+): Promise<string> {
+  await stage(engines, limits, staging, validateTar(input), signal);
+  return await receiptOf(await requireDirectory(engines, stagedVolume(staging), signal));
 }
 
 async function syncFileSystem(directory: string, signal: AbortSignal): Promise<void> {

@@ -7,6 +7,7 @@ import { pack } from 'tar-stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { succeed, waitFor } from '../../../test/support/command.ts';
+import { buildArchive, inChunks, member } from '../../../test/support/images/archive.ts';
 import { skipUnless } from '../../../test/support/skip.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import { type ContainerId, type NodeId, STACK_LABEL, VOLUME_CLAIM_LABEL, type VolumeMove } from '../../model/index.ts';
@@ -119,6 +120,18 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     const other = archiveOf({ name: 'new', text: 'NEW' });
     await expect(run({ operation: 'verify', ...staging }, other())).rejects.toThrow('Contents differ');
     expect(await readdir(pathOf('shop_data'))).toEqual(['old']);
+  });
+
+  test('gives no receipt for an import that is cut between two entries, or that writes through a link', async () => {
+    const { root, run } = await open();
+    const stageImport = (bytes: Buffer) => run({ operation: 'import', sizeBytes: 0, ...staging }, inChunks(bytes));
+    const archive = buildArchive([member('a'), member('b')]);
+    await expect(stageImport(archive.subarray(0, 1_024))).rejects.toThrow('unexpected EOF');
+    await expect(stageImport(buildArchive([member(`out -> ${root}`), member('out/marker')]))).rejects.toThrow(
+      'unpacking',
+    );
+    expect(existsSync(join(root, 'marker'))).toBe(false);
+    expect(await stageImport(archive)).toMatch(/^\d+-\d+$/);
   });
 
   test('refuses an archive that does not fit', async () => {

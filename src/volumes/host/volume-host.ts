@@ -28,7 +28,7 @@ import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
 import { digest, measure, send } from './rsync.ts';
 import type { SpaceLimits } from './space.ts';
-import { adoptAnonymous, digestStaged, discard, receiveStaged, stage, swap, verify } from './staging.ts';
+import { adoptAnonymous, digestStaged, discard, receiveStaged, stage, stageImport, swap, verify } from './staging.ts';
 
 /** Any viewer can ask for sizes, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
@@ -107,6 +107,10 @@ export class VolumeHost {
       case 'stage':
         return yield* this.#step(request.operationId, signal, (inner) =>
           stage(engines, this.#limits, request, input, inner),
+        );
+      case 'import':
+        return yield* this.#step(request.operationId, signal, (inner) =>
+          stageImport(engines, this.#limits, request, input, inner),
         );
       case 'verify':
         return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));

@@ -53,7 +53,7 @@ export type VolumeRequest =
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
   | { readonly operation: 'read'; readonly volume: VolumeReference }
   | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
-  | ({ readonly operation: 'stage'; readonly sizeBytes: number } & Staging)
+  | ({ readonly operation: 'stage' | 'import'; readonly sizeBytes: number } & Staging)
   | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)
   | ({ readonly operation: 'swap' } & SwapRequest);
 

@@ -173,6 +173,17 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'stage', sizeBytes, ...staging }, signal, archive));
   }
 
+  /** Like `stage`, but the node checks that the archive is complete, and returns the receipt for `swap`. */
+  stageImport(
+    nodeId: NodeId,
+    staging: Staging,
+    sizeBytes: number,
+    archive: Bytes,
+    signal: AbortSignal,
+  ): Promise<string> {
+    return this.#result(receiptSchema, nodeId, { operation: 'import', sizeBytes, ...staging }, signal, archive);
+  }
+
   /** Compares the staged files with an archive, and returns the receipt for `swap`. */
   verify(nodeId: NodeId, staging: Staging, archive: Bytes, signal: AbortSignal): Promise<string> {
     return this.#result(receiptSchema, nodeId, { operation: 'verify', ...staging }, signal, archive);

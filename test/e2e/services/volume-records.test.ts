@@ -3,9 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { fetchApi } from '../../../src/client/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { apiCall } from '../../support/api-call.ts';
-import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { commandsOn, DESCRIBE_VOLUME, FILL_VOLUME, requiresRestic } from '../../support/backups.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
@@ -16,9 +17,14 @@ const WAIT_MS = 180_000;
 
 let swarm: LabSwarm;
 let directory: string;
+let laptopEnvironment: string;
 const { ruche, tryRuche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));
 const dockerOn = (node: string) => commandsOn(() => swarm.socketOf(node)).docker;
 const inside = (service: string, script: string) => ruche(`exec -n ${service} sh -c`, [script]);
+const shell = (script: string, ...args: string[]) => succeed('sh', ['-ec', script, 'sh', ...args]);
+/** Runs a command through the HTTPS endpoint, as an operator. */
+const fromLaptop = (command: string, pipe = '') =>
+  shell(`${pipe} env ${laptopEnvironment} ${process.execPath} dist/ruche.mjs ${command}`);
 const pinnedTo = (node: string) => ({ deploy: { placement: { constraints: [`node.hostname==${node}`] } } });
 const waitForStatus = (text: string) =>
   waitFor(`the status says "${text}"`, async () => (await tryRuche('status')).stdout.includes(text), WAIT_MS);
@@ -47,6 +53,12 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-records-'));
   await writeFile(join(directory, 'password'), 'example-password');
   swarm = await LabSwarm.up('records', { managers: 1, workers: 2, heartbeat: 'long' });
+  const fingerprint = /sha256:\w+/.exec(await ruche('endpoint enable'))?.[0];
+  const Grants = ['embedded-import', 'docker-import'].map((Stack) => ({ Role: 'operator', Stack }));
+  await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: { Name: 'alice', Grants } });
+  const token = await ruche('token create laptop --user alice');
+  const address = await docker('info -f {{.Swarm.NodeAddr}}');
+  laptopEnvironment = `RUCHE_URL=https://${address} RUCHE_TOKEN=${token} RUCHE_FINGERPRINT=${fingerprint}`;
 }, 400_000);
 afterAll(async () => {
   await swarm?.down();
@@ -72,6 +84,41 @@ for (const [engine, node, options] of [
       await deploy(engine, 'old', { ...writer('old'), ...pinnedTo(node) });
       await deploy(engine, 'db', writer('db'));
       expect(await inside(`${engine}_db`, 'cat /data/log')).toMatch(/^(old\n)+(db\n?)+$/);
+    });
+
+    test('an operator imports a directory before the first deployment, and exports it unchanged', async () => {
+      const stack = `${engine}-import`;
+      const [name, path] = [`${stack}_data`, join(directory, stack)];
+      await shell(`mkdir $1; ${FILL_VOLUME}`, path, '/etc/hostname');
+      await fromLaptop(`volume import ${name} ${path} --stack ${stack} --node ${node}`);
+      expect(await deploy(stack, 'db')).toContain(`/data is the volume ${name} on ${node}`);
+      expect(await inside(`${stack}_db`, 'stat -c %u:%a /data /data/dir/file')).toBe('70:750\n1234:4751');
+
+      await expect(fromLaptop(`volume export ${name} ${path}.tgz`)).rejects.toThrow('--yes');
+      await fromLaptop(`volume export ${name} ${path}.tgz --yes`);
+      await shell(`mkdir $1-copy; tar -xf $1.tgz -C $1-copy --xattrs --xattrs-include='*'`, path);
+      expect(await shell(DESCRIBE_VOLUME, `${path}-copy`)).toBe(await shell(DESCRIBE_VOLUME, path));
+      await expect(fromLaptop(`volume export ${name} ${path}-out --yes`)).rejects.toThrow('setuid');
+    });
+
+    test('an import replaces the data of a running service only if its stream is complete', async () => {
+      const stack = `${engine}-import`;
+      const [name, service, path] = [`${stack}_data`, `${stack}_db`, join(directory, stack)];
+      const { id } = await runningTask(service);
+      await inside(service, 'echo two > /data/dir/file; chmod 640 /data/dir/file');
+      const importFrom = (producer: string) => fromLaptop(`volume import ${name} - --yes`, `${producer} |`);
+      await expect(importFrom(`zcat ${path}.tgz | head -c 1536`)).rejects.toThrow('unexpected EOF');
+      await expect(importFrom('head -c 50000000 /dev/urandom')).rejects.toThrow('invalid archive');
+      await expect(importFrom(`head -c 2000000 ${path}.tgz`)).rejects.toThrow('invalid archive');
+      expect([(await runningTask(service)).id, await inside(service, 'cat /data/dir/file')]).toEqual([id, 'two']);
+
+      const kept = /\S+-before-\w+/.exec(await fromLaptop(`volume import ${name} ${path}.tgz --yes`))?.[0];
+      await runningTask(service, id);
+      expect(await inside(service, 'cat /data/dir/file')).toBe('one');
+      await fromLaptop(`volume export ${kept} ${path}-out`);
+      expect(await shell('cat $1; stat -c %u:%a $1', `${path}-out/dir/file`)).toBe('two\n1234:640');
+      await fromLaptop(`volume rm ${kept} --yes`);
+      await ruche(`stack rm ${stack} --volumes --yes`);
     });
 
     test('an anonymous volume is adopted from a running task, and survives a failed release', async () => {
@@ -129,6 +176,7 @@ for (const [engine, node, options] of [
       await runningTask(`${engine}_db`);
 
       expect(await ruche(`stack rm ${engine}`)).toContain(`The volume ${volume} stays on ${node}.`);
+      expect((await tryRuche(`node remove ${node}`)).stderr).toContain(`it has data in ${volume}`);
       expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Delete volume ${volume} on ${node}`);
       expect([await dockerOn(node)('volume ls -q'), await ruche('volume inspect')]).toEqual(['', '[]']);
     });

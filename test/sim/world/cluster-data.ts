@@ -80,7 +80,7 @@ export class ClusterData {
     const restores: RestoreIo = {
       stage: ({ ID, Spec }, signal) =>
         Array.fromAsync(Spec.Volumes, ({ Volume, Snapshot }) =>
-          stage(Spec.NodeID, `${ID}/${Volume.Name}`, this.snapshots[Number(Snapshot.ID)]?.entries ?? [], signal),
+          stage(Spec.NodeID, `${ID}/${Volume.Name}`, this.snapshots[Number(Snapshot?.ID)]?.entries ?? [], signal),
         ),
       swap: ({ Spec }, receipts, signal) =>
         call(Spec.NodeID, signal, (host) =>

@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http';
 import {
   catalogImagesSchema,
   emptySchema,
@@ -14,14 +13,12 @@ import { readUploadRequest, requestedStack } from '../../access/requests.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import { bodyChunks } from '../../http/raw-body.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import { route, unboundedRoute } from '../../http/route.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts, ImagesPort } from '../../ports.ts';
 import type { Operation } from '../openapi.ts';
-
-/** A client that sends nothing for this long loses its turn. */
-const LAYER_IDLE_MS = 60_000;
 
 export const stackParameter = { stack: 'The stack. Without it, the request is about the whole cluster.' };
 
@@ -49,7 +46,7 @@ export function imageOperations(ports: ApiPorts): readonly Operation[] {
       response: emptySchema,
       route: unboundedRoute('PUT /ruche/v1/layers/{id}', 'imageUpload', 'update', async (exchange) => {
         const images = await requireUploads(ports, exchange);
-        const chunks = bodyChunks(ports, exchange.request);
+        const chunks = bodyChunks(ports.clock, exchange.request);
         await images.addLayer(requestedStack(exchange), exchange.param('id'), chunks, exchange.signal);
         return json({});
       }),
@@ -86,22 +83,6 @@ async function requireUploads({ swarm, imageCopies }: ApiPorts, { signal }: Exch
   const port = imageCopies?.();
   if (port === undefined) throw apiError('manager-not-ready');
   return port;
-}
-
-/** Yields a request's body. After an early end, it discards the rest, so that the client can read the error. */
-async function* bodyChunks({ clock }: ApiPorts, request: IncomingMessage): AsyncGenerator<Buffer> {
-  const expire = () => request.destroy(apiError('body-too-slow', { timeoutMs: LAYER_IDLE_MS }));
-  let cancel = clock.after(LAYER_IDLE_MS, expire);
-  try {
-    for await (const chunk of request.iterator({ destroyOnReturn: false })) {
-      cancel();
-      yield chunk;
-      cancel = clock.after(LAYER_IDLE_MS, expire);
-    }
-  } finally {
-    cancel();
-    request.resume();
-  }
 }
 
 async function upload(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { formatList, type Instant, withTimeout } from '../../../base/index.ts';
+import { type Instant, withTimeout } from '../../../base/index.ts';
 import {
   type DiscardPlan,
   discardPlanSchema,
@@ -17,27 +17,22 @@ import {
   findVolumeRecord,
   hostnameOfData,
   isLeftBehind,
-  type Replica,
   recordRemoval,
-  replicasWithVolumes,
   requireNoOperation,
   servicesOfRecord,
   visibleView,
-  volumeMountsOn,
   volumeReset,
 } from '../../../control/index.ts';
 import {
   bindingOf,
   describeVolumes,
-  isHostPath,
-  LEVEL_0_4,
   type Node,
   nameOf,
   type Permissions,
   type VolumeRecord,
 } from '../../../model/index.ts';
-import { requireFeature, storeError, type Transaction, type View } from '../../../store/index.ts';
-import { authorizeDiscard } from '../../access/backup-rules.ts';
+import { storeError, type Transaction, type View } from '../../../store/index.ts';
+import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
 import { readRequest } from '../../access/requests.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
@@ -47,7 +42,7 @@ import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
-import { findVolumes } from './inventory.ts';
+import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 /** Deleting a volume visits every file. */
@@ -86,12 +81,6 @@ export function recordOperations(ports: ApiPorts): readonly Operation[] {
   ];
 }
 
-async function viewWithRecords({ swarm }: ApiPorts, { signal }: Exchange): Promise<View> {
-  const view = await consistentView(swarm, signal);
-  requireFeature(view, { name: 'volume records', level: LEVEL_0_4 });
-  return view;
-}
-
 function listRecords(view: View, permissions: Permissions | undefined): VolumeRecordInfo[] {
   const visible = visibleView(view, permissions);
   const records = [...view.list('volumeRecord')].filter(({ Stack }) => permissions?.views(Stack) ?? true);
@@ -121,32 +110,25 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   const { signal, identity } = exchange;
   const { Name } = request;
   const view = await viewWithRecords(ports, exchange);
-  const volumes = isHostPath(Name) ? [] : (await findVolumes(ports, view, new Set([Name]), signal)).volumes;
-  const unrecorded = volumes.filter(({ NodeID }) => findVolumeRecord(view, NodeID, Name) === undefined);
-  const copies = [
-    ...view.find('volumeRecord', 'volume', Name),
-    ...unrecorded.map((volume) => ({ ...volume, Hostname: '' })),
-  ];
+  const { copies, volumes } = await findCopies(ports, view, Name, signal);
   const copy = chooseCopy(view, copies, request, identity?.permissions);
   const { NodeID } = copy;
   const found = volumes.find((volume) => volume.NodeID === NodeID);
   const record = findVolumeRecord(view, NodeID, Name);
-  const users = replicasWithVolumes(view)
-    .filter((replica) => mountsVolume(view, replica, copy))
-    .map(({ service }) => service);
-  const reference = authorizeDiscard(view, identity?.permissions, copy, [
+  const users = replicasMounting(view, copy).map(({ service }) => service);
+  const reference = authorizeVolumeAccess(view, identity?.permissions, copy, [
     ...users,
     ...(record ? servicesOfRecord(view, record) : []),
   ]);
-  // A task that waits because an outdated copy is in its way keeps its record, and then creates the volume.
-  const isInTheWay = record?.State === 'new' && found?.IsSuperseded === true;
+  // A task that waits because of an outdated copy keeps its record, and then creates the volume.
+  const blocksNewVolume = record?.State === 'new' && found?.IsSuperseded === true;
   const decide = (latest: View): Transaction => {
     requireNoOperation(latest, NodeID, Name);
-    const current = isInTheWay ? undefined : findVolumeRecord(latest, NodeID, Name);
+    const current = blocksNewVolume ? undefined : findVolumeRecord(latest, NodeID, Name);
     return allOf(current === undefined ? [] : [recordRemoval(latest, current)]);
   };
   decide(view);
-  if (users[0] !== undefined && !isInTheWay)
+  if (users[0] !== undefined && !blocksNewVolume)
     throw refused(`${users[0].Spec.Name} mounts ${Name}; remove the service or its mount first`);
 
   const node = view.get('node', NodeID);
@@ -165,25 +147,20 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   return plan;
 }
 
-function mountsVolume(view: View, replica: Replica, { NodeID, Name }: Copy): boolean {
-  const node = replica.nodeId === NodeID ? view.get('node', NodeID) : undefined;
-  return node !== undefined && volumeMountsOn(replica, node).some(({ Source }) => Source === Name);
-}
-
 async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeResetRequest): Promise<DiscardPlan> {
   const { swarm, clock, random } = ports;
   const { signal, identity } = exchange;
   const view = await viewWithRecords(ports, exchange);
   const record = chooseCopy(view, resettableRecords(view, request), request, identity?.permissions);
   const users = servicesOfRecord(view, record);
-  const reference = authorizeDiscard(view, identity?.permissions, record, users);
+  const reference = authorizeVolumeAccess(view, identity?.permissions, record, users);
   const home = view.get('node', record.NodeID);
   const defaultTarget = home?.Status.State === 'down' ? undefined : home;
   const target = request.To === undefined ? defaultTarget : findObject(view, 'node', request.To);
   const decide = (latest: View, now: Instant) => {
     const current = latest.get('volumeRecord', record.ID);
     if (current?.Generation !== record.Generation) throw storeError('concurrent-update', { object: 'the volume' });
-    authorizeDiscard(latest, identity?.permissions, current, servicesOfRecord(latest, current));
+    authorizeVolumeAccess(latest, identity?.permissions, current, servicesOfRecord(latest, current));
     return volumeReset(latest, current, target, { now, random });
   };
   decide(view, view.storeTime);
@@ -213,7 +190,7 @@ function resettableRecords(view: View, { Name, Node }: VolumeResetRequest): Volu
   return (Node === undefined && [broken, current].find((records) => records.length > 0)) || all;
 }
 
-/** Asks the target what the tasks would get. It throws if that is the recorded data itself. */
+/** Queries the target for what the tasks would get. It throws if that is the recorded data itself. */
 async function describeReplacement(
   ports: ApiPorts,
   record: VolumeRecord,
@@ -233,25 +210,6 @@ async function describeReplacement(
       `${hostname} has the data of ${record.Name}, so there is nothing to reset; to continue on another node without it, add --to NODE`,
     );
   return `Continue with the files that ${hostname} has under that name.`;
-}
-
-type Copy = Pick<VolumeRecord, 'Name' | 'NodeID' | 'Hostname' | 'Stack'>;
-
-/** A copy of a stack that the user does not operate counts as absent. The node may have been removed. */
-function chooseCopy<T extends Copy>(
-  view: View,
-  copies: readonly T[],
-  { Name, Node }: VolumeResetRequest,
-  permissions: Permissions | undefined,
-): T {
-  const isOnNode = (copy: T) => Node === undefined || Node === copy.NodeID || Node === hostnameOfData(view, copy);
-  const matching = copies.filter((copy) => isOnNode(copy) && (permissions?.operates(copy.Stack) ?? true));
-  const [first, second] = matching;
-  if (first === undefined)
-    throw controlError('object-not-found', { object: 'volume', id: Node === undefined ? Name : `${Name} on ${Node}` });
-  if (second === undefined) return first;
-  const nodes = matching.map((copy) => `${hostnameOfData(view, copy)} (${copy.NodeID})`).sort();
-  throw refused(`${Name} is on ${formatList(nodes)}; choose one with --node`);
 }
 
 /** Returns a plan. It throws if the request confirms another one. */

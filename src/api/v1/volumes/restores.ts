@@ -1,4 +1,4 @@
-import { baseError, withTimeout } from '../../../base/index.ts';
+import { withTimeout } from '../../../base/index.ts';
 import {
   type RestoreInfo,
   type RestorePlanInfo,
@@ -28,10 +28,9 @@ import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
+import { admitExport } from './exports.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
-/** Each export keeps a restic process for as long as its client reads. */
-const MAX_EXPORTS_PER_USER = 2;
 
 export function restoreOperations(ports: ApiPorts): readonly Operation[] {
   const { swarm } = ports;
@@ -105,13 +104,7 @@ async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<
   exchange.subject = { id: snapshot.ID, name: snapshot.Path.slice(1) };
   const view = await consistentView(ports.swarm, signal);
   authorizeSnapshot(view, identity?.permissions, snapshot);
-  signal.throwIfAborted();
-  if (identity !== undefined) {
-    if ([...exports].filter((other) => other.identity?.user.ID === identity.user.ID).length >= MAX_EXPORTS_PER_USER)
-      throw baseError('queue-full', { what: 'your exports of snapshots', limit: MAX_EXPORTS_PER_USER });
-    exports.add(exchange);
-    exchange.once('close', () => exports.delete(exchange));
-  }
+  admitExport(exports, exchange, 'snapshots');
   const chunks = await prefetchFirst(requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal));
   return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks };
 }
@@ -135,7 +128,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
   );
   const Volumes = spec.Volumes.map(({ Volume: { Name }, Snapshot }) => ({
     Name,
-    Snapshot: Snapshot.ID,
+    Snapshot: Snapshot?.ID ?? '',
     Exists: existing.some((volume) => volume.Name === Name),
   }));
   const plan: RestorePlanInfo = {
@@ -171,8 +164,8 @@ function findRestore(view: View, exchange: Exchange): VolumeRestore {
   return restore;
 }
 
-function describeRestore({ ID, Spec, Status }: VolumeRestore): RestoreInfo {
-  const TotalBytes = 2 * Spec.Volumes.reduce((sum, { Snapshot }) => sum + Snapshot.SizeBytes, 0);
+export function describeRestore({ ID, Spec, Status }: VolumeRestore): RestoreInfo {
+  const TotalBytes = 2 * Spec.Volumes.reduce((sum, { Snapshot }) => sum + (Snapshot?.SizeBytes ?? 0), 0);
   const isStaged = Status.Phase !== 'staging' && Status.Phase !== 'failed';
   return {
     ID,

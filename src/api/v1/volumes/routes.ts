@@ -5,6 +5,8 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Operation } from '../openapi.ts';
 import { backupOperations } from './backups.ts';
+import { exportOperations } from './exports.ts';
+import { importOperations } from './imports.ts';
 import { volumeListOperation } from './list.ts';
 import { moveOperations } from './moves.ts';
 import { recordOperations } from './records.ts';
@@ -18,6 +20,8 @@ export function volumeOperations(ports: ApiPorts): readonly Operation[] {
     ...repositoryOperations(ports),
     ...backupOperations(ports),
     ...restoreOperations(ports),
+    ...importOperations(ports),
+    ...exportOperations(ports),
     ...moveOperations(ports),
   ];
 }

@@ -1,9 +1,11 @@
 import type { RequestOptions } from 'node:https';
+import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { VOLUME_TRANSFER_PATH } from '../../../contract/index.ts';
 import { type BackupSnapshot, type NodeId, Permissions, VOLUME_CLAIM_LABEL } from '../../../model/index.ts';
 import { backupWarnings } from '../../../status/backups.ts';
+import { invalid } from '../../http/errors.ts';
 import type { VolumesPort } from '../../volumes-port.ts';
 
 const REPOSITORY = '/ruche/v1/backup-repository';
@@ -19,6 +21,13 @@ const volumes: VolumesPort = {
   forgetVolume: async () => undefined,
   findPaths: async () => [],
   adoptAnonymous: async () => false,
+  async stageImport(_node, _staging, _size, archive) {
+    if ((await text(archive)) !== 'archive') throw invalid('unexpected EOF');
+    return '1-1';
+  },
+  async *exportVolume(_node, { Labels }) {
+    yield Buffer.from(JSON.stringify(Labels));
+  },
   prune: async () => undefined,
   listVolumes: async () => [
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
@@ -175,6 +184,48 @@ test('serves the transfer route to no user, not even an administrator', async ()
   const admin = await api.user('root', { Role: 'admin' });
   const client = { headers: { ...admin.headers, connection: 'Upgrade', upgrade: 'tcp' } };
   expect((await api.send(client, 'POST', VOLUME_TRANSFER_PATH)).status).toBe(404);
+});
+
+test('exports a volume only to an operator who could mount it, and only with a confirmation', async () => {
+  const download = (query: string, user = operator) => api.send(user, 'POST', `/ruche/v1/volume-export?${query}`);
+  const denied = await Array.fromAsync(['shop_keys', 'shop_shared', 'blog_data', 'loose'], (name) =>
+    download(`name=${name}&confirmed=true`),
+  );
+  expect(denied.map(({ status }) => status)).toEqual([403, 403, 404, 404]);
+  expect((await download('name=shop_data&confirmed=true', viewer)).status).toBe(403);
+  expect((await download('name=shop_data')).status).toBe(400);
+  expect((await download('name=shop_data&confirmed=true')).body).toHaveProperty([VOLUME_CLAIM_LABEL]);
+});
+
+describe('an import', () => {
+  const upload = (query: string, body = 'archive', user = operator) =>
+    api.send(user, 'PUT', `/ruche/v1/volume-import?${query}`, body);
+
+  test.each([
+    ['name=blog_new&stack=blog&node=vm', 403],
+    ['name=blog_data&stack=shop&node=vm', 400],
+    ['name=loose&node=vm', 403],
+    ['name=shop_keys', 403],
+    ['name=shop_shared', 403],
+    ['name=shop_new&stack=shop&node=drain', 403],
+    ['name=shop_/../x&stack=shop&node=vm', 400],
+  ])('by an operator with %s gets the status %i', async (query, status) => {
+    expect((await upload(`${query}&confirmed=true`)).status).toBe(status);
+  });
+
+  test('needs the operator role, and a confirmation to replace data', async () => {
+    expect((await upload('name=shop_data&confirmed=true', 'archive', viewer)).status).toBe(403);
+    expect((await upload('name=shop_data')).raw).toContain('must be confirmed');
+  });
+
+  test('can be repeated right after a failure, and makes the node check the claim', async () => {
+    const query = 'name=shop_new&stack=shop&node=vm';
+    expect((await upload(query, 'arch')).raw).toContain('unexpected EOF');
+    const { ID, Phase } = (await upload(query)).body;
+    expect(Phase).toBe('stopping');
+    expect(view().get('volumeRestore', ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
+    await api.root('POST', `/ruche/v1/restores/${ID}/cancel`);
+  });
 });
 
 describe('a move', () => {

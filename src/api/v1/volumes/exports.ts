@@ -1,0 +1,102 @@
+import { baseError, formatList } from '../../../base/index.ts';
+import { type TransferPlan, transferPlanSchema } from '../../../contract/index.ts';
+import {
+  findVolumeRecord,
+  hostnameOfData,
+  isLeftBehind,
+  nameOfReplica,
+  requireNoOperation,
+  servicesOfRecord,
+} from '../../../control/index.ts';
+import { VOLUME_NAME } from '../../../model/index.ts';
+import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
+import { invalid } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { json, prefetchFirst } from '../../http/response.ts';
+import { unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+import { chooseCopy, findCopies, replicasMounting, viewWithRecords } from './copies.ts';
+
+/** Each export keeps a process for as long as its client reads. */
+const MAX_EXPORTS_PER_USER = 2;
+
+const query = { name: 'The name of the volume.', node: 'The node, if several have a volume of that name.' };
+
+export function exportOperations(ports: ApiPorts): readonly Operation[] {
+  const running = new Set<Exchange>();
+  return [
+    {
+      id: 'planVolumeExport',
+      summary: 'Get the plan for the export of a volume',
+      query,
+      response: transferPlanSchema,
+      route: unboundedRoute('GET /ruche/v1/volume-export/plan', 'volumeRecord', 'read', async (exchange) =>
+        json((await planExport(ports, exchange)).plan),
+      ),
+    },
+    {
+      id: 'exportVolume',
+      summary: 'Get a tar archive of a volume. A failure closes the connection before the response is complete.',
+      query: { ...query, confirmed: 'Accepts a plan that needs confirmation.' },
+      response: { type: 'string', format: 'binary' },
+      contentType: 'application/x-tar',
+      route: unboundedRoute('POST /ruche/v1/volume-export', 'volumeRecord', 'export', async (exchange) => {
+        const { plan, nodeId, volume } = await planExport(ports, exchange);
+        if (plan.NeedsConfirmation && !flag(exchange.query, 'confirmed'))
+          throw invalid('the export pauses tasks or reads an outdated copy, so it must be confirmed');
+        admitExport(running, exchange, 'volumes');
+        const chunks = await prefetchFirst(requireVolumes(ports).exportVolume(nodeId, volume, exchange.signal));
+        return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks };
+      }),
+    },
+  ];
+}
+
+/**
+ * Counts a request among the running exports until it ends.
+ *
+ * @throws {RucheError} `queue-full` if its user has too many.
+ */
+export function admitExport(running: Set<Exchange>, exchange: Exchange, kind: 'snapshots' | 'volumes'): void {
+  const { signal, identity } = exchange;
+  signal.throwIfAborted();
+  if (identity === undefined) return;
+  if ([...running].filter((other) => other.identity?.user.ID === identity.user.ID).length >= MAX_EXPORTS_PER_USER)
+    throw baseError('queue-full', { what: `your exports of ${kind}`, limit: MAX_EXPORTS_PER_USER });
+  running.add(exchange);
+  exchange.once('close', () => running.delete(exchange));
+}
+
+async function planExport(ports: ApiPorts, exchange: Exchange) {
+  const permissions = exchange.identity?.permissions;
+  const [Name, Node] = [exchange.query.get('name') ?? '', exchange.query.get('node')];
+  if (!VOLUME_NAME.test(Name))
+    throw invalid('that is not the name of a volume; to save a host path, copy it from its node');
+  const view = await viewWithRecords(ports, exchange);
+  const { copies, volumes } = await findCopies(ports, view, Name, exchange.signal);
+  const current = [...view.find('volumeRecord', 'volume', Name)].filter((record) => !isLeftBehind(record));
+  // What a move has left behind is exported only if the request names its node.
+  const candidates = !Node && current.length > 0 ? current : copies;
+  const copy = chooseCopy(view, candidates, { Name, ...(Node && { Node }) }, permissions);
+  const { NodeID } = copy;
+  const Hostname = hostnameOfData(view, copy);
+  const record = findVolumeRecord(view, NodeID, Name);
+  exchange.subject = { id: record?.ID, name: `${Name} on ${Hostname}` };
+
+  const replicas = replicasMounting(view, copy);
+  const users = [...replicas.map(({ service }) => service), ...(record ? servicesOfRecord(view, record) : [])];
+  const volume = authorizeVolumeAccess(view, permissions, copy, users);
+  requireNoOperation(view, NodeID, Name);
+  const active = replicas.filter(({ runningTask }) => runningTask !== undefined).map(nameOfReplica);
+  const isOutdated = volumes.some((found) => found.NodeID === NodeID && found.IsSuperseded);
+  const Steps = [
+    `Export volume ${Name} on ${Hostname}. Containers that can write to it are paused until the download ends.`,
+  ];
+  if (active.length > 0) Steps.push(`It is in use by ${formatList(active)}.`);
+  if (isOutdated) Steps.push('Warning: this is an outdated copy from before a move or a restore.');
+  const plan: TransferPlan = { NodeID, Hostname, Steps, NeedsConfirmation: active.length > 0 || isOutdated };
+  return { plan, nodeId: NodeID, volume };
+}

@@ -1,0 +1,190 @@
+/** An import is a restore whose data this manager stages from a request. The leader does the rest. */
+import { assert, formatList, type Instant, sleep, withTimeout } from '../../../base/index.ts';
+import { type RestoreInfo, restoreSchema, type TransferPlan, transferPlanSchema } from '../../../contract/index.ts';
+import {
+  controlError,
+  describeVolumeRecord,
+  planImport,
+  type RestorePlan,
+  restoreCreation,
+  stagingCompletion,
+  stagingFailure,
+  storedError,
+  UPLOAD_LEASE_MS,
+  uploadRenewal,
+} from '../../../control/index.ts';
+import { newId, STACK_NAME, type VolumeRestore } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { authorizeImport, authorizeRestore } from '../../access/backup-rules.ts';
+import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { bodyChunks } from '../../http/raw-body.ts';
+import { json } from '../../http/response.ts';
+import { unboundedRoute } from '../../http/route.ts';
+import { findObject } from '../../lookup/objects.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+import type { Operation } from '../openapi.ts';
+import { viewWithRecords } from './copies.ts';
+import { describeRestore } from './restores.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+const RENEWAL_INTERVAL_MS = UPLOAD_LEASE_MS / 6;
+/** A restore has the same limit. */
+const UPLOAD_TIMEOUT_MS = 24 * 3_600_000;
+
+const query = {
+  name: 'The name of the volume.',
+  node: 'The node. The default is the one that has the volume.',
+  stack: 'The stack that owns a new volume.',
+};
+
+export function importOperations(ports: ApiPorts): readonly Operation[] {
+  return [
+    {
+      id: 'planVolumeImport',
+      summary: 'Get the plan for an import into a volume',
+      query,
+      response: transferPlanSchema,
+      route: unboundedRoute('GET /ruche/v1/volume-import/plan', 'volumeRecord', 'read', async (exchange) =>
+        json(await describeImport(ports, exchange)),
+      ),
+    },
+    {
+      id: 'importVolume',
+      summary: 'Upload an uncompressed tar archive, and start the restore that replaces the data of a volume with it',
+      query: {
+        ...query,
+        confirmed: 'Accepts a plan that needs confirmation.',
+        size: 'The approximate size of the files in bytes, so that a node without enough space fails early.',
+      },
+      response: restoreSchema,
+      route: unboundedRoute('PUT /ruche/v1/volume-import', 'volumeRecord', 'create', async (exchange) =>
+        json(await importVolume(ports, exchange)),
+      ),
+    },
+  ];
+}
+
+function decide(view: View, { query, identity }: Exchange): RestorePlan {
+  const name = query.get('name') ?? '';
+  const stack = query.get('stack') || undefined;
+  if (stack !== undefined && !STACK_NAME.test(stack))
+    throw apiError('query-invalid', { name: 'stack', value: stack, expected: 'the name of a stack' });
+  authorizeImport(view, identity?.permissions, name, stack);
+  const reference = query.get('node');
+  const node = reference ? findObject(view, 'node', reference) : undefined;
+  return authorizeRestore(view, identity?.permissions, planImport(view, { name, node, stack }));
+}
+
+async function describeImport(ports: ApiPorts, exchange: Exchange): Promise<TransferPlan> {
+  const view = await viewWithRecords(ports, exchange);
+  const { spec, services, restarted, moved, warnings } = decide(view, exchange);
+  const { NodeID, Hostname } = spec;
+  const name = exchange.query.get('name');
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal: exchange.signal };
+  const volumes = await withTimeout(ports.clock, deadline, (inner) =>
+    requireVolumes(ports).listVolumes(NodeID, false, inner),
+  );
+  const exists = volumes.some(({ Name }) => Name === name);
+  const record = view.get('volumeRecord', spec.Volumes[0]?.RecordID ?? '');
+
+  const Steps = [`${exists ? 'Replace the data in' : 'Create'} volume ${name} on ${Hostname}.`];
+  if (record !== undefined && record.NodeID !== NodeID)
+    Steps.push(`Mark ${describeVolumeRecord(view, record)} as outdated.`);
+  if (restarted.length > 0) Steps.push(`Restart ${formatList(restarted)}.`);
+  if (moved.length > 0) Steps.push(`Move ${formatList(moved)} to ${Hostname}.`);
+  if (services.length === 0) Steps.push('No service uses it yet.');
+  Steps.push(...warnings.map((warning) => `Warning: ${warning}.`));
+  return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };
+}
+
+async function importVolume(ports: ApiPorts, exchange: Exchange): Promise<RestoreInfo> {
+  const { swarm, clock } = ports;
+  const { signal, query } = exchange;
+  const size = query.get('size') ?? '0';
+  if (!/^\d{1,15}$/.test(size))
+    throw apiError('query-invalid', { name: 'size', value: size, expected: 'a number of bytes' });
+  const plan = await describeImport(ports, exchange);
+  const id = newId(ports.random);
+  exchange.subject = { id, name: `${query.get('name')} on ${plan.Hostname}` };
+  await commit(swarm, signal, 'the import', (view, now) => {
+    const { spec, services } = decide(view, exchange);
+    if (!flag(query, 'confirmed') && (plan.NeedsConfirmation || services.length > 0))
+      throw invalid('the import replaces data or stops tasks, so it must be confirmed');
+    return restoreCreation(view, id, spec, now);
+  });
+
+  try {
+    const deadline = { timeoutMs: UPLOAD_TIMEOUT_MS, what: 'the upload', signal };
+    const receipts = await withTimeout(clock, deadline, (inner) => upload(ports, exchange, id, Number(size), inner));
+    await updateImport(ports, id, signal, (view, restore, now) => stagingCompletion(view, restore, receipts, now));
+  } catch (error) {
+    // The client may be gone. If this write fails too, the leader ends the import at its deadline.
+    const failure = updateImport(ports, id, AbortSignal.timeout(RENEWAL_INTERVAL_MS), (view, restore, now) =>
+      stagingFailure(view, restore, storedError(error), now),
+    );
+    await Promise.allSettled([failure]);
+    throw error;
+  }
+  return describeRestore(findImport(requireManager(swarm).view(), id));
+}
+
+/** Streams the request's body to the node, and keeps extending the deadline of the import. Returns the receipts for the swap. */
+async function upload(
+  ports: ApiPorts,
+  { request }: Exchange,
+  id: string,
+  sizeBytes: number,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { swarm, clock } = ports;
+  const { NodeID, Volumes } = findImport(await consistentView(swarm, signal), id).Spec;
+  const ended = new AbortController();
+  const inner = AbortSignal.any([signal, ended.signal]);
+  const renew = async () => {
+    for (;;) {
+      await sleep(clock, RENEWAL_INTERVAL_MS, inner);
+      if (inner.aborted) return;
+      requireStaging(requireManager(swarm).view(), id);
+      // The next renewal replaces one that fails, for example during an election.
+      await Promise.allSettled([updateImport(ports, id, inner, (_view, restore, now) => uploadRenewal(restore, now))]);
+    }
+  };
+  const renewing = renew().catch((error: unknown) => ended.abort(error));
+  try {
+    const volume = Volumes[0]?.Volume;
+    assert(volume !== undefined, 'an import has one volume');
+    const archive = bodyChunks(clock, request);
+    return [await requireVolumes(ports).stageImport(NodeID, { operationId: id, volume }, sizeBytes, archive, inner)];
+  } finally {
+    ended.abort();
+    await renewing;
+  }
+}
+
+async function updateImport(
+  { swarm }: ApiPorts,
+  id: string,
+  signal: AbortSignal,
+  change: (view: View, restore: VolumeRestore, now: Instant) => Transaction,
+): Promise<void> {
+  await commit(swarm, signal, 'the import', (view, now) => change(view, requireStaging(view, id), now));
+}
+
+function requireStaging(view: View, id: string): VolumeRestore {
+  const restore = findImport(view, id);
+  const { Phase, Error: reason = Phase } = restore.Status;
+  if (Phase !== 'staging')
+    throw controlError('volume-refused', { reason: `the upload of import ${id} has ended: ${reason}` });
+  return restore;
+}
+
+function findImport(view: View, id: string): VolumeRestore {
+  const restore = view.get('volumeRestore', id);
+  if (restore === undefined) throw controlError('object-not-found', { object: 'import', id });
+  return restore;
+}

@@ -1,0 +1,72 @@
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { buildArchive, inChunks, type Member, member } from '../../../test/support/images/archive.ts';
+import { saveExport } from './export-destination.ts';
+import { openImportSource } from './import-source.ts';
+
+const never = new AbortController().signal;
+let root: string;
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'ruche-transfer-'));
+});
+afterEach(() => rm(root, { recursive: true }));
+
+const save = (name: string, members: readonly Member[]) =>
+  saveExport(join(root, name), inChunks(buildArchive(members)), never);
+
+test.each([
+  'out',
+  'out.tar',
+  'out.tgz',
+])('an export to %s can be imported again, and is never overwritten', async (name) => {
+  await save(name, [{ name: 'table', body: 'orders', mode: 0o662 }]);
+  await expect(save(name, [])).rejects.toMatchObject({ code: 'output-file-exists' });
+  const source = await openImportSource(join(root, name));
+  await saveExport(join(root, 'copy'), source.read(never), never);
+  const table = join(root, 'copy/table');
+  expect([await readFile(table, 'utf8'), (await stat(table)).mode & 0o777]).toEqual(['orders', 0o662]);
+});
+
+test.each(['out', 'out.tar', 'out.tgz'])('an export to %s that fails at its very end leaves nothing', async (name) => {
+  async function* archive() {
+    yield buildArchive([member('table')]);
+    throw new Error('cut');
+  }
+  await expect(saveExport(join(root, name), archive(), never)).rejects.toThrow('cut');
+  expect(await readdir(root)).toEqual([]);
+});
+
+test.each<[string, Member[]]>([
+  ['a path outside', [member('../../marker')]],
+  ['a write through a link', [member('up -> ../..'), member('up/marker')]],
+  ['a setuid file', [{ name: 'shell', mode: 0o4755 }]],
+  ['a device', [{ name: 'null', kind: 'characterDevice', deviceMajor: 1, deviceMinor: 3 }]],
+])('an export to a directory rejects %s', async (_what, members) => {
+  await expect(save('out', members)).rejects.toThrow();
+  expect(await readdir(root)).toEqual([]);
+});
+
+test('an import fails if a file changes while its directory is read', async () => {
+  await mkdir(join(root, 'base'));
+  await writeFile(join(root, 'base/table'), 'one');
+  async function* readWhileWriting() {
+    for await (const chunk of (await openImportSource(root)).read(never)) {
+      await writeFile(join(root, 'base/table'), 'one, two');
+      yield chunk;
+    }
+  }
+  await expect(buffer(readWhileWriting())).rejects.toThrow('stop the application');
+});
+
+test.each([
+  [['data/', 'data/table'], expect.stringContaining('becomes a subdirectory')],
+  [['./'], expect.stringContaining('has no files')],
+  [['./', './data/table'], undefined],
+  [['table'], undefined],
+])('an import checks the layout of the archive %j', async (names, warning) => {
+  await save('in.tar', names.map(member));
+  expect((await openImportSource(join(root, 'in.tar'))).warning).toEqual(warning);
+});

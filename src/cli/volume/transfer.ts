@@ -1,0 +1,100 @@
+/** Implements `ruche volume import` and `ruche volume export`. */
+import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
+import type { RestoreInfo, TransferPlan } from '../../contract/index.ts';
+import { errorCode } from '../../os/index.ts';
+import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
+import { cancelOnInterrupt } from '../interrupt.ts';
+import { printNote, printPlain } from '../output.ts';
+import { confirm } from '../prompt.ts';
+import { checkDestination, saveExport } from './export-destination.ts';
+import { type ImportSource, openImportSource } from './import-source.ts';
+import { withByteProgress } from './output.ts';
+import { awaitRestore } from './restore.ts';
+
+const IMPORT = '/ruche/v1/volume-import';
+const EXPORT = '/ruche/v1/volume-export';
+
+interface TransferFlags extends ConnectionOptions {
+  readonly node?: string;
+  readonly stack?: string;
+  readonly dryRun?: true;
+  readonly yes?: true;
+}
+
+export async function importVolume(name: string, path: string, flags: TransferFlags): Promise<void> {
+  const daemon = await resolveDaemon(flags);
+  const { plan, query } = await fetchPlan(daemon, IMPORT, name, flags);
+  printNote(`Reading ${path === '-' ? 'the standard input' : path}`);
+  const source = await openImportSource(path);
+  if (!(await confirmPlan(plan, source.warning, flags))) return;
+  query.set('size', String(source.sizeBytes));
+  const { ID } = await upload(daemon, `${IMPORT}?${query}`, source);
+  await awaitRestore(daemon, ID, 'import');
+}
+
+/** A source that fails cuts the request off, as Ctrl-C does, and the manager then discards what it has received. */
+async function upload(daemon: DaemonAddress, path: string, source: ImportSource): Promise<RestoreInfo> {
+  const ended = new AbortController();
+  async function* archive() {
+    try {
+      yield* withByteProgress('Sent', source.read(ended.signal));
+    } catch (error) {
+      ended.abort(error);
+      throw error;
+    }
+  }
+  try {
+    return JSON.parse(await putBytes(daemon, path, archive(), ended.signal));
+  } catch (error) {
+    // The error of the source is the cause of the connection's.
+    ended.signal.throwIfAborted();
+    throw error;
+  } finally {
+    ended.abort();
+  }
+}
+
+export async function exportVolume(name: string, path: string, flags: TransferFlags): Promise<void> {
+  const losesOwners = checkDestination(path) === 'directory' && process.getuid?.() !== 0;
+  const warning = losesOwners
+    ? 'the files will belong to you; to keep their owners, export to a .tar file or run as root'
+    : undefined;
+  const daemon = await resolveDaemon(flags);
+  const { plan, query } = await fetchPlan(daemon, EXPORT, name, flags);
+  if (!(await confirmPlan(plan, warning, flags))) return;
+
+  const ended = new AbortController();
+  async function* archive() {
+    try {
+      yield* await openDownload(daemon, `${EXPORT}?${query}`, {}, ended.signal);
+    } catch (cause) {
+      throw errorCode(cause) === 'ECONNRESET' ? clientError('download-incomplete', { file: path, cause }) : cause;
+    }
+  }
+  const saving = saveExport(path, withByteProgress('Received', archive()), ended.signal).finally(() => ended.abort());
+  const cancel = async () => {
+    ended.abort();
+    await Promise.allSettled([saving]);
+    return 'The export was interrupted.';
+  };
+  await cancelOnInterrupt(cancel, () => saving);
+  printPlain(`Exported volume ${name} on ${plan.Hostname} to ${path}.`);
+}
+
+/** Returns a plan, and the query that carries it out. */
+async function fetchPlan(daemon: DaemonAddress, endpoint: string, name: string, { node, stack }: TransferFlags) {
+  const query = new URLSearchParams({ name, ...(node && { node }), ...(stack && { stack }) });
+  const plan = await fetchApi<TransferPlan>(daemon, `${endpoint}/plan?${query}`, { since: '0.4', timeoutMs: 0 });
+  query.set('node', plan.NodeID);
+  query.set('confirmed', String(plan.NeedsConfirmation));
+  return { plan, query };
+}
+
+/** Prints a plan, and prompts if necessary. Returns false in a dry run. */
+async function confirmPlan(plan: TransferPlan, warning: string | undefined, flags: TransferFlags): Promise<boolean> {
+  printPlain(...plan.Steps);
+  if (warning !== undefined) printPlain(`Warning: ${warning}.`);
+  if (flags.dryRun) return false;
+  if ((plan.NeedsConfirmation || warning !== undefined) && !flags.yes) await confirm('Continue?');
+  return true;
+}
