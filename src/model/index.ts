@@ -473,6 +473,7 @@ export {
   isWithinPath,
   localVolumeMounts,
   normalPath,
+  potentialDataMounts,
   recordedMounts,
   volumeAffinityOf,
 } from './service/local-volumes.ts';

@@ -1,4 +1,4 @@
-import { dataNameOf, describeVolumes, isTerminal } from '../../model/index.ts';
+import { dataNameOf, describeVolumes, isTerminal, type Mount, potentialDataMounts } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 import type { TaskEntry } from '../state/task-manager-state.ts';
 import { isToBeRemoved, shouldRun } from './observe.ts';
@@ -6,26 +6,56 @@ import { isToBeRemoved, shouldRun } from './observe.ts';
 type Entry = Pick<TaskEntry, 'task' | 'template' | 'machine'>;
 
 /**
- * Returns the error for a task that must not start yet, because an earlier task on this node may still write to its required data.
+ * Returns the error for a task that must not start yet, because an earlier task on this node may still write to its data.
  *
  * The scheduler waits for the predecessors that it knows. It does not know a task that was deleted or orphaned while this node was away,
- * or one that is missing from a restored state, and it does not wait on behalf of global tasks.
+ * or one that is missing from a restored state. It does not wait on behalf of global tasks, or for data that has no record.
  */
-export function predecessorError({ task }: Entry, entries: Iterable<Entry>): Error | undefined {
-  if (task.Volumes === undefined) return undefined;
-  for (const { task: other, template, machine } of entries) {
-    const mayWrite = machine.container?.phase === 'running' || machine.step?.kind === 'start' || machine.needsInspect;
-    if (other === task || !mayWrite || (shouldRun(machine) && !isTerminal(machine.status.State))) continue;
-    const isSameSlot = other.ServiceID === task.ServiceID && other.Slot === task.Slot;
-    if (!isSameSlot && !isToBeRemoved(machine)) continue;
-    // A task of version 0.3 has no bindings.
-    const mounts = template?.Spec.ContainerSpec?.Mounts ?? [];
-    const names = other.Volumes?.map(({ Name }) => Name) ?? mounts.map(dataNameOf);
-    const shared = task.Volumes.find(({ Name }) => names.includes(Name));
-    if (shared !== undefined)
+export function predecessorError(entry: Entry, entries: Iterable<Entry>): Error | undefined {
+  const { task } = entry;
+  if (task.Volumes === undefined && writableMounts(entry).length === 0) return undefined;
+  const others = [...entries].filter((other) => other.task !== task);
+  // A service that has been running beside another one is not its successor.
+  const isNewHere = !others.some((other) => other.task.ServiceID === task.ServiceID && hasStarted(other));
+  if (task.Volumes === undefined && !isNewHere) return undefined;
+  for (const other of others.filter(isStopping)) {
+    const name = task.Volumes === undefined ? findInheritedMount(entry, other) : findRequiredVolume(entry, other);
+    if (name !== undefined)
       return agentError('volume-unavailable', {
-        reason: `task ${other.ID} has not stopped using ${describeVolumes([shared.Name])} yet`,
+        reason: `task ${other.task.ID} has not stopped using ${describeVolumes([name])} yet`,
       });
   }
   return undefined;
+}
+
+function isStopping({ machine }: Entry): boolean {
+  const mayWrite = machine.container?.phase === 'running' || machine.step?.kind === 'start' || machine.needsInspect;
+  return mayWrite && (!shouldRun(machine) || isTerminal(machine.status.State));
+}
+
+function hasStarted({ machine: { container } }: Entry): boolean {
+  return container !== undefined && container.phase !== 'created';
+}
+
+function findRequiredVolume({ task }: Entry, { task: other, template, machine }: Entry): string | undefined {
+  const isSameSlot = other.ServiceID === task.ServiceID && other.Slot === task.Slot;
+  if (!isSameSlot && !isToBeRemoved(machine)) return undefined;
+  // A task of version 0.3 has no bindings.
+  const mounts = template?.Spec.ContainerSpec?.Mounts ?? [];
+  const names = other.Volumes?.map(({ Name }) => Name) ?? mounts.map(dataNameOf);
+  return task.Volumes?.find(({ Name }) => names.includes(Name))?.Name;
+}
+
+/** Recognizes a rename by `docker stack deploy --prune`, which creates the new service while the tasks of the old one are stopping. */
+function findInheritedMount(entry: Entry, other: Entry): string | undefined {
+  if (other.task.ServiceID === entry.task.ServiceID || !isToBeRemoved(other.machine)) return undefined;
+  const written = writableMounts(other).map(dataNameOf);
+  return writableMounts(entry)
+    .map(dataNameOf)
+    .find((name) => written.includes(name));
+}
+
+function writableMounts({ template }: Entry): readonly Mount[] {
+  if (template?.Spec.ContainerSpec?.Mounts === undefined) return [];
+  return potentialDataMounts({ Labels: template.ServiceLabels ?? {}, TaskTemplate: template.Spec });
 }

@@ -101,6 +101,11 @@ export function dataMounts(spec: ServiceSpec): readonly Mount[] {
   return recordedMounts(spec).filter(({ ReadOnly }) => ReadOnly !== true);
 }
 
+/** Returns what `dataMounts` would with required affinity, which includes host paths. */
+export function potentialDataMounts(spec: ServiceSpec): readonly Mount[] {
+  return dataMounts({ ...spec, Labels: { ...spec.Labels, 'ruche.volume.affinity': 'require' } });
+}
+
 /** Returns the name that the record of a mount has. */
 export function dataNameOf({ Source = '' }: Mount): string {
   return isHostPath(Source) ? normalPath(Source) : Source;

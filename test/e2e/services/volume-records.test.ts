@@ -188,6 +188,27 @@ async function apiPrune(node: string): Promise<unknown> {
 }
 
 describe('in a cluster', { timeout: 400_000 }, () => {
+  test('a rename by docker stack deploy --prune never has two writers, even without labels', async () => {
+    const kinds = {
+      named: { volumes: ['named:/data'], ...pinnedTo('node2') },
+      path: { volumes: ['/srv:/data'], ...pinnedTo('node2') },
+      global: { volumes: ['global:/data'], deploy: { ...pinnedTo('node2').deploy, mode: 'global' } },
+    };
+    const file = join(directory, 'prune.json');
+    for (const name of ['old', 'new']) {
+      const command = ['sh', '-c', `while :; do echo ${name} >> /data/log; sleep 0.2; done`];
+      const services = Object.fromEntries(
+        Object.entries(kinds).map(([kind, keys]) => [`${name}-${kind}`, { image: 'busybox', command, ...keys }]),
+      );
+      await writeFile(file, JSON.stringify({ version: '3.8', services, volumes: { named: {}, global: {} } }));
+      await docker(`stack deploy --prune --resolve-image never -c ${file} prune`);
+      for (const service of Object.keys(services)) await runningTask(`prune_${service}`);
+    }
+    for (const kind of Object.keys(kinds))
+      expect(await inside(`prune_new-${kind}`, 'uniq /data/log'), kind).toBe('old\nnew');
+    await ruche('stack rm prune');
+  });
+
   test('an external volume is looked up on the nodes', async () => {
     const external = { external: true, name: 'orders' };
     await expect(deploy('ext', 'db', {}, external)).rejects.toThrow('the external volume orders is on no node');
