@@ -196,6 +196,7 @@ export {
   type TagLookup,
   tagLookups,
   taskEffects,
+  untrackedDataWarnings,
   type VolumeInventory,
   volumesToLookUp,
   withExistingVolumes,

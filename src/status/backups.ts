@@ -6,6 +6,7 @@ import {
   backupSubjects,
   findRepository,
   stackOf,
+  untrackedDataWarnings,
   volumeRecordProblems,
 } from '../control/index.ts';
 import {
@@ -83,6 +84,7 @@ export function backupWarnings(
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const { problems, notes } = moveWarnings(view, permissions);
   problems.push(...volumeRecordProblems(view, permissions));
+  notes.push(...untrackedDataWarnings(view, permissions));
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     // Without a schedule, the user has asked for the backup and has seen its error.

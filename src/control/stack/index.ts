@@ -36,4 +36,5 @@ export { decideRotation, type RotationScope, type RotationStep } from './rotatio
 export { routeTransferLoop } from './route-transfer.ts';
 export { decideSubmission, rollbackTarget, type Submission } from './submit.ts';
 export { type TagLookup, tagLookups } from './tags.ts';
+export { untrackedDataWarnings } from './untracked-data.ts';
 export { stackVolumeSites } from './volumes.ts';

@@ -16,6 +16,7 @@ import { affinityWarnings } from '../affinity/index.ts';
 import { controlError } from '../errors.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { unchanged } from '../runtime/writes.ts';
+import { hasVolumeRecords } from '../volumes/index.ts';
 import { initialMeta, timeOfDay, UNSCHEDULED_WARNING, type WriteContext } from '../writes/index.ts';
 import { baselineWarnings, takeBaseline } from './baseline.ts';
 import { type Candidate, liveContent } from './candidate.ts';
@@ -30,6 +31,7 @@ import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
 import { checkDistinctRoutes, plannedRouteOwners, routeGapWarnings } from './route-order.ts';
+import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
 import { writeService } from './write-service.ts';
 
@@ -86,7 +88,10 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   if (origin === 'removal') checkNoRuns(view, name);
 
   const changes = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: candidate.kept });
-  if (stored !== undefined && !hasFailed(stored) && fallback?.number !== undefined) {
+  const tracksData = origin === 'deploy' && !candidate.kept?.size && hasVolumeRecords(view);
+  // Such a deployment gets a revision even if it changes nothing, because that ends the warning in the status.
+  const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
+  if (stored !== undefined && !hasFailed(stored) && !adoptsData && fallback?.number !== undefined) {
     const isUnchanged = changes.every(({ action }) => action === 'none') && hasSameOrder(fallback.content, content);
     // A stack that is not ready gets a deployment anyway, so that the result tells whether it runs.
     if (isUnchanged && isStackReady(view, name, now)) return { changes, warnings: [], revision: fallback.number };
@@ -106,6 +111,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   const { added, revision, adopted, runningRevision } = newRevisions(candidate, stored, fallback, changes, options);
   const records = [...(stored?.History ?? []), ...added.map(({ record }) => record)];
   const dropped = expiredRecords(records, runningRevision);
+  const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
   const stack: StoredStack = {
     ID: stackId(name),
     ...initialMeta(view, now),
@@ -120,6 +126,7 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
     Volumes: rememberVolumes(view, name, stored?.Volumes ?? []),
+    ...(TracksDataSince !== undefined && { TracksDataSince }),
     Internal: { Revision: 0 },
   };
   const transaction: Transaction = {

@@ -8,10 +8,12 @@ import {
   type Mount,
   type Node,
   nameOf,
+  Permissions,
   STACK_LABEL,
   type VolumeCheck,
   type VolumeRecord,
 } from '../../model/index.ts';
+import { untrackedDataWarnings } from '../stack/index.ts';
 import { volumeCheckJob } from './check-job.ts';
 import { recordRemoval, volumeReset } from './discard.ts';
 import { volumeRecordProblems } from './problems.ts';
@@ -270,4 +272,24 @@ test.each([0, 1, 3])('adopts the volumes of version 0.3 without a restart, with 
   expect(world.records).toMatchObject(
     Array(3).fill({ Stack: 'shop', State: 'unmarked', IsRequired: true, Claims: [{ Slot: 1 }] }),
   );
+});
+
+test('warns about a stack of version 0.3 until it is deployed again, even without a change', () => {
+  const world = new DataWorld(1, LEVEL_0_3);
+  const Mode = { Replicated: { Replicas: 2 } };
+  const services = [
+    stateful('db'),
+    service('files', 'web:1', { Mode, container: { Mounts: [hostPath('/srv/files')] } }),
+    service('web', 'web:1', { Mode }),
+  ];
+  world.deploy(services);
+  world.setFeatureLevel(LEVEL_0_4);
+  world.run(10);
+  const tasks = world.taskIds('db');
+  expect(untrackedDataWarnings(world.view, undefined)).toEqual([
+    { Stack: 'shop', Message: expect.stringContaining('of shop_db and shop_files can lose') },
+  ]);
+  expect(untrackedDataWarnings(world.view, new Permissions([{ Role: 'viewer', Stack: 'blog' }]))).toEqual([]);
+  world.deploy(services);
+  expect([untrackedDataWarnings(world.view, undefined), world.taskIds('db')]).toEqual([[], tasks]);
 });

@@ -136,6 +136,8 @@ export interface StoredStack extends Meta {
   readonly Deployment: Deployment;
   /** Where version 0.3 has seen the volumes. From the next feature level on, they become volume records, and the list stays empty. */
   readonly Volumes: readonly StackVolumeSite[];
+  /** The first revision that was deployed with volume records. Earlier ones do not treat anonymous volumes and host paths as data. */
+  readonly TracksDataSince?: number;
   readonly Internal: InternalMeta;
 }
 
@@ -147,7 +149,8 @@ export function isInProgress(state: DeploymentState): boolean {
 
 export const stackKind: Kind<StoredStack, 'has'> = {
   level: LEVEL_0_3,
-  features: ({ Deployment }) => [
+  features: ({ Deployment, TracksDataSince }) => [
+    ...(TracksDataSince === undefined ? [] : [{ name: 'volume records', level: LEVEL_0_4 } as const]),
     ...(Deployment.Stopping === undefined ? [] : [{ name: 'counting stopping tasks', level: LEVEL_0_4 } as const]),
     ...(Deployment.Services.some(({ FailingBefore }) => FailingBefore !== undefined)
       ? [{ name: 'tolerating earlier failures', level: LEVEL_0_4 } as const]
