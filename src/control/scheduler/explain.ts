@@ -5,14 +5,24 @@ import {
   type Node,
   type NodeCondition,
   type NodeId,
+  recordedMounts,
   type Service,
   type ServiceId,
   type Task,
+  type VolumeSite,
+  volumeAffinityOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { AffinityCheck, locateInStore, relatedServices, relationsOf } from '../affinity/index.ts';
 import { blockingConditions, cachedToleratedConditions, isLive, newestOf } from '../tasks/index.ts';
-import { findVolumeSites } from '../volumes/index.ts';
+import {
+  dataQueryOf,
+  describeRecordProblem,
+  findVolumeRecord,
+  findVolumeSites,
+  locateData,
+  siteOfRecords,
+} from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
@@ -153,7 +163,8 @@ export interface VolumeExplanation {
 
 /** Explains where the data of a service's slots is, what their tasks wait for, and where moved tasks left data. */
 export function explainVolumes(view: View, serviceId: ServiceId): readonly VolumeExplanation[] {
-  return findVolumeSites(view, serviceId).flatMap((site) => {
+  const sites = findVolumeSites(view, serviceId);
+  const ofSites = sites.flatMap((site) => {
     const { Slot: slot } = site;
     const at = ({ NodeID, Hostname }: { NodeID: NodeId; Hostname: string }, text: string) => ({
       nodeId: NodeID,
@@ -167,6 +178,28 @@ export function explainVolumes(view: View, serviceId: ServiceId): readonly Volum
     if (notice?.Kind === 'moved') explanations.push(at(notice, notice.Message));
     if (task?.Status.State === 'pending')
       explanations.push(at(site, `task ${task.ID} is pending: ${task.Status.Err ?? task.Status.Message}`));
+    for (const text of problemsAt(view, site)) explanations.push(at(site, text));
     return explanations;
   });
+  const slotsWithSite = new Set(sites.map(({ Slot }) => Slot));
+  const firstTasks = [...view.tasksOfService(serviceId)].filter(
+    (task) => isLive(task) && !slotsWithSite.has(task.Slot) && task.Slot > 0,
+  );
+  return [...ofSites, ...firstTasks.flatMap((task) => explainFollowedData(view, task))];
+}
+
+/** A task of a renamed service, or one that only reads, follows data that its slot has not written. */
+function explainFollowedData(view: View, task: Task): VolumeExplanation[] {
+  const query = dataQueryOf(view, task);
+  if (recordedMounts(query.spec).length === 0 || volumeAffinityOf(query.spec) === 'none') return [];
+  const data = locateData(view, query);
+  const site = data.kind === 'anywhere' ? undefined : siteOfRecords(data.records);
+  if (site === undefined) return [];
+  const texts = [`needs ${describeVolumes(site.Volumes)} on this node`, ...problemsAt(view, site)];
+  return texts.map((text) => ({ nodeId: site.NodeID, hostname: site.Hostname, slot: task.Slot, text }));
+}
+
+function problemsAt(view: View, { NodeID, Volumes }: VolumeSite): string[] {
+  const records = Volumes.flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
+  return records.flatMap((record) => describeRecordProblem(view, record) ?? []);
 }

@@ -13,6 +13,9 @@ import {
   type VolumeCheck,
   type VolumeRecord,
 } from '../../model/index.ts';
+import { Forecast } from '../forecast/index.ts';
+import { runToCompletion } from '../runtime/steps.ts';
+import { explainVolumes } from '../scheduler/index.ts';
 import { untrackedDataWarnings } from '../stack/index.ts';
 import { volumeCheckJob } from './check-job.ts';
 import { recordRemoval, volumeReset } from './discard.ts';
@@ -82,6 +85,46 @@ describe.each([
     expect(only(world.live(world.named('postgres').ID)).Internal.Volumes).toMatchObject([
       { ID, State: expect.stringContaining('marked') },
     ]);
+  });
+
+  test.each([
+    ['together with', 'a', true],
+    ['together with', 'z', true],
+    ['after', 'a', false],
+  ])('attracts a reader that is deployed %s its writer (%s)', (_when, key, isTogether) => {
+    for (const on of ['host1', 'host3']) {
+      const world = new DataWorld();
+      const writer = stateful('db', { Mounts: [mount], on });
+      if (!isTogether) world.deploy([writer]);
+      world.deploy([stateful(key, { Mounts: [{ ...shared, ReadOnly: true }], Replicas: 2 }), writer]);
+      expect(world.hostsOf(key)).toEqual([on, on]);
+    }
+  });
+
+  test('is named in the forecast for a drain of its node', () => {
+    const world = new DataWorld();
+    world.deploy([stateful('db', { Mounts: [mount] })]);
+    const [{ NodeID } = expect.unreachable()] = world.records;
+    const forecast = runToCompletion(Forecast.of(world.view, world.clock.now(), world.random));
+    const { services } = runToCompletion(forecast.predict({ drain: [NodeID] }));
+    expect(services).toMatchObject([
+      { replicas: [{ kind: 'pending', lostData: { NodeID, Volumes: [mount.Source] } }] },
+    ]);
+  });
+
+  test('is explained with its problem, also for a renamed service that has not run yet', () => {
+    const world = new DataWorld();
+    const explain = (key: string) =>
+      explainVolumes(world.view, world.named(key).ID).map(({ hostname, text }) => `${hostname}: ${text}`);
+    const problem = expect.stringContaining(`${mount.Source} is missing on host2`);
+    world.deploy([stateful('db', { Mounts: [mount], on: 'host2' })]);
+    world.report('host2', { problem: 'missing' });
+    expect(explain('db')).toEqual([expect.stringContaining('host2: last ran here'), problem]);
+    world.remove();
+    world.setAvailability(world.host('host2').ID, 'drain');
+    world.createService(stateful('postgres', { Mounts: [mount] }).Spec ?? {});
+    world.run(10);
+    expect(explain('postgres')).toEqual([expect.stringContaining('host2: needs'), problem]);
   });
 
   test('is created on one node for services that start together', () => {
