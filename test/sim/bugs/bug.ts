@@ -28,6 +28,8 @@ export interface Bug {
    * only costs time.
    */
   readonly seed?: number;
+  /** If it is set, only a failure whose message contains it counts as a detection. */
+  readonly symptom?: string;
   /** Returns the seams that inject the bug into one run. `random` is private to that run. */
   readonly seams: (random: Random) => Partial<Seams>;
 }

@@ -22,4 +22,36 @@ export const dataBugs: readonly Bug[] = [
       return { ...message, assignments: { ...message.assignments, tasks } };
     },
   }),
+  {
+    ...dataBug('successor-starts-early', "neither the leader nor the node waits for a removed service's task", {
+      loops: mapWrites((change) => {
+        const isRemoved = change.kind === 'put' && change.table === 'task' && change.object.DesiredState === 'remove';
+        return isRemoved ? { kind: 'remove', table: 'task', id: change.object.ID } : change;
+      }),
+      toAgent(message) {
+        if (message.kind !== 'assignments') return message;
+        const tasks = message.assignments.tasks.map((task) => ({ ...task, Volumes: [] }));
+        return { ...message, assignments: { ...message.assignments, tasks } };
+      },
+    }),
+    symptom: 'two databases write',
+  },
+  {
+    ...dataBug('prune-deletes-data', 'a node does not note that a volume is required', {
+      volumeMark: (mark) => ({ ...mark, IsRequired: false }),
+    }),
+    symptom: 'a prune has deleted',
+  },
+  {
+    ...dataBug('old-copy-stays-usable', 'a node does not note that its copy was superseded', {
+      volumeMark: ({ IsSuperseded: _flag, ...mark }) => mark,
+    }),
+    symptom: 'its outdated copy',
+  },
+  {
+    ...dataBug('backup-of-empty-volume', 'a deleted volume is backed up under the ID of the original', {
+      sourceCheck: () => ({}),
+    }),
+    symptom: 'but not its data',
+  },
 ];

@@ -1,5 +1,6 @@
 import { taskIdOf } from '../../../src/model/index.ts';
 import { LEDGER, SHARER } from '../workload/data.ts';
+import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
 import { volumeNamesOf } from '../world/host-volumes.ts';
 import type { Invariant } from './invariant.ts';
@@ -15,7 +16,7 @@ export const dataSurvives: Invariant = {
   description:
     'a database and its successor never write together, and a task has every acknowledged entry unless the user has given it up',
   observe: (world) => {
-    const { acknowledged } = world.data;
+    const { acknowledged, lastEntries, snapshots } = world.data;
     return {
       onContainerEvent: (host, { kind, id }) => {
         if (kind !== 'started') return;
@@ -31,6 +32,9 @@ export const dataSurvives: Invariant = {
       },
       onTick: (view) => {
         if (world.scenario.plan.workload.dataEveryMs === undefined) return;
+        for (const { ID, Volume, entries, expectedEntry } of snapshots)
+          if (expectedEntry !== undefined && !entries.includes(expectedEntry))
+            world.fail(name, `snapshot ${ID} has the ID of ${Volume}, but not its data`);
         for (const host of world.hosts.values())
           for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
             const { entries } = host.data.open(volume);
@@ -41,7 +45,10 @@ export const dataSurvives: Invariant = {
             const lost = new Set(expected).difference(new Set(entries));
             if (lost.size > 0)
               world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
-            if (isDatabase) acknowledged.set(volume, [...expected, world.timeline.now]);
+            if (!isDatabase) continue;
+            acknowledged.set(volume, [...expected, world.timeline.now]);
+            for (const binding of task.Internal.Volumes ?? [])
+              lastEntries.set(generationKey(binding), world.timeline.now);
           }
       },
     };

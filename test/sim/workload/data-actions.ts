@@ -13,7 +13,7 @@ import {
   volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
-import { DEFAULT_RETENTION, newId } from '../../../src/model/index.ts';
+import { bindingOf, DEFAULT_RETENTION, newId } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { DataAction } from '../plan/request.ts';
 import { randomStream } from '../virtual/index.ts';
@@ -27,6 +27,7 @@ const never = new AbortController().signal;
 export async function applyDataAction(world: World, action: DataAction): Promise<void> {
   const { kind } = action;
   world.trace.record('client', JSON.stringify(action));
+  await checkOutdatedCopies(world);
   if (kind === 'prune' || kind === 'delete') return await removeUnusedVolumes(world, kind);
   const server = world.client.server();
   if (server === undefined) return;
@@ -82,6 +83,18 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
       const isCurrent = entries.length > 0 && view !== undefined && findVolumeRecord(view, nodeId, name) !== undefined;
       if (kind === 'prune' && isCurrent) world.fail('data-survives', `a prune has deleted the current copy of ${name}`);
       data.volumes.delete(name);
+    }
+  }
+}
+
+/** Sends each node the binding that a task would have after an older state of the cluster was restored. */
+async function checkOutdatedCopies(world: World): Promise<void> {
+  for (const record of [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])]) {
+    for (const { name, nodeId, data } of world.hosts.values()) {
+      if (nodeId === record.NodeID || record.OldCopies?.includes(nodeId)) continue;
+      const { generation } = await data.marks.check({ ...bindingOf(record), Generation: 1, State: 'marked' }, never);
+      if (generation !== undefined && generation <= record.Generation)
+        world.fail('data-survives', `${name} would start a task on its outdated copy of ${record.Name}`);
     }
   }
 }

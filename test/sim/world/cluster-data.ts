@@ -8,23 +8,36 @@ import {
   type VolumeCheckIo,
   type VolumeIo,
 } from '../../../src/control/index.ts';
-import { type BackupSnapshot, type NodeId, nameOf, STACK_LABEL } from '../../../src/model/index.ts';
+import { type BackupSnapshot, type NodeId, nameOf, STACK_LABEL, type VolumeBinding } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { requireRecordedData } from '../../../src/volumes/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
+import type { Seams } from './seams.ts';
 
 const MAX_LATENCY_MS = 500;
 
 /** Runs some work on a node. The request or the response is lost if the node is unreachable at that time. */
 type Call = <T>(nodeId: NodeId, signal: AbortSignal, work: (host: Host) => T | Promise<T>) => Promise<T>;
 
+interface SimulatedSnapshot extends BackupSnapshot {
+  readonly entries: readonly number[];
+  /** The last entry that was acknowledged under the snapshot's volume ID before the backup started. */
+  readonly expectedEntry: number | undefined;
+}
+
+export function generationKey(volume: Pick<VolumeBinding, 'ID' | 'Generation'> | undefined): string {
+  return `${volume?.ID}/${volume?.Generation}`;
+}
+
 /** The data of a simulated cluster, and the I/O of the real jobs that check, move, back up and restore it. */
 export class ClusterData {
   /** The entries of each volume that clients have seen. Only a restore or a reset removes any. */
   readonly acknowledged = new Map<string, readonly number[]>();
-  readonly snapshots: Array<BackupSnapshot & { readonly entries: readonly number[] }> = [];
+  /** The last acknowledged entry of each generation of a record, by `generationKey`. Nothing removes one. */
+  readonly lastEntries = new Map<string, number>();
+  readonly snapshots: SimulatedSnapshot[] = [];
   /** Returns the host of a node if its daemon runs and can be reached. */
   readonly reach: (nodeId: NodeId) => Host | undefined;
 
@@ -32,7 +45,7 @@ export class ClusterData {
     this.reach = reach;
   }
 
-  leaderIo({ clock, random }: JobEnvironment, view: () => View): VolumeIo {
+  leaderIo({ clock, random }: JobEnvironment, view: () => View, { sourceCheck }: Seams): VolumeIo {
     const connect = async (nodeId: NodeId, signal: AbortSignal) => {
       await sleep(clock, 1 + random.below(MAX_LATENCY_MS), signal);
       signal.throwIfAborted();
@@ -54,10 +67,16 @@ export class ClusterData {
           for (const volume of volumes) await data.marks.supersede(volume, signal);
         }),
     } satisfies VolumeCheckIo;
+    const check: VolumeCheckIo['check'] = async (...request) => (await transport.check(...request)).map(sourceCheck);
     const read = async (nodeId: NodeId, name: string, signal: AbortSignal) => {
+      const lastEntries = new Map(this.lastEntries);
       const entries = await call(nodeId, signal, ({ data }) => [...(data.volumes.get(name)?.entries ?? [])]);
-      const records = await requireRecordedData({ clock, transport }, view(), nodeId, [name], signal);
-      return { entries, VolumeIDs: records.map(({ ID }) => ID) };
+      const records = await requireRecordedData({ clock, transport: { check } }, view(), nodeId, [name], signal);
+      return {
+        entries,
+        expectedEntry: lastEntries.get(generationKey(records[0])),
+        VolumeIDs: records.map(({ ID }) => ID),
+      };
     };
     const stage = (nodeId: NodeId, key: string, entries: readonly number[], signal: AbortSignal) =>
       call(nodeId, signal, ({ data }) => {

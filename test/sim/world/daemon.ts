@@ -91,6 +91,7 @@ export class Daemon {
     this.#options = options;
     this.process = new Process(timeline, host.name);
     this.raftThread = new Process(timeline, host.name);
+    host.data.interceptMark = seams.volumeMark;
     this.#clock = seams.clock({ ...createClock(this.process, host.createProcessWallClock()), wall: host.wall });
     this.#caller = { process: this.process, link: host.link, clock: this.#clock };
     this.#identity = new SimulatedIdentity(host, () => this.#onRenewed());

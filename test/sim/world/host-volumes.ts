@@ -14,9 +14,11 @@ export class HostVolumes {
   readonly staged = new Map<string, readonly number[]>();
   readonly #files = new Map<string, VolumeMark>();
   #created = 0;
+  /** The daemon sets it to its seam. */
+  interceptMark = (mark: VolumeMark) => mark;
   readonly marks = new VolumeMarks({
     read: async (name) => this.#files.get(name),
-    write: async (mark) => void this.#files.set(mark.Name, mark),
+    write: async (mark) => void this.#files.set(mark.Name, this.interceptMark(mark)),
     remove: async (name) => void this.#files.delete(name),
     fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
   });

@@ -3,7 +3,9 @@ import type { Clock } from '../../../src/base/index.ts';
 import type { LeaderJob, Loop } from '../../../src/control/index.ts';
 import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
+import type { VolumeCheck } from '../../../src/model/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
+import type { VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 
@@ -24,6 +26,10 @@ export interface Seams {
   readonly engine: (engine: Engine) => Engine;
   readonly agentState: (storage: AgentStateStorage) => AgentStateStorage;
   readonly taskFiles: (files: TaskFiles) => TaskFiles;
+  /** Intercepts the mark of a volume before a node stores it. */
+  readonly volumeMark: (mark: VolumeMark) => VolumeMark;
+  /** Intercepts what a node reports about a volume that is about to be copied. */
+  readonly sourceCheck: (check: VolumeCheck) => VolumeCheck;
   /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;
@@ -51,6 +57,8 @@ export const defaultSeams: Seams = {
   engine: identity,
   agentState: identity,
   taskFiles: identity,
+  volumeMark: identity,
+  sourceCheck: identity,
   toAgent: identity,
   toManager: identity,
   queryManager: identity,
