@@ -5,19 +5,21 @@ import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, use
 import { Icon } from '../components/icon.tsx';
 import { Moves } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
-import { get, messageOf, refresh, remove } from '../data/api.ts';
+import { get, messageOf, post, refresh, remove, useApi, V1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { byName, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
-import type { NodeSummary, Service, TaskSummary } from '../data/types.ts';
+import type { DiscardPlan, NodeSummary, Service, TaskSummary, VolumeRecordInfo } from '../data/types.ts';
 
 /** Each node lists its own volumes, so a larger cluster is shown one node at a time. */
 const MAX_NODES = 48;
 /** This leaves some of the browser's six connections for other requests. */
 const PARALLELISM = 3;
 const NODE_TIMEOUT_MS = 10_000;
+const REFRESH_MS = 15_000;
+const RECORDS = `${V1}/volume-records`;
 const ANONYMOUS = /^([0-9a-f]{12})[0-9a-f]{52}$/;
 
 interface Volume {
@@ -27,9 +29,10 @@ interface Volume {
 }
 interface Row extends Volume {
   readonly ID: string;
-  readonly node: NodeSummary;
+  readonly node: Pick<NodeSummary, 'ID' | 'Name'>;
   /** Whether a container has the volume. That container may have stopped. */
   readonly isAttached: boolean;
+  readonly record?: VolumeRecordInfo;
 }
 
 async function readNode(node: NodeSummary, signal: AbortSignal): Promise<Row[]> {
@@ -60,11 +63,28 @@ async function readNodes(nodes: readonly NodeSummary[], signal: AbortSignal) {
       );
   };
   await Promise.all(Array.from({ length: PARALLELISM }, work));
+  return { volumes, missing: missing.sort(byName) };
+}
+
+/** Adds the cluster's records. They also cover what no node lists: host paths, lost volumes, and the data on nodes that are down. */
+function withRecords(volumes: readonly Row[], records: readonly VolumeRecordInfo[]): Row[] {
+  const rows = new Map(volumes.map((volume) => [volume.ID, volume]));
+  for (const record of records) {
+    const { Name, NodeID, Hostname, CreatedAt } = record;
+    const ID = `${NodeID}/${Name}`;
+    const Driver = Name.startsWith('/') ? 'host path' : 'local';
+    const row = rows.get(ID) ?? {
+      ID,
+      Name,
+      Driver,
+      CreatedAt,
+      node: { ID: NodeID, Name: Hostname },
+      isAttached: false,
+    };
+    rows.set(ID, { ...row, record });
+  }
   const rank = ({ Name }: Row) => Number(ANONYMOUS.test(Name));
-  return {
-    volumes: volumes.sort((a, b) => rank(a) - rank(b) || byName(a, b) || byName(a.node, b.node)),
-    missing: missing.sort(byName),
-  };
+  return [...rows.values()].sort((a, b) => rank(a) - rank(b) || byName(a, b) || byName(a.node, b.node));
 }
 
 /** Reports whether a task mounts a volume. It expands the placeholders that are common in volume names. */
@@ -94,10 +114,16 @@ export function Volumes() {
   const { data } = useQuery({
     queryKey: ['/volumes', only?.ID],
     queryFn: ({ signal }) => readNodes(only ? [only] : nodes, signal),
-    refetchInterval: 15_000,
+    refetchInterval: REFRESH_MS,
   });
-  const rows = data?.volumes.filter(({ Name, node }) => [Name, node.Name].some(matches)) ?? [];
+  const records = useApi<VolumeRecordInfo[]>(RECORDS, { everyMs: REFRESH_MS });
+  const shownRecords = records.data?.filter(({ NodeID }) => only === undefined || NodeID === only.ID) ?? [];
+  const volumes = withRecords(data?.volumes ?? [], shownRecords);
+  const rows = volumes.filter(({ Name, node }) => [Name, node.Name].some(matches));
   const services = new Map<string, Service>(specs.data?.map((service) => [service.ID, service]));
+  const serviceByName = new Map(specs.data?.map((service) => [service.Spec.Name, service]));
+  const claimantsOf = ({ record }: Row) =>
+    record?.Replicas.flatMap((replica) => serviceByName.get(replica.replace(/\.\w+$/, '')) ?? []) ?? [];
   const usersOf = (volume: Row) =>
     (tasksByNode.get(volume.node.ID) ?? []).filter(isActive).flatMap((task) => {
       const service = services.get(task.ServiceID);
@@ -121,16 +147,24 @@ export function Volumes() {
         </>
       }
     >
+      {shownRecords.map(
+        ({ ID, Problem }) =>
+          Problem && (
+            <Notice key={ID} tone="bad">
+              {Problem.replace(/^./, (first) => first.toUpperCase())}
+            </Notice>
+          ),
+      )}
       <BackupProblems />
       {data?.missing[0] && (
         <Notice tone="warn">
-          The volumes of these nodes are missing: {data.missing.map(({ Name }) => Name).join(', ')}.{' '}
+          Only the recorded volumes of these nodes are shown: {data.missing.map(({ Name }) => Name).join(', ')}.{' '}
           {data.missing.length > 1 ? 'Select a node to see why.' : sentence(data.missing[0].reason)}
         </Notice>
       )}
-      {!data || !specs.data ? (
-        <Loading error={specs.error} />
-      ) : data.volumes.length + data.missing.length === 0 ? (
+      {!data || !specs.data || !records.data ? (
+        <Loading error={specs.error ?? records.error} />
+      ) : volumes.length + data.missing.length === 0 ? (
         <Blank
           icon="volume"
           title={only ? `No volumes on ${only.Name}` : 'No volumes yet'}
@@ -150,20 +184,22 @@ export function Volumes() {
                   {Name.replace(ANONYMOUS, '$1…')}
                 </span>
               ),
-              Node: ({ node }) => <NodeLink id={node.ID} />,
+              Node: ({ node }) => (nodeById.has(node.ID) ? <NodeLink id={node.ID} /> : `${node.Name} (removed)`),
               'Used by': (volume) => (
                 <UsedBy
-                  services={[...new Set(usersOf(volume))]}
+                  services={[...new Set([...usersOf(volume), ...claimantsOf(volume)])]}
                   otherwise={volume.isAttached ? 'A running or stopped container' : 'Unused'}
                 />
               ),
+              Data: ({ record }) => describeData(record),
               Driver: ({ Driver }) => Driver,
               Created: ({ CreatedAt }) => CreatedAt && <Ago time={CreatedAt} />,
               'Last backup': ({ Name, node }) => {
                 const time = lastBackupOf(backups, node.ID, Name);
                 return time === undefined ? '–' : <Ago time={time} />;
               },
-              Actions: (volume) => <RemoveVolume volume={volume} />,
+              Actions: (volume) =>
+                volume.record ? <RemoveRecord record={volume.record} /> : <RemoveVolume volume={volume} />,
             }}
           />
         </Card>
@@ -171,6 +207,39 @@ export function Volumes() {
       <Moves />
       {(backups.length > 0 || rows.length > 0) && <Backups />}
     </Page>
+  );
+}
+
+function describeData(record: VolumeRecordInfo | undefined): string {
+  if (record === undefined) return 'Not tracked';
+  if (record.Problem !== undefined) return 'Needs attention';
+  return record.IsRequired ? 'Required' : 'Tracked';
+}
+
+/** A volume that was deleted only in its engine would count as lost. */
+function RemoveRecord({ record }: { record: VolumeRecordInfo }) {
+  const { Name, Hostname, Stack, Replicas } = record;
+  const denied = denial.operate(Stack) ?? (Replicas.length > 0 ? `It has the data of ${Replicas[0]}.` : undefined);
+  return (
+    <Action label="Remove" subject={`${Name} on ${Hostname}`} kind="quiet" denied={denied}>
+      <ConfirmRemoval record={record} />
+    </Action>
+  );
+}
+
+function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: VolumeRecordInfo }) {
+  const submit = (Plan?: string) => post<DiscardPlan>(`${RECORDS}/remove`, { Name, Node: NodeID, Plan });
+  const { data: plan, error } = useQuery({ queryKey: [`${RECORDS}/remove`, ID], queryFn: () => submit(), gcTime: 0 });
+  if (plan === undefined) return <Loading error={error} />;
+  return (
+    <Confirm
+      verb="Remove"
+      isDestructive
+      command={`ruche volume rm ${quote(Name)} --node ${quote(Hostname)}`}
+      run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refresh(RECORDS))}
+    >
+      {plan.Steps.join(' ')} This cannot be undone.
+    </Confirm>
   );
 }
 

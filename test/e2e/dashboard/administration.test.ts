@@ -144,6 +144,32 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     ]);
   });
 
+  test('show host paths and lost data, and remove a volume with its record only if no service has it', async () => {
+    await docker(
+      'node1',
+      'service create --no-resolve-image --name db --stop-signal KILL --constraint node.role==manager --label ruche.volume.affinity=require',
+      ...'--mount src=orders,dst=/a --mount src=lost,dst=/b --mount type=bind,src=/srv,dst=/c busybox sleep 1d'.split(
+        ' ',
+      ),
+    );
+    await docker('node1', 'service scale -d db=0');
+    await expect.poll(() => docker('node1', 'ps -aq -f volume=lost'), { timeout: WAIT_MS }).toBe('');
+    await docker('node1', 'volume rm lost');
+    await row(/\/srv node1 db Required host path/).waitFor();
+    await see(/Volume lost is missing on node1/);
+    expect(await button('Remove orders on node1').isDisabled()).toBe(true);
+    await expectAccessible(admin);
+
+    await docker('node1', 'service rm db');
+    for (const name of ['orders', 'lost', '/srv']) {
+      await button(`Remove ${name} on node1`).click();
+      await see(name === 'orders' ? /with all of its data/ : /No files are deleted/);
+      await submit();
+    }
+    expect(await docker('node1', 'volume ls -q')).toBe('spare');
+    expect(await fetchApi(swarm.socketOf('node1'), '/ruche/v1/volume-records')).toMatchObject([{ Name: 'shop_data1' }]);
+  });
+
   test('create an operator of one stack, who logs in on a phone and sees only that stack', async () => {
     await visit('/users');
     await button('Create a user').click();
