@@ -158,12 +158,12 @@ function completion(
     const service = view.get('service', ServiceID);
     return service === undefined ? [] : [{ service, slot }];
   });
-  const arrivals = Spec.Volumes.map(({ Volume, RecordID }) => ({
+  const relocated = Spec.Volumes.map(({ Volume, RecordID }) => ({
     volume: Volume,
     record: continuedRecord(view, Spec, Volume.Name, RecordID),
     formerId: RecordID,
   }));
-  return allOf([update, dataRelocation(view, { node, arrivals, slots }, context)]);
+  return allOf([update, dataRelocation(view, { node, relocated, slots }, context)]);
 }
 
 /** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */

@@ -209,7 +209,7 @@ function replan(view: View, { Spec }: VolumeMove): MovePlan | string {
   });
   if (!equalCanonical(essence(plan.spec), essence(Spec)))
     return 'the volumes or the tasks that use them have changed in the meantime';
-  return plan.refusal ?? plan;
+  return plan.rejection ?? plan;
 }
 
 function stopTasks(view: View, move: VolumeMove, TotalBytes: number, now: Instant): Transaction {
@@ -260,7 +260,7 @@ function switchToTarget(
       if (isLive(task) && !isAssigned(task))
         parts.push(replaceTask(task, { ...task, Internal: { ...task.Internal, MoveTo: target.ID } }));
   }
-  const arrivals = arrivalsFrom(view, move.Spec.Source.NodeID, move);
-  parts.push(dataRelocation(view, { node: target, arrivals, slots }, context));
+  const relocated = arrivalsFrom(view, move.Spec.Source.NodeID, move);
+  parts.push(dataRelocation(view, { node: target, relocated, slots }, context));
   return allOf([...parts, { preconditions: [unchanged('node', target)], changes: holdRelease(view, move.ID) }]);
 }

@@ -371,17 +371,17 @@ describe('the plan of a move', () => {
     const large = { TaskTemplate: { Resources: { Reservations: { MemoryBytes: 2 ** 30 } } } };
     const { world, plan } = start(stateful('db', undefined, large), stateful('worker', undefined, large));
     const small = world.addNode({ memoryMiB: 1_500 });
-    expect(plan(undefined, small).refusal).toContain(
+    expect(plan(undefined, small).rejection).toContain(
       `cannot run on ${nameOf('node', small)} (1 GiB of memory requested`,
     );
-    expect(plan().refusal).toBeUndefined();
+    expect(plan().rejection).toBeUndefined();
   });
 
   test("is refused if the target has another replica's data under the same name", () => {
     const { world, db, plan } = start(stateful('db'));
     world.updateService(db, () => stateful('db', undefined, {}, 2));
     world.run(10);
-    expect(plan(1).refusal).toContain('db.2 has its own data in volume data on host2');
+    expect(plan(1).rejection).toContain('db.2 has its own data in volume data on host2');
   });
 
   test.each([

@@ -43,7 +43,7 @@ export interface MovePlan {
   readonly services: readonly Service[];
   readonly warnings: readonly string[];
   /** Why the move cannot be done. Like the warnings, it can name any of `services`, so authorize the user before showing it. */
-  readonly refusal: string | undefined;
+  readonly rejection: string | undefined;
 }
 
 /** The replicas on one node that are connected by the volumes that they share. */
@@ -90,7 +90,7 @@ export function templatesOfMove(view: View, { Spec }: Pick<VolumeMove, 'Spec'>):
 /**
  * Decides which volumes and replicas move with a service. It does not authorize.
  *
- * @throws {RucheError} `move-impossible` if the request does not name data that could move. Other problems are in `refusal`.
+ * @throws {RucheError} `move-impossible` if the request does not name data that could move. Other problems are in `rejection`.
  */
 export function planMove(view: View, request: MoveRequest): MovePlan {
   const { service, target, previous } = request;
@@ -149,12 +149,12 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     ServiceIDs: services.map(({ ID }) => ID).sort(),
     HeldSlots: held.map(({ key }) => key).sort(),
   };
-  const refusal =
-    volumeRefusal(mounts) ??
-    neighborRefusal(group, { globalUsers, occupants }, source, target) ??
-    group.replicas.map((replica) => replicaRefusal(view, replica, source, target)).find(Boolean) ??
-    placementRefusal(view, group, target);
-  return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], refusal };
+  const rejection =
+    volumeRejection(mounts) ??
+    neighborRejection(group, { globalUsers, occupants }, source, target) ??
+    group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
+    placementRejection(view, group, target);
+  return { spec, replicas: group.replicas, services, warnings: [...new Set(warnings)], rejection };
 }
 
 /**
@@ -205,7 +205,7 @@ function findGroup(first: Replica, neighbors: readonly Replica[], node: Node): G
   return { replicas: [...replicas.values()], written };
 }
 
-function volumeRefusal(mounts: ReadonlyMap<string, Mount>): string | undefined {
+function volumeRejection(mounts: ReadonlyMap<string, Mount>): string | undefined {
   if (mounts.size > MAX_VOLUMES) return `a move can have at most ${MAX_VOLUMES} volumes`;
   for (const [name, mount] of mounts) {
     if (!VOLUME_NAME.test(name)) return `${JSON.stringify(name)} is not the name of a volume`;
@@ -214,7 +214,7 @@ function volumeRefusal(mounts: ReadonlyMap<string, Mount>): string | undefined {
   return undefined;
 }
 
-function neighborRefusal(
+function neighborRejection(
   group: Group,
   { globalUsers, occupants }: Record<'globalUsers' | 'occupants', readonly Replica[]>,
   source: Node,
@@ -233,7 +233,7 @@ function neighborRefusal(
   return `${nameOfReplica(occupant)} has its own data in ${volumes} on ${nameOf('node', target)}; choose another node`;
 }
 
-function replicaRefusal(view: View, replica: Replica, source: Node, target: Node): string | undefined {
+function replicaRejection(view: View, replica: Replica, source: Node, target: Node): string | undefined {
   const { service } = replica;
   const name = nameOfReplica(replica);
   const namesOn = (node: Node) => localMountsOn(replica, node).map(sourceOf).join();
@@ -251,7 +251,7 @@ function replicaRefusal(view: View, replica: Replica, source: Node, target: Node
 }
 
 /** With the default affinity, a task that does not fit on the target would start elsewhere, without its data. */
-function placementRefusal(view: View, group: Group, target: Node): string | undefined {
+function placementRejection(view: View, group: Group, target: Node): string | undefined {
   const services = group.replicas.map(({ service }) => service);
   const rejection = findRejection(view, target, services);
   if (rejection === undefined) return undefined;

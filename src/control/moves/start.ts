@@ -99,7 +99,7 @@ export function recordStart(view: View, move: VolumeMove, context: WriteContext)
       moveRollback(view, move, `${Target.Hostname} went down before the tasks ran there`, now),
       dataRelocation(
         view,
-        { node: fallback.source, arrivals: arrivalsFrom(view, Target.NodeID, move), slots: fallback.slots },
+        { node: fallback.source, relocated: arrivalsFrom(view, Target.NodeID, move), slots: fallback.slots },
         context,
       ),
     ]);

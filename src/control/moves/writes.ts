@@ -5,7 +5,7 @@ import { findRepository } from '../backups/index.ts';
 import { controlError } from '../errors.ts';
 import { holdRelease } from '../holds/index.ts';
 import { allOf, putIfUnchanged } from '../runtime/writes.ts';
-import { type Arrival, findConflictingOperation, findVolumeRecord, moveClaims } from '../volumes/index.ts';
+import { findConflictingOperation, findVolumeRecord, moveClaims, type RelocatedVolume } from '../volumes/index.ts';
 import { initialMeta } from '../writes/write.ts';
 import { impossible, moveError } from './errors.ts';
 import type { MovePlan } from './plan.ts';
@@ -14,10 +14,10 @@ import type { MovePlan } from './plan.ts';
 const MAX_ACTIVE_MOVES = 4;
 
 /** @throws {RucheError} `move-impossible`, `volume-operation-conflict` or `move-too-many` */
-export function moveCreation(view: View, ID: string, { spec: Spec, refusal }: MovePlan, now: Instant): Transaction {
+export function moveCreation(view: View, ID: string, { spec: Spec, rejection }: MovePlan, now: Instant): Transaction {
   const conflicting = findConflictingOperation(view, moveClaims(Spec));
   if (conflicting !== undefined) throw controlError('volume-operation-conflict', conflicting);
-  if (refusal !== undefined) throw impossible(refusal);
+  if (rejection !== undefined) throw impossible(rejection);
   if (view.get('node', Spec.Source.NodeID)?.Status.State !== 'ready')
     throw impossible(
       `${Spec.Source.Hostname} has the data, but it is not ready; if it is lost, see: ruche volume restore`,
@@ -68,7 +68,7 @@ export function moveProgress(view: View, id: string, SentBytes: number, TotalByt
 }
 
 /** Returns the records that a move takes from a node. A volume that its tasks only read is copied, so the original stays valid. */
-export function arrivalsFrom(view: View, nodeId: NodeId, { Spec }: VolumeMove): Arrival[] {
+export function arrivalsFrom(view: View, nodeId: NodeId, { Spec }: VolumeMove): RelocatedVolume[] {
   return Spec.Volumes.flatMap((volume) => {
     const record = findVolumeRecord(view, nodeId, volume.Name);
     return record === undefined ? [] : [{ volume, record: record.Claims.length > 0 ? record : undefined }];

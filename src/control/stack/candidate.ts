@@ -54,7 +54,7 @@ export interface Candidate {
   readonly view: View;
   readonly warnings: readonly string[];
   /** Why it cannot be deployed. It tells about data on the nodes, so it is shown only after the authorization. */
-  readonly refusal?: string | undefined;
+  readonly conflict?: string | undefined;
   /** The IDs of the secrets and configs whose content comes from a rotation, although the request has another one. */
   readonly overriddenFiles: ReadonlySet<string>;
 }

@@ -60,7 +60,7 @@ export interface VolumeInventory {
   readonly unreachable: readonly string[];
 }
 
-interface WantedVolume {
+interface VolumeLookup {
   readonly spec: ServiceSpec;
   readonly use: VolumeUse;
   /** The number of replicas that mount this name. */
@@ -69,7 +69,7 @@ interface WantedVolume {
 }
 
 /** Returns the volumes to look up on the nodes: those that may exist without a record, and external ones that several replicas use. */
-export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): WantedVolume[] {
+export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): VolumeLookup[] {
   if (!hasVolumeRecords(view)) return [];
   const liveServices = servicesOfStack(view, stack);
   // A name that depends on the node is not known before the task has one.
@@ -85,9 +85,9 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
       if (use === undefined) return [];
       const isDeployed = deployed.some(({ name }) => name === use.name);
       const isKnown = knownCopies(view, use).length > 0;
-      const isWanted =
+      const needsLookup =
         use.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && use.isWritable;
-      return isWanted ? [{ spec, use, replicas: others.length + 1, isDeployed }] : [];
+      return needsLookup ? [{ spec, use, replicas: others.length + 1, isDeployed }] : [];
     });
   });
 }
@@ -101,27 +101,28 @@ export function withExistingVolumes(
   const view = new StagedView(candidate.view);
   const preparations = [...candidate.preparations];
   const warnings = [...candidate.warnings];
-  let { refusal } = candidate;
-  for (const wanted of volumesToLookUp(
+  let { conflict } = candidate;
+  for (const lookup of volumesToLookUp(
     view,
     candidate.stack,
     candidate.content.Services.map(({ Spec }) => Spec),
   )) {
-    const { spec, use } = wanted;
+    const { spec, use } = lookup;
     const found = inventory.volumes.filter((volume) => volume.Name === use.name && !isForeign(volume, use));
     if (found.some(({ IsShared }) => IsShared)) continue;
     const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
-    if (copies.length > wanted.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
+    if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
       isHostPath(use.name) &&
       found.length + inventory.unreachable.length >= view.count('node') &&
       copies.length === usable.length;
-    const doubt = knownCopies(view, use).length === 0 ? describeDoubt(view, wanted, copies, inventory) : undefined;
-    if (doubt !== undefined) {
-      if (wanted.isDeployed || isEverywhere) warnings.push(doubt);
-      else refusal ??= doubt;
+    const ambiguity =
+      knownCopies(view, use).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
+    if (ambiguity !== undefined) {
+      if (lookup.isDeployed || isEverywhere) warnings.push(ambiguity);
+      else conflict ??= ambiguity;
       continue;
     }
     for (const transaction of copies.flatMap((copy) => adoptCopy(view, use, copy, context))) {
@@ -129,7 +130,7 @@ export function withExistingVolumes(
       preparations.push(transaction);
     }
   }
-  return { ...candidate, view, preparations, warnings, refusal };
+  return { ...candidate, view, preparations, warnings, conflict };
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
@@ -140,9 +141,9 @@ function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boole
   return satisfiesConstraints(view, spec, volume) && (declared?.includes(hostname) ?? true);
 }
 
-function describeDoubt(
+function describeAmbiguity(
   view: View,
-  { spec, use, replicas }: WantedVolume,
+  { spec, use, replicas }: VolumeLookup,
   copies: readonly FoundVolume[],
   { unreachable }: VolumeInventory,
 ): string | undefined {
@@ -185,8 +186,8 @@ export function checkedSlots(spec: ServiceSpec): number[] {
 }
 
 /** @throws {RucheError} `stack-conflict` if a deployment would stop tasks whose replacements cannot get their data. */
-export function checkDataIsUsable({ view, refusal }: Candidate, changes: readonly ServiceChange[]): void {
-  if (refusal !== undefined) throw controlError('stack-conflict', { reason: refusal });
+export function checkDataIsUsable({ view, conflict }: Candidate, changes: readonly ServiceChange[]): void {
+  if (conflict !== undefined) throw controlError('stack-conflict', { reason: conflict });
   for (const { name, live, desired, startsTasks } of changes) {
     if (desired === undefined || !startsTasks || desiredReplicas(desired.Spec) === 0) continue;
     const slots = checkedSlots(desired.Spec);

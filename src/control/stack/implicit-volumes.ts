@@ -156,14 +156,14 @@ class Namer {
     const [match, ...otherMatches] = new Set(
       unused.filter((volume) => volume.Repository === Repository).map(({ Name }) => Name),
     );
-    const heirs = [...this.#specs].filter(
+    const successors = [...this.#specs].filter(
       ([other, each]) =>
         !this.#live.has(other) &&
         volumeOf(other) === undefined &&
         !isJob(each) &&
         volumeOriginOf(each, path).Repository === Repository,
     );
-    if (match !== undefined && otherMatches.length === 0 && heirs.length === 1) return match;
+    if (match !== undefined && otherMatches.length === 0 && successors.length === 1) return match;
     if (unused.length > 0) {
       const volumes = describeVolumes([...new Set(unused.map(({ Name }) => Name))]);
       this.questions.push(
@@ -250,7 +250,7 @@ function scratchReason(view: View, spec: ServiceSpec, path: string): string | un
  * would otherwise start empty. Returns `older` itself if it lacks none.
  */
 export function keepImplicitVolumes(view: View, older: ServiceSpec, newer: ServiceSpec | undefined): ServiceSpec {
-  const lacking = implicitMounts(newer).filter((mount) => {
+  const missing = implicitMounts(newer).filter((mount) => {
     const [record] = view.find('volumeRecord', 'volume', mount.Source ?? '');
     const path = targetOf(mount);
     return (
@@ -259,7 +259,7 @@ export function keepImplicitVolumes(view: View, older: ServiceSpec, newer: Servi
       scratchReason(view, older, path) === undefined
     );
   });
-  return withImplicitMounts(older, lacking);
+  return withImplicitMounts(older, missing);
 }
 
 /** Data ties the tasks to their node, and the old task must stop before the new one opens it. */

@@ -42,7 +42,7 @@ export {
   recordsOfSlot,
   siteOfRecords,
 } from './records.ts';
-export { type Arrival, dataRelocation, type Relocation } from './relocation.ts';
+export { dataRelocation, type RelocatedVolume, type Relocation } from './relocation.ts';
 export {
   dataMountsOn,
   nameOfReplica,

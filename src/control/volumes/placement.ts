@@ -61,14 +61,14 @@ export function locateData(view: View, query: DataQuery): DataPlacement {
   const own = recordsOfSlot(view, query.key).filter(isMounted);
   const unclaimed = query.usesOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
   const copies = unclaimed.map((use) => availableCopies(view, query, use)).filter((list) => list.length > 0);
-  const lackingOn = (nodeId: NodeId) =>
+  const missingOn = (nodeId: NodeId) =>
     copies.find((list) => !list.some((copy) => copy.NodeID === nodeId || hasUsedCopy(view, nodeId, copy.Name)))?.[0];
   const ranked = rankCopies(view, query, copies.flat());
-  const first = own[0] ?? ranked.find(({ NodeID }) => lackingOn(NodeID) === undefined) ?? ranked[0];
+  const first = own[0] ?? ranked.find(({ NodeID }) => missingOn(NodeID) === undefined) ?? ranked[0];
   if (first === undefined) return { kind: 'anywhere' };
 
   const records = [...new Set([...own, ...ranked])].filter(({ NodeID }) => NodeID === first.NodeID);
-  const elsewhere = own.find(({ NodeID }) => NodeID !== first.NodeID) ?? lackingOn(first.NodeID);
+  const elsewhere = own.find(({ NodeID }) => NodeID !== first.NodeID) ?? missingOn(first.NodeID);
   const isSplit = elsewhere !== undefined && volumeAffinityOf(query.spec) === 'require';
   return isSplit ? { kind: 'split', records, elsewhere } : { kind: 'node', records };
 }

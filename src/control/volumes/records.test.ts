@@ -151,8 +151,8 @@ test('a redeployed service follows data that has left the node in its label ruch
   const declared = { Spec: { ...Spec, Labels: { ...Spec?.Labels, 'ruche.volume.nodes': 'host1' } } };
   world.deploy([declared]);
   world.remove();
-  const arrivals = [{ volume: { Name: 'shop_data', Labels }, record: world.records[0] }];
-  world.apply([dataRelocation(world.view, { node: world.host('host2'), arrivals, slots: [] }, world.context)]);
+  const relocated = [{ volume: { Name: 'shop_data', Labels }, record: world.records[0] }];
+  world.apply([dataRelocation(world.view, { node: world.host('host2'), relocated, slots: [] }, world.context)]);
   world.deploy([declared]);
   expect(world.hostsOf('db')).toEqual(['host2']);
 });

@@ -8,7 +8,7 @@ import { slotRelocation } from './replicas.ts';
 import { namedAfter, replicaUses } from './uses.ts';
 
 /** Data that a move or a restore has put on a node. */
-export interface Arrival {
+export interface RelocatedVolume {
   readonly volume: VolumeReference;
   /** The record that the data continues. Without one, it gets a new record. */
   readonly record: VolumeRecord | undefined;
@@ -18,22 +18,22 @@ export interface Arrival {
 
 export interface Relocation {
   readonly node: Node;
-  readonly arrivals: readonly Arrival[];
+  readonly relocated: readonly RelocatedVolume[];
   /** The slots that start on the node afterward. They must be held until the transaction commits. */
   readonly slots: ReadonlyArray<{ readonly service: Service; readonly slot: number }>;
 }
 
 /** Returns the transaction that records where data is after a move or a restore. A record keeps its ID, and gets the next generation. */
-export function dataRelocation(view: View, { node, arrivals, slots }: Relocation, context: WriteContext): Transaction {
+export function dataRelocation(view: View, { node, relocated, slots }: Relocation, context: WriteContext): Transaction {
   if (!hasVolumeRecords(view))
     return allOf(slots.map(({ service, slot }) => slotRelocation(view, service, slot, node, context.now)));
   const writes = new RecordWrites(view, context);
-  for (const arrival of arrivals) recordArrival(writes, arrival, node);
+  for (const one of relocated) recordRelocation(writes, one, node);
   for (const { service, slot } of slots) {
     const key = slotKey(service.ID, { kind: 'slot', slot });
     const isWritten = (name: string) =>
       replicaUses(service, slot, node).some((use) => use.isWritable && use.name === name);
-    const names = arrivals.map(({ volume }) => volume.Name).filter(isWritten);
+    const names = relocated.map(({ volume }) => volume.Name).filter(isWritten);
     writes.settle(
       key,
       names.flatMap((name) => findVolumeRecord(writes.view, node.ID, name) ?? []),
@@ -42,7 +42,7 @@ export function dataRelocation(view: View, { node, arrivals, slots }: Relocation
   return allOf(writes.transactions());
 }
 
-function recordArrival(writes: RecordWrites, { volume, record, formerId }: Arrival, node: Node): void {
+function recordRelocation(writes: RecordWrites, { volume, record, formerId }: RelocatedVolume, node: Node): void {
   const arrived = { ...placeOf(node), State: 'unmarked' } as const;
   if (record === undefined) {
     const isIdFree = formerId !== undefined && writes.view.get('volumeRecord', formerId) === undefined;

@@ -155,8 +155,8 @@ export async function swap(
     }
     for (const one of found) if (!isDone(one)) await checkSwap(engines, one, signal);
   } catch (error) {
-    const isRefusal = error instanceof RucheError && error.code === 'volume-operation-refused';
-    if (isRefusal && !found.some(hasChanged)) return { refusal: messageOf(error) };
+    const isRefused = error instanceof RucheError && error.code === 'volume-operation-refused';
+    if (isRefused && !found.some(hasChanged)) return { refusal: messageOf(error) };
     throw error;
   }
   signal.throwIfAborted();

@@ -123,6 +123,7 @@ export const syncResponseSchema = Type.Union([
 ]);
 export type SyncResponse = Type.Static<typeof syncResponseSchema>;
 
+/** The name `refusal` is part of the protocol of version 0.3. */
 export const swapResponseSchema = Type.Union([
   Type.Object(
     { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },

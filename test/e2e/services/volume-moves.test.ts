@@ -176,7 +176,7 @@ describe('volume moves', () => {
   });
 
   test('leave the task running if it could not start on the target', async () => {
-    const expectRefusal = async (service: string, reason: string) => {
+    const expectRejection = async (service: string, reason: string) => {
       const before = await runningTask(service);
       const { status, stderr } = await tryRuche(`volume move ${service} node2`);
       expect([status, stderr]).toEqual([1, expect.stringContaining(`on node2, ${service} would not start: ${reason}`)]);
@@ -191,14 +191,14 @@ describe('volume moves', () => {
       onNode4,
       'registry.invalid/private:1 sleep 86400',
     );
-    await expectRefusal('private', 'No such image');
+    await expectRejection('private', 'No such image');
 
     // The hosts of a lab share their files, so the directory is removed once the task has it.
     const directory = join(hostPaths(swarm.lab, { name: 'node4' }).directory, 'settings');
     mkdirSync(directory);
     await createService('bound', onNode4, `--mount type=bind,ro,src=${directory},dst=/settings`);
     rmdirSync(directory);
-    await expectRefusal('bound', `the source ${directory} of its bind mount does not exist`);
+    await expectRejection('bound', `the source ${directory} of its bind mount does not exist`);
   });
 
   test.each([

@@ -39,14 +39,14 @@ export async function findVolumes(ports: ApiPorts, view: View, names: ReadonlySe
   };
 }
 
-/** Finds the existing data of a deployment. It asks no node if the records already say all that it needs. */
+/** Finds the existing data of a deployment. It queries no node if the records already say all that it needs. */
 export async function lookUpVolumes(
   ports: ApiPorts,
   view: View,
   { stack, services }: AcceptedRequest,
   { signal, identity }: Exchange,
 ): Promise<VolumeInventory> {
-  const wanted = volumesToLookUp(
+  const candidates = volumesToLookUp(
     view,
     stack,
     services.map(({ Spec }) => Spec),
@@ -55,7 +55,7 @@ export async function lookUpVolumes(
   const permissions = identity?.permissions;
   const mayProbe = (path: string) =>
     permissions === undefined || permissions.isAdmin || permissions.allowsIn(stack, `bind:${path}`);
-  const names = new Set(wanted.filter((name) => !isHostPath(name) || mayProbe(name)));
+  const names = new Set(candidates.filter((name) => !isHostPath(name) || mayProbe(name)));
   if (names.size === 0) return { volumes: [], unreachable: [] };
   const { volumes, unreachable } = await findVolumes(ports, view, names, signal);
   return { volumes: volumes.filter(({ IsSuperseded }) => !IsSuperseded), unreachable };
