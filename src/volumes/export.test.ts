@@ -20,7 +20,7 @@ test('ends the pause when the client stops reading', async () => {
   const volume = { Name: 'data', Labels: {} };
   const chunks = exportVolume(
     { clock, transport },
-    new Store().view(),
+    new Store(),
     'node' as NodeId,
     volume,
     new AbortController().signal,

@@ -117,8 +117,8 @@ export function Volumes() {
     refetchInterval: REFRESH_MS,
   });
   const records = useApi<VolumeRecordInfo[]>(RECORDS, { everyMs: REFRESH_MS });
-  const shownRecords = records.data?.filter(({ NodeID }) => only === undefined || NodeID === only.ID) ?? [];
-  const volumes = withRecords(data?.volumes ?? [], shownRecords);
+  const visibleRecords = records.data?.filter(({ NodeID }) => only === undefined || NodeID === only.ID) ?? [];
+  const volumes = withRecords(data?.volumes ?? [], visibleRecords);
   const rows = volumes.filter(({ Name, node }) => [Name, node.Name].some(matches));
   const services = new Map<string, Service>(specs.data?.map((service) => [service.ID, service]));
   const serviceByName = new Map(specs.data?.map((service) => [service.Spec.Name, service]));
@@ -147,7 +147,7 @@ export function Volumes() {
         </>
       }
     >
-      {shownRecords.map(
+      {visibleRecords.map(
         ({ ID, Problem }) =>
           Problem && (
             <Notice key={ID} tone="bad">

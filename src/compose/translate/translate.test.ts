@@ -160,6 +160,16 @@ describe('volumes', () => {
   const companions = (project: ComposeCase) =>
     stackOf(project).services.map(({ spec }) => spec.Labels?.['ruche.placement.with']);
 
+  test('keeps the readers of a host path with its writer, but not with each other', () => {
+    const project = `
+services:
+  a: {image: a, volumes: ["/srv/app/static:/x:ro"]}
+  b: {image: a, volumes: ["/srv/app:/x"]}
+  c: {image: a, volumes: ["/srv/fonts:/x:ro"]}
+  d: {image: a, volumes: ["/srv/fonts:/x:ro"]}`;
+    expect(companions(single(project))).toEqual(['a,b', 'a,b', undefined, undefined]);
+  });
+
   test('keeps the services that share a local volume on one node', () => {
     expect(companions(sharing('{}'))).toEqual(['a,b', 'a,b']);
     expect(companions(sharing('{driver_opts: {type: nfs, device: ":/a"}}'))).toEqual([undefined, undefined]);

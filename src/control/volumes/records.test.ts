@@ -31,10 +31,13 @@ const volume = (name: string): Mount => ({
 });
 const hostPath = (Source: string): Mount => ({ Type: 'bind', Source, Target: '/data' });
 
-function stateful(key: string, { Mounts = [volume('data')], Replicas = 1, on = '', affinity = 'require' } = {}) {
+function stateful(
+  key: string,
+  { Mounts = [volume('data')], Replicas = 1, on = '', affinity = 'require', labels = {} } = {},
+) {
   return service(key, 'db:1', {
     container: { Mounts },
-    Labels: { 'ruche.volume.affinity': affinity },
+    Labels: { 'ruche.volume.affinity': affinity, ...labels },
     Mode: { Replicated: { Replicas } },
     TaskTemplate: { Placement: { Constraints: on === '' ? [] : [`node.hostname==${on}`] } },
   });
@@ -94,9 +97,11 @@ describe.each([
   ])('attracts a reader that is deployed %s its writer (%s)', (_when, key, isTogether) => {
     for (const on of ['host1', 'host3']) {
       const world = new DataWorld();
-      const writer = stateful('db', { Mounts: [mount], on });
+      // Before the data has a record, only this label, which the translation of a Compose file adds, keeps them together.
+      const labels = isTogether ? { 'ruche.placement.with': `${key},db` } : {};
+      const writer = stateful('db', { Mounts: [mount], on, labels });
       if (!isTogether) world.deploy([writer]);
-      world.deploy([stateful(key, { Mounts: [{ ...shared, ReadOnly: true }], Replicas: 2 }), writer]);
+      world.deploy([stateful(key, { Mounts: [{ ...shared, ReadOnly: true }], Replicas: 2, labels }), writer]);
       expect(world.hostsOf(key)).toEqual([on, on]);
     }
   });
@@ -330,7 +335,7 @@ test('warns about a stack of version 0.3 until it is deployed again, even withou
   world.run(10);
   const tasks = world.taskIds('db');
   expect(untrackedDataWarnings(world.view, undefined)).toEqual([
-    { Stack: 'shop', Message: expect.stringContaining('of shop_db and shop_files can lose') },
+    { Stack: 'shop', Message: expect.stringContaining('of shop_db, shop_files can lose') },
   ]);
   expect(untrackedDataWarnings(world.view, new Permissions([{ Role: 'viewer', Stack: 'blog' }]))).toEqual([]);
   world.deploy(services);

@@ -53,7 +53,7 @@ export class JobRunner {
     for (const seed of seedsFor(bug, from)) {
       const scenario = generateScenario(plan, seed);
       const result = await runScenario({ scenario, seams: seamsWith(bug, seed) });
-      if (!result.failure?.message.includes(bug.symptom ?? '')) continue;
+      if (!result.failure?.text.includes(bug.symptom ?? '')) continue;
       const key = `${seed} ${faultPhaseMs} ${plan.name} ${bug.emphasizedFaults?.join(' ') ?? ''}`;
       const baseline = await this.#runBaseline(key, scenario, result.failure.atMs);
       if (baseline === undefined) return { name, found: result, baselineFailures };

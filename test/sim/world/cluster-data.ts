@@ -67,7 +67,7 @@ export class ClusterData {
           for (const volume of volumes) await data.marks.supersede(volume, signal);
         }),
     } satisfies VolumeCheckIo;
-    const check: VolumeCheckIo['check'] = async (...request) => (await transport.check(...request)).map(sourceCheck);
+    const check: typeof transport.check = async (...request) => (await transport.check(...request)).map(sourceCheck);
     const read = async (nodeId: NodeId, name: string, signal: AbortSignal) => {
       const lastEntries = new Map(this.lastEntries);
       const entries = await call(nodeId, signal, ({ data }) => [...(data.volumes.get(name)?.entries ?? [])]);
