@@ -1,4 +1,5 @@
 import { dataPlan } from '../plan/named-plans.ts';
+import { backupAfterDeletion } from '../workload/data.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -52,6 +53,14 @@ export const dataBugs: readonly Bug[] = [
     ...dataBug('backup-of-empty-volume', 'a deleted volume is backed up under the ID of the original', {
       sourceCheck: () => ({}),
     }),
+    plan: {
+      ...dataPlan,
+      name: 'backup-after-deletion',
+      faultPhaseMs: 45_000,
+      workload: { everyMs: 20_000, services: 0 },
+      faults: [],
+      events: backupAfterDeletion,
+    },
     symptom: 'but not its data',
   },
 ];

@@ -17,6 +17,8 @@ export const dataSurvives: Invariant = {
     'a database and its successor never write together, and a task has every acknowledged entry unless the user has given it up',
   observe: (world) => {
     const { acknowledged, lastEntries, snapshots } = world.data;
+    // A shrunk plan has only events, and no workload.
+    const hasData = world.scenario.events.some((event) => 'data' in event);
     return {
       onContainerEvent: (host, { kind, id }) => {
         if (kind !== 'started') return;
@@ -31,7 +33,7 @@ export const dataSurvives: Invariant = {
             world.count(`branch ${table} complete`);
       },
       onTick: (view) => {
-        if (world.scenario.plan.workload.dataEveryMs === undefined) return;
+        if (!hasData) return;
         for (const { ID, Volume, entries, expectedEntry } of snapshots)
           if (expectedEntry !== undefined && !entries.includes(expectedEntry))
             world.fail(name, `snapshot ${ID} has the ID of ${Volume}, but not its data`);

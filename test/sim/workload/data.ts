@@ -1,6 +1,6 @@
 import type { Random } from '../../../src/base/index.ts';
 import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
-import type { ServiceParams, StackMember } from '../plan/request.ts';
+import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
 import { pick, randomStream, withProbability } from '../virtual/index.ts';
 import { imageReference } from '../world/images.ts';
 
@@ -13,6 +13,40 @@ export const SHARER = 'audit';
 const RESET_INTERVAL_MS = 20_000;
 /** A deleted volume is noticed by the next check of its node. */
 const RESET_AFTER_FAULTS_MS = 200_000;
+
+const params: ServiceParams = {
+  mode: 'replicated',
+  image: imageReference('steady', 0),
+  replicas: 1,
+  order: 'stop-first',
+  parallelism: 1,
+  updateDelayMs: 0,
+  monitorMs: 1_000,
+  failureAction: 'pause',
+  condition: 'any',
+  restartDelayMs: 1_000,
+  maxAttempts: 0,
+  graceMs: 5_000,
+  milliCpus: 0,
+  volume: 'require',
+};
+
+const deployment = {
+  kind: 'deploy',
+  stack: DATA_STACK,
+  services: [{ key: 'db', params, volume: `${LEDGER}1` }],
+} satisfies StackAction;
+
+/** A backup of a volume that was deleted since the last check of its node. Random sequences rarely get there. */
+export const backupAfterDeletion: ScenarioEvent[] = [
+  { atMs: 500, stack: deployment },
+  // The first action sets the repository.
+  { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+  { atMs: 20_000, stack: { kind: 'remove', stack: DATA_STACK } },
+  { atMs: 30_000, data: { kind: 'delete', host: '', slot: 1 } },
+  { atMs: 31_000, stack: deployment },
+  { atMs: 35_000, data: { kind: 'backup', host: '', slot: 1 } },
+];
 
 /** Generates renames, releases, scaling, rollbacks and removals of a database, and operations on its volumes. */
 export function generateDataActions(
@@ -46,22 +80,6 @@ export function generateDataActions(
 }
 
 function drawServices(random: Random): StackMember[] {
-  const params: ServiceParams = {
-    mode: 'replicated',
-    image: imageReference('steady', 0),
-    replicas: 1,
-    order: 'stop-first',
-    parallelism: 1,
-    updateDelayMs: 0,
-    monitorMs: 1_000,
-    failureAction: 'pause',
-    condition: 'any',
-    restartDelayMs: 1_000,
-    maxAttempts: 0,
-    graceMs: 5_000,
-    milliCpus: 0,
-    volume: 'require',
-  };
   const image = imageReference(withProbability(random, 0.15) ? 'missing' : 'steady', random.below(2));
   const database = {
     key: pick(random, ['db', 'postgres']) ?? 'db',
