@@ -53,12 +53,12 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-records-'));
   await writeFile(join(directory, 'password'), 'example-password');
   swarm = await LabSwarm.up('records', { managers: 1, workers: 2, heartbeat: 'long' });
-  const fingerprint = /sha256:\w+/.exec(await ruche('endpoint enable'))?.[0];
+  const fingerprint = /sha256:\w+/.exec(await ruche('endpoint enable --port 8443'))?.[0];
   const Grants = ['embedded-import', 'docker-import'].map((Stack) => ({ Role: 'operator', Stack }));
   await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: { Name: 'alice', Grants } });
   const token = await ruche('token create laptop --user alice');
   const address = await docker('info -f {{.Swarm.NodeAddr}}');
-  laptopEnvironment = `RUCHE_URL=https://${address} RUCHE_TOKEN=${token} RUCHE_FINGERPRINT=${fingerprint}`;
+  laptopEnvironment = `RUCHE_URL=https://${address}:8443 RUCHE_TOKEN=${token} RUCHE_FINGERPRINT=${fingerprint}`;
 }, 400_000);
 afterAll(async () => {
   await swarm?.down();
