@@ -156,7 +156,8 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await expect.poll(() => docker('node1', 'ps -aq -f volume=lost'), { timeout: WAIT_MS }).toBe('');
     await docker('node1', 'volume rm lost');
     await row(/\/srv node1 db Required host path/).waitFor();
-    await see(/Volume lost is missing on node1/);
+    // The leader checks a node's volumes once a minute.
+    await admin.getByText(/Volume lost is missing on node1/).waitFor({ timeout: 2 * WAIT_MS });
     expect(await button('Remove orders on node1').isDisabled()).toBe(true);
     await expectAccessible(admin);
 

@@ -35,6 +35,7 @@ export const dataBugs: readonly Bug[] = [
         return { ...message, assignments: { ...message.assignments, tasks } };
       },
     }),
+    seed: 5,
     symptom: 'two databases write',
   },
   {
