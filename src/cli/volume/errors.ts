@@ -11,7 +11,7 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ operation, reason }: { operation: string; reason: string }) => `the ${operation} has failed: ${reason}`,
   },
-  'volume-copy-failed': {
+  'volume-transfer-failed': {
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) => `${path}: ${reason}; nothing was changed`,
   },

@@ -54,7 +54,7 @@ async function unpack(directory: string, archive: AsyncIterable<Buffer>, signal:
   let next = await tar.next();
   while (!next.done) next = await tar.next();
   if (next.value.code !== 0)
-    throw volumeCliError('volume-copy-failed', { path: directory, reason: describeExit(next.value) });
+    throw volumeCliError('volume-transfer-failed', { path: directory, reason: describeExit(next.value) });
 }
 
 /** Such an entry would give the other users of this machine privileges. */

@@ -37,11 +37,11 @@ function openDirectory(path: string): ImportSource {
     const status = yield* streamProgram(['tar', args], { cwd: path, env, signal });
     // tar notices only a file that changes while it reads that file. The copy of a running database can be corrupt anyway.
     if (scanDirectory(path).fingerprint !== before.fingerprint)
-      throw volumeCliError('volume-copy-failed', {
+      throw volumeCliError('volume-transfer-failed', {
         path,
         reason: 'its files changed during the upload, so stop the application that writes to them',
       });
-    if (status.code !== 0) throw volumeCliError('volume-copy-failed', { path, reason: describeExit(status) });
+    if (status.code !== 0) throw volumeCliError('volume-transfer-failed', { path, reason: describeExit(status) });
   }
   const isEmpty = readdirSync(path).length === 0;
   return { sizeBytes: scanDirectory(path).sizeBytes, read, ...(isEmpty && { warning: `${path} is empty` }) };
