@@ -58,6 +58,7 @@ const packages = {
     ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
     ['gpg', 'signs a release in tests', ['/usr/bin/gpg']],
     ['gpg-agent', 'holds the key of that release', ['/usr/bin/gpg-agent']],
+    ['mmdebstrap', 'unpacks a current Docker as the reference of tests', ['/usr/bin/mmdebstrap']],
     ['lintian', 'checks the Debian package', ['/usr/bin/lintian']],
     ['sudo', 'lets an ordinary user set up test machines', ['/usr/bin/sudo']],
     ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],

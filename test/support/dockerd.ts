@@ -52,25 +52,31 @@ export interface Dockerd {
   stop(): Promise<void>;
 }
 
+interface DockerdOptions {
+  /** Runs before the engine starts, for example to mount a small file system. `stop` unmounts it. */
+  readonly prepareDataRoot?: (path: string) => Promise<void>;
+  /** The engine's own hostname, for a Swarm of several engines. */
+  readonly hostname?: string;
+  /** A directory with another version of dockerd and containerd. */
+  readonly programs?: string;
+}
+
 /**
  * Starts a Docker Engine and imports `busybox:latest`, built from Debian's busybox-static.
  *
  * @param name A short name that is unique on this host.
  * @param network The namespace of the Ruche daemon that uses this engine, for tests with cluster networks. Defaults to
  *   a private one.
- * @param prepareDataRoot Runs before the engine starts, for example to mount a small file system. `stop` unmounts it.
- * @param hostname The engine's own hostname, for a Swarm of several engines.
  */
 export async function startDockerd(
   name = 'e2e',
   network?: NetworkNamespace,
-  prepareDataRoot?: (path: string) => Promise<void>,
-  hostname?: string,
+  options: DockerdOptions = {},
 ): Promise<Dockerd> {
   const directory = await mkdtemp(join(tmpdir(), `ruche-docker-${name}-`));
-  const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network, hostname);
+  const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network, options);
   try {
-    await prepareDataRoot?.(join(directory, 'data'));
+    await options.prepareDataRoot?.(join(directory, 'data'));
     await dockerd.start();
     return dockerd;
   } catch (error) {
@@ -87,10 +93,17 @@ class DockerdProcess implements Dockerd {
   readonly #namespace: string;
   readonly #network: NetworkNamespace | undefined;
   readonly #wrapper: readonly string[];
+  readonly #command: readonly string[];
   #process: ChildProcess | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(directory: string, namespace: string, network: NetworkNamespace | undefined, hostname?: string) {
+  constructor(
+    directory: string,
+    namespace: string,
+    network: NetworkNamespace | undefined,
+    { hostname, programs }: DockerdOptions,
+  ) {
+    this.#command = programs === undefined ? [DOCKERD] : ['env', `PATH=${programs}:${process.env.PATH}`, 'dockerd'];
     this.#network = network;
     this.#wrapper =
       hostname === undefined ? [] : ['unshare', '--uts', 'sh', '-c', 'hostname "$0" && exec "$@"', hostname];
@@ -123,7 +136,7 @@ class DockerdProcess implements Dockerd {
     const inNamespace = [
       `--net=/run/netns/${this.#network?.name ?? this.#namespace}`,
       ...this.#wrapper,
-      DOCKERD,
+      ...this.#command,
       ...this.#arguments(),
     ];
     this.#process = spawn('nsenter', inNamespace, { stdio: ['ignore', log.fd, log.fd], detached: true });

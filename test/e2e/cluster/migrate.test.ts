@@ -105,7 +105,7 @@ describe('a migration from Docker Swarm', { ...requiresMicromamba, timeout: 600_
   }
 
   async function startMachine(name: string, network: NetworkNamespace = expect.unreachable()): Promise<Machine> {
-    const machine: Machine = { name, network, dockerd: await startDockerd(name, network, undefined, name) };
+    const machine: Machine = { name, network, dockerd: await startDockerd(name, network, { hostname: name }) };
     cleanups.push(
       () => machine.dockerd.stop(),
       async () => machine.ruche?.dispose(),

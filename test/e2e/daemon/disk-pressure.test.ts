@@ -100,7 +100,7 @@ describe.each(engineKinds)('disk pressure with the %s engine', (engine) => {
       if (engine === 'embedded') await mountDisk(join(directory, 'state'));
       else {
         // Only the engine's directory is small, so that the test shows that it is monitored too.
-        const started = await startDockerd('pressure', workerNetwork, (root) => mountDisk(root));
+        const started = await startDockerd('pressure', workerNetwork, { prepareDataRoot: mountDisk });
         dockerd = started;
         cleanups.push(() => started.stop());
       }
