@@ -176,6 +176,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   logDriver: oneOf('json-file', ...LOG_DRIVERS, 'none'),
   logOptions: { default: {}, expected: 'an object of strings, such as {"max-file": "3"}', accepts: isStringMap },
+  buildCacheBytes: {
+    default: 10 * 1024 ** 3,
+    expected: 'a whole number of bytes, where 0 keeps no build cache',
+    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+  },
   logRetentionBytes: {
     default: 1024 ** 3,
     expected: 'a whole number of bytes, where 0 keeps no logs of removed tasks',

@@ -57,6 +57,8 @@ export interface NodeConfig {
   /** The limits for the logs of removed tasks. 0 bytes keeps none. The age is a Go duration, such as `168h`. */
   readonly logRetentionBytes: number;
   readonly logRetentionAge: string;
+  /** The size to which the embedded engine reduces its build cache after a build. */
+  readonly buildCacheBytes: number;
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 

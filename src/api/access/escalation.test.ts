@@ -269,6 +269,12 @@ describe('an operator', () => {
     );
   });
 
+  test('cannot build with the cache mounts of another stack', async () => {
+    const builder = await api.user('builder', { Role: 'operator', Stack: 'shop', Allow: ['images'] });
+    expect((await api.send(builder, 'POST', '/build?stack=shop', {})).denial).toBeUndefined();
+    expect((await api.send(builder, 'POST', '/build?stack=blog', {})).raw).toContain('not an operator of stack blog');
+  });
+
   test('cannot pass options to ps or disguise a route', async () => {
     await expectDenied('options for ps', 'GET', '/containers/shop_web.1/top?ps_args=axe');
     await expectDenied('reserved characters', 'GET', '/distribution/%2e%2e/containers/solo/json');

@@ -23,6 +23,12 @@ function requireStack({ permissions }: RuleContext, stack: string): undefined {
   if (!permissions.operates(stack)) throw denied(`you are not an operator of stack ${stack}`);
 }
 
+/** A build that names a stack can read and write that stack's cache mounts. */
+export function checkBuildStack(context: RuleContext): undefined {
+  const stack = context.exchange.query.get('stack');
+  if (stack) requireStack(context, stack);
+}
+
 function checkImageScope(context: RuleContext, stack: string | undefined): undefined {
   if (stack !== undefined) return requireStack(context, stack);
   if (!context.permissions.allows('images'))

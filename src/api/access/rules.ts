@@ -84,7 +84,7 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
     update: images,
     delete: images,
     export: images,
-    build: images,
+    build: (context) => images(context) ?? image.checkBuildStack(context),
   },
   registry: { list: anyOperator, read: anyOperator },
   // The handlers of these lists filter their own responses.

@@ -91,7 +91,7 @@ export interface EmbeddedEngine extends LocalEngine {
    */
   checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
-  openBuilder(images: Images, directory: string): Promise<Builder>;
+  openBuilder(images: Images, directory: string, maxCacheBytes: number): Promise<Builder>;
   /** Creates an image in `images` from a container, and returns its ID. */
   commitContainer(images: Images, id: ContainerId, request: CommitRequest): Promise<string>;
   /** The live counters of the log drivers that have a collector. */
@@ -410,8 +410,8 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await this.#context.startProbe.check(this.#context);
   }
 
-  async openBuilder(images: Images, directory: string): Promise<Builder> {
-    const builder = new Builder(this.#context, images, directory);
+  async openBuilder(images: Images, directory: string, maxCacheBytes: number): Promise<Builder> {
+    const builder = new Builder(this.#context, images, directory, maxCacheBytes);
     await builder.recover();
     return builder;
   }

@@ -1,3 +1,5 @@
+import { RE2JS } from 're2js';
+
 /** Environment variables of an image, by name. */
 export type Variables = ReadonlyMap<string, string>;
 
@@ -5,6 +7,8 @@ export type Variables = ReadonlyMap<string, string>;
 const MAX_NESTING = 32;
 /** Variables can double in size with each instruction. Linux limits one argument or variable to the same size. */
 const MAX_WORD_CHARACTERS = 128 * 1024;
+/** Limits the value, the pattern and the replacement of a substitution together. The work grows with their product. */
+const MAX_PATTERN_CHARACTERS = 2048;
 
 /**
  * Splits the arguments of a Dockerfile instruction on whitespace and resolves quotes, escapes and variables: `a="b c"
@@ -39,7 +43,7 @@ export function expand(text: string, variables: Variables, escapeCharacter = '\\
   return new WordReader(text, variables, escapeCharacter).read();
 }
 
-/** Resolves variables in the text of a here-document. Quotes are ordinary characters there, and only `\$` and `\\` are escapes. */
+/** Resolves variables in the text of a here-document. Quotes are ordinary characters there, and a backslash escapes any character. */
 export function expandDocument(text: string, variables: Variables): string {
   return new WordReader(text, variables, '\\').readDocument();
 }
@@ -59,13 +63,13 @@ class WordReader {
   }
 
   /** Reads up to the end of the text, or up to an unquoted `end`, which it does not consume. */
-  read(end?: string): string {
+  read(end?: string, { isPattern = false } = {}): string {
     let word = '';
     while (this.#position < this.#text.length && this.#peek() !== end) {
       const character = this.#consume();
       if (character === "'") word += this.#readSingleQuoted();
       else if (character === '"') word += this.#readDoubleQuoted();
-      else if (character === this.#escape) word += this.#consume();
+      else if (character === this.#escape) word += (isPattern ? '\\' : '') + this.#consume();
       else if (character === '$') word += this.#readVariable();
       else word += character;
     }
@@ -77,7 +81,7 @@ class WordReader {
     while (this.#position < this.#text.length) {
       const character = this.#consume();
       if (character === '$') text += this.#readVariable();
-      else if (character === this.#escape && ['$', this.#escape].includes(this.#peek())) text += this.#consume();
+      else if (character === this.#escape) text += this.#consume();
       else text += character;
     }
     return text;
@@ -125,7 +129,9 @@ class WordReader {
     const name = this.#match(/\d+|[@*#?$!-]|[\p{L}\d_]+/uy);
     if (name === '' && hasBraces) throw new Error('syntax error: bad substitution');
     if (name === '') return '$';
+    if (++this.#nesting > MAX_NESTING) throw new Error('the substitutions are nested too deeply');
     const value = hasBraces ? this.#readModifier(name) : (this.#variables.get(name) ?? '');
+    this.#nesting--;
     this.#expandedCharacters += value.length;
     if (this.#expandedCharacters > MAX_WORD_CHARACTERS) throw new Error('the values of the variables are too long');
     return value;
@@ -133,10 +139,10 @@ class WordReader {
 
   /** Reads the rest of `${name}`, `${name:-default}`, `${name:+alternative}` or `${name:?message}`. The colon is optional. */
   #readModifier(name: string): string {
+    const operator = this.#match(/##?|%%?|\/\/?/y);
+    if (operator !== '') return this.#readPattern(this.#variables.get(name) ?? '', operator);
     const modifier = this.#match(/:?[-+?]/y);
-    if (++this.#nesting > MAX_NESTING) throw new Error('the substitutions are nested too deeply');
     const word = modifier === '' ? '' : this.read('}');
-    this.#nesting--;
     const end = this.#consume();
     if (end === '') throw new Error("syntax error: missing '}'");
     if (end !== '}') throw new Error(`unsupported modifier (${end}) in the substitution of ${name}`);
@@ -146,6 +152,42 @@ class WordReader {
     if (isMissing && modifier.endsWith('?')) throw new Error(`${name}: ${word || 'is not allowed to be unset'}`);
     return isMissing ? word : value;
   }
+
+  /** Reads the rest of `${name#prefix}`, `${name%suffix}` or `${name/pattern/replacement}`. The operator may be doubled. */
+  #readPattern(value: string, operator: string): string {
+    const readUntil = (end: string, isPattern: boolean) => {
+      const word = this.read(end, { isPattern });
+      if (this.#consume() !== end) throw new Error(`syntax error: missing '${end}'`);
+      return word;
+    };
+    const isReplacement = operator.startsWith('/');
+    const pattern = readUntil(isReplacement ? '/' : '}', true);
+    const replacement = isReplacement ? readUntil('}', false) : '';
+    if (value.length + pattern.length + replacement.length > MAX_PATTERN_CHARACTERS)
+      throw new Error('the substitution with a pattern is too long');
+    return substitute(value, operator, pattern, replacement);
+  }
+}
+
+/** The pattern is untrusted, so it is matched with RE2, which does not backtrack. */
+function substitute(value: string, operator: string, pattern: string, replacement: string): string {
+  const expression = pattern.replaceAll(/\\?(.)/gsu, (token, character: string) => {
+    if (token === '*') return operator === '#' ? '.*?' : '.*';
+    return token === '?' ? '.' : RE2JS.quote(character);
+  });
+  const matcher = (source: string) => RE2JS.compile(source).matcher(value);
+  if (operator.startsWith('#')) return matcher(`^${expression}`).replaceFirst('');
+  if (operator === '%') return matcher(`^(.*)${expression}$`).replaceFirst('$1');
+  if (operator === '%%') return matcher(`${expression}$`).replaceFirst('');
+  const matches = matcher(expression);
+  let result = '';
+  let end = 0;
+  while (matches.find()) {
+    result += value.slice(end, matches.start()) + replacement;
+    end = matches.end();
+    if (operator === '/' || end === value.length) break;
+  }
+  return result + value.slice(end);
 }
 
 /** Matches an array that a comment follows. The group is the array, in which brackets can only be parts of strings. */

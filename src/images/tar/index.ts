@@ -3,3 +3,4 @@ export { END_OF_ARCHIVE, encodeHeader, padding } from './encode.ts';
 export { BARE_HEADER, type TarHeader, type TarKind } from './header.ts';
 export { readTar, startsWithTarHeader, type TarEntry } from './reader.ts';
 export { validateTar } from './validate.ts';
+export { hasWildcards, nameMatcher, PathPatterns } from './wildcards.ts';

@@ -1,4 +1,4 @@
-// Builds the same Dockerfiles on the embedded engine and with dockerd's classic builder. The tests build on each other.
+// Builds the same Dockerfiles on the embedded engine and on Docker 26 with BuildKit. The tests build on each other.
 // docs/guides/build.md lists the known differences, which the scenarios avoid.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -8,9 +8,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { readTar } from '../../../src/images/tar/reader.ts';
 import { run, succeed } from '../../support/command.ts';
-import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
+import {
+  REFERENCE_DOCKER_TIMEOUT_MS,
+  requiresReferenceDocker,
+  startReferenceDocker,
+} from '../../support/reference-docker.ts';
+import { generateBuild } from './build-generator.ts';
 import {
   CACHE_CHANGES,
   CACHE_DOCKERFILE,
@@ -27,25 +32,36 @@ const MOUNT_POINTS = /^(\.dockerenv|dev|proc|sys|etc\/(hosts|hostname|resolv\.co
 const CONFIG_FIELDS =
   'User ExposedPorts Env Entrypoint Cmd Volumes WorkingDir Labels StopSignal Healthcheck OnBuild Shell';
 const MAX_TEXT_BYTES = 2000;
+const SEEDS =
+  process.env.SEED?.split(',').map(Number) ??
+  Array.from({ length: process.env.SOAK ? 40 : 4 }, (_, index) => index + 1);
+
+/** Serves its working directory. BuildKit rejects the 304 responses of busybox httpd, which have no ETag. */
+const FILE_SERVER = `const base = new URL('http://${SERVER}');
+http.createServer((request, response) => {
+  const path = '.' + new URL(request.url, base).pathname;
+  if (!fs.existsSync(path)) return response.writeHead(404).end();
+  response.setHeader('last-modified', fs.statSync(path).mtime.toUTCString()).end(fs.readFileSync(path));
+}).listen(base.port, base.hostname)`;
 
 /** One engine, driven by the docker CLI. */
 class Engine {
-  readonly #socket: string;
+  readonly #env: Readonly<Record<string, string>>;
   readonly #exportPath: string;
 
-  constructor(socket: string, exportPath: string) {
-    this.#socket = socket;
+  constructor(env: Readonly<Record<string, string>>, exportPath: string) {
+    this.#env = env;
     this.#exportPath = exportPath;
   }
 
   docker(args: readonly string[], input?: string | Buffer) {
-    const env = { DOCKER_BUILDKIT: '0', DOCKER_HOST: `unix://${this.#socket}`, DOCKER_CONTEXT: '' };
-    return run('docker', args, { env, timeoutMs: BUILD_TIMEOUT_MS, ...(input !== undefined && { input }) });
+    return run('docker', args, { env: this.#env, timeoutMs: BUILD_TIMEOUT_MS, ...(input !== undefined && { input }) });
   }
 
   async succeed(args: readonly string[], input?: string | Buffer): Promise<string> {
     const { status, stdout, stderr } = await this.docker(args, input);
-    if (status !== 0) throw new Error(`docker ${args.join(' ')} failed on ${this.#socket}: ${stdout}${stderr}`);
+    if (status !== 0)
+      throw new Error(`docker ${args.join(' ')} failed on ${this.#env.DOCKER_HOST}: ${stdout}${stderr}`);
     return stdout.trim();
   }
 
@@ -58,7 +74,8 @@ class Engine {
     await this.succeed(['export', '--output', this.#exportPath, container]);
     const { status, stdout } = await this.docker(['start', '--attach', container]);
     return {
-      config: Object.fromEntries(fields.map((field) => [field, Config[field]])),
+      // BuildKit spells out the default directory.
+      config: { WorkingDir: '/', ...Object.fromEntries(fields.map((field) => [field, Config[field]])) },
       author: Author ?? '',
       files: await describeFiles(this.#exportPath),
       command: { status, stdout },
@@ -79,7 +96,7 @@ async function describeFiles(archive: string): Promise<Record<string, string>> {
   return files;
 }
 
-describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout: BUILD_TIMEOUT_MS }, () => {
+describe('builds match BuildKit', { ...requiresReferenceDocker, timeout: BUILD_TIMEOUT_MS }, () => {
   const cleanup = new AsyncDisposableStack();
   let ours: Engine;
   let theirs: Engine;
@@ -92,18 +109,21 @@ describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout
     const network = await NetworkNamespace.create();
     const fixture: DaemonFixture = await createDaemonFixture('embedded', { network });
     cleanup.defer(fixture.dispose);
-    const dockerd: Dockerd = await startDockerd('builds', network);
+    const { dockerd, env } = await startReferenceDocker('builds', network);
     cleanup.defer(() => dockerd.stop());
     const { socket, directory } = fixture.daemon;
-    ours = new Engine(socket, join(directory, 'ours.tar'));
-    theirs = new Engine(dockerd.socket, join(directory, 'theirs.tar'));
+    ours = new Engine(
+      { DOCKER_BUILDKIT: '0', DOCKER_HOST: `unix://${socket}`, DOCKER_CONTEXT: '' },
+      join(directory, 'ours.tar'),
+    );
+    theirs = new Engine(env, join(directory, 'theirs.tar'));
     context = join(directory, 'context');
     await mkdir(context);
     await inContext(CONTEXT_SCRIPT);
-    const httpd = ['/bin/busybox', 'httpd', '-f', '-p', SERVER, '-h', context];
-    const server = spawn('nsenter', [`--net=/run/netns/${network.name}`, ...httpd], { stdio: 'ignore' });
+    const httpd = [process.execPath, '-e', FILE_SERVER];
+    const server = spawn('nsenter', [`--net=/run/netns/${network.name}`, ...httpd], { cwd: context, stdio: 'ignore' });
     cleanup.defer(() => void server.kill());
-  });
+  }, REFERENCE_DOCKER_TIMEOUT_MS);
 
   afterAll(() => cleanup.disposeAsync());
 
@@ -116,11 +136,27 @@ describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout
     expect(actual).toEqual(expected);
   });
 
-  test.for(FAILURES)('fails with the same status: %j', async (dockerfile) => {
+  test.for(
+    SEEDS,
+  )('builds the same image from a generated Dockerfile, and again after a change: seed %i', async (seed) => {
+    const { dockerfile, change } = generateBuild(seed);
+    const directory = `${context}-${seed}`;
+    await succeed('cp', ['-a', context, directory]);
+    await writeFile(join(directory, 'Dockerfile'), dockerfile);
+    for (const { script = '', flags = [] } of [{}, change]) {
+      await inContext(`cd ${directory}; ${script}`);
+      const [actual, expected] = await onBoth(async (engine) =>
+        engine.observe(await engine.succeed(['build', '-q', '--network=none', ...flags, directory])),
+      );
+      expect(actual, `${dockerfile}\n${script}${flags}`).toEqual(expected);
+    }
+  });
+
+  test.for(FAILURES)('fails on both: %j', async (dockerfile) => {
     await writeDockerfile(dockerfile);
     const [actual, expected] = await onBoth((engine) => engine.docker(['build', '--force-rm', context]));
     expect(expected.status).not.toBe(0);
-    expect(actual.status, actual.stderr).toBe(expected.status);
+    expect(actual.status, actual.stderr).not.toBe(0);
     expect(actual.stderr).toMatch(/build failed: |is not supported|returned a non-zero code/);
   });
 
@@ -138,11 +174,9 @@ describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout
     const archive = `${context}.tar.gz`;
     await succeed('tar', ['-C', context, '-czf', archive, '.']);
     const input = Buffer.concat(await Array.fromAsync(createReadStream(archive)));
-    const [actual, expected] = await onBoth(async (engine) =>
-      engine.observe(await engine.succeed(['build', '-q', '-'], input)),
-    );
-    expect(actual.files).toHaveProperty(['all/ignored/x']);
-    expect(actual).toEqual(expected);
+    const { files } = await ours.observe(await ours.succeed(['build', '-q', '-'], input));
+    expect(files).toHaveProperty(['all/ignored/x']);
+    expect(files).not.toHaveProperty(['all/Dockerfile']);
   });
 
   // The CLI appends such a Dockerfile to the archive, and it omits the padding and the end marker.
@@ -188,6 +222,12 @@ describe("builds match dockerd's classic builder", { ...requiresDockerd, timeout
         return observed;
       });
       expect(actual).toEqual(expected);
+    });
+
+    test('notices new content with the same size and time, which BuildKit misses', async () => {
+      await inContext('cp -p dir/sub/g old; echo i > dir/sub/g; touch -r old dir/sub/g');
+      const image = await ours.succeed(['build', '-q', '--network=none', context]);
+      expect(await ours.succeed(['run', '--rm', '--network=none', image, 'cat', '/dir/sub/g'])).toBe('i');
     });
   });
 });

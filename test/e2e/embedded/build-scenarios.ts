@@ -37,7 +37,8 @@ const scenario = (name: string, text: string, ...flags: string[]): Scenario => (
   flags,
 });
 const raw = String.raw;
-const ENVIRONMENT = 'env | grep -v ^HOSTNAME= | sort';
+const CHECKSUM_OF_A = 'sha256:87428fc522803d31065e7bce3cf03fe475096631e5e07bbd7a0fde60c4cf25c7';
+const ENVIRONMENT = 'env | grep -v -e ^OTEL_ -e ^TRACE | sort';
 
 /** These must build. Each is tagged with its name, so that later ones can use it. */
 export const SCENARIOS: readonly Scenario[] = [
@@ -68,7 +69,7 @@ EXPOSE §UNSET
 ENV PORTS="81 82/udp"
 EXPOSE 80 53/UDP 7000-7002 §PORTS 8080:90
 STOPSIGNAL §{UNSET:-SIGINT}
-RUN ${ENVIRONMENT} > /env; echo "a <<b" §(( 1 <<A )) \
+RUN ${ENVIRONMENT} > /env; echo "a <<b" §(( 1<<A )) \
   # This line is removed.
   "b  #c" > /text
 RUN ["sh", "-c", "echo \"§0 §1\" > /exec", "§A", "\u00e9"]
@@ -82,15 +83,15 @@ CMD ["sh", "-c", "echo §B; echo §GIVEN"]`,
 RUN echo app:x:1000:1001::/home/app:/bin/sh >> /etc/passwd && printf 'app:x:1001:\nextra:x:1002:app\n' >> /etc/group \
  && mkdir -m 777 /out && mknod /out/null c 1 3 && mkfifo /out/fifo && ping -c1 127.0.0.1 && ping -c1 localhost \
  && mknod /tmp/disk b 7 0 && ! head -c1 /tmp/disk && ! mount -t tmpfs x /tmp && ! unshare -m true \
- && (grep -E '^(CapEff|CapBnd|NoNewPrivs|Seccomp):' /proc/self/status; umask; echo §§; cat; ls /.dockerenv; id; pwd; \
-     grep -c §(hostname) /etc/hostname; grep extra /etc/hosts; grep -c §(hostname) /etc/hosts; test -t 1 || echo pipe) > /out/root \
- && echo changed >> /etc/hosts && echo '# changed' >> /etc/resolv.conf \
+ && (grep -E '^(CapEff|CapBnd|NoNewPrivs|Seccomp):' /proc/self/status; umask; echo §§; cat; ls /.dockerenv || true; id; pwd; \
+     grep extra /etc/hosts; grep -c §(hostname) /etc/hosts; test -t 1 || echo pipe) > /out/root \
  && rm -r /home /bin/vi && mkdir /home && chmod 4755 /out/root && ln /out/root /out/hard && touch /run/kept
 USER app
 WORKDIR /new/dir
-WORKDIR ../relative
-RUN (id; pwd; ${ENVIRONMENT}; grep -c changed /etc/hosts; grep CapEff /proc/self/status; \
-     cat /proc/sys/net/ipv4/ip_unprivileged_port_start; touch x || echo denied) > /out/app
+WORKDIR ../relative/
+WORKDIR §UNSET
+RUN (id; pwd; ${ENVIRONMENT}; grep CapEff /proc/self/status; \
+     touch x || echo denied) > /out/app
 COPY a .
 USER app:wheel
 RUN (id; echo §HOME) > /out/group
@@ -131,7 +132,15 @@ COPY --chown=§OWNER /§NAME new/parent/
 COPY --chown=12 ./dir relative
 COPY --chown=1:2 dir/sub /owned
 WORKDIR /
-COPY tree /`,
+COPY tree /usr
+COPY missing* /nothing/
+COPY ../a /clamped
+COPY *.txt /last
+COPY dir a /became-directory
+COPY a b.txt .
+COPY --chown=nobody a /named
+COPY --chmod=700 dir /mode/directory
+COPY --chmod=4711 a /mode2/file/`,
   ),
   scenario(
     'add',
@@ -147,6 +156,8 @@ ADD archives /directory
 COPY archives/p.tar /copied/
 ADD http://${SERVER}/archives/p.tar.gz?query /url/
 ADD --chown=1:2 http://${SERVER}/a /url/named
+ADD --checksum=${CHECKSUM_OF_A} --chmod=755 http://${SERVER}/a /checked/
+ADD --chmod=700 archives/p.tar /with-mode
 RUN stat -c %Y /url/named /tar/hard /copied/p.tar > /times`,
   ),
   scenario(
@@ -195,17 +206,82 @@ LABEL base=1
 EXPOSE 1
 ONBUILD ARG WORD=word
 ONBUILD ENV TRIGGERED=§WORD
-onbuild copy --from=busybox /etc/group \
+onbuild copy b.txt \
   /group
-ONBUILD COPY --from=0 /etc/passwd a /missing* /stage/
+ONBUILD COPY a /missing* /stage/
 ONBUILD WORKDIR /app
 ONBUILD RUN echo §TRIGGERED > seen`,
   ),
   scenario(
     'triggered',
-    'FROM busybox\nCOPY a /\nFROM triggers AS child\nENTRYPOINT ["echo"]\nHEALTHCHECK NONE\nLABEL own=§WORD\nEXPOSE 2\nONBUILD LABEL again=1\nFROM child',
+    'FROM triggers AS child\nENTRYPOINT ["echo"]\nHEALTHCHECK NONE\nLABEL own=§WORD\nEXPOSE 2\nONBUILD LABEL again=1\nFROM child',
     '--build-arg=WORD=given',
   ),
+  scenario(
+    'arguments',
+    raw`ARG GLOBAL=global
+FROM missing AS unused
+RUN --mount=type=ssh false
+FROM busybox AS base
+MAINTAINER base
+ARG ACCOUNT=1234 TARGETARCH TARGETVARIANT
+ARG KEPT=kept GLOBAL=own
+ENV FILE=a/b.c/d.tar.gz
+FROM base
+ARG KEPT GLOBAL
+ENV A=§{FILE#*/} B=§{FILE##*/} C=§{FILE%.*} D=§{FILE%%.*} E=§{FILE/./-} F=§{FILE//./-} G=§{FILE#x} H=§{FILE%?z} I=§{FILE/b*d/§KEPT}
+USER §ACCOUNT
+WORKDIR /owned/by/user/
+RUN ${ENVIRONMENT} > env`,
+  ),
+  scenario(
+    'mounts',
+    raw`FROM busybox AS tools
+RUN mkdir -m 750 /out && echo tool > /out/tool && chown -R 5:6 /out && ln -s /out /link
+FROM busybox
+WORKDIR /app
+RUN --mount=target=. cp -a . /context
+RUN --mount=type=bind,source=a,target=a --mount=src=absolute-link,dst=/new/b --mount=src=pages/[id].js,dst=/etc/group cat a /new/b /etc/group > files
+RUN --mount=from=tools,source=/link,target=/m,rw echo changed >> /m/tool && cp -a /m written
+RUN --mount=from=tools,source=../out,target=/m --mount=from=busybox,target=/image cp -a /m unchanged && stat -c %a /image > image
+RUN --mount=type=tmpfs,target=/m,size=1m cp /bin/busybox /m/true || (stat -c %a /m; df /m) > tmpfs
+RUN --mount=type=tmpfs,target=/m cp /bin/busybox /m/true && /m/true
+RUN --mount=type=cache,target=/m,from=tools,source=/out echo more >> /m/tool
+RUN --mount=type=cache,target=/m,from=tools,source=/out,ro cp -a /m seeded
+RUN --mount=type=cache,id=one,target=/m,uid=7,gid=8,mode=0710,sharing=private touch /m/file
+RUN --mount="type=cache,id=one,target=/with space,uid=7,gid=8,mode=0710,sharing=locked" cp -a '/with space' cached
+RUN --network=none --mount=type=secret,id=optional test ! -e /run/secrets/optional && test ! -e /sys/class/net/eth0`,
+  ),
+  scenario(
+    'link',
+    raw`FROM busybox
+RUN mkdir -m 700 /owned && chown 5:6 /owned && ln -s owned /link
+COPY --link a /tmp/
+COPY --link --chown=1:2 dir /owned
+COPY --link=true a /link/
+ADD --link archives/p.tar /new/`,
+  ),
+  scenario(
+    'documents',
+    raw`FROM busybox
+ARG WORD=word
+COPY <<A <<-"B" /text/
+"§WORD" '§WORD' \§WORD a\nb c\\d e\
+f
+A
+	§WORD
+	B
+SHELL ["/bin/env", "FROM_SHELL=1", "sh", "-c"]
+RUN <<EOF
+#!/bin/sh
+echo §FROM_SHELL > /script
+EOF
+RUN <<EOF
+false
+echo §WORD > /lines
+EOF`,
+  ),
+  scenario('same-name', 'FROM busybox AS a\nENV A=1\nFROM a AS a\nENV B=2\nFROM a'),
   scenario('comments', 'FROM busybox\nCOPY ["a", "/b"] # a\nVOLUME ["/v"] # b\nCMD ["cat", "/b"] # c'),
   scenario('escaped-escape', 'FROM busybox\nENV DIRECTORY=c:\\\\\nENV NEXT=1\nCMD echo §DIRECTORY §NEXT'),
   scenario(
@@ -213,8 +289,6 @@ ONBUILD RUN echo §TRIGGERED > seen`,
     'FROM busybox\nWORKDIR /tmp\nVOLUME data [/typo]\nCMD grep -o " /[^ ]*data " /proc/mounts',
   ),
   scenario('own-command', 'FROM busybox\nCMD own\nENTRYPOINT ["echo"]'),
-  scenario('trigger-with-image', 'FROM busybox\nONBUILD COPY --from=busybox /bin/busybox /tool'),
-  scenario('copied-by-trigger', 'FROM trigger-with-image'),
   scenario('only-from', 'FROM variables'),
   scenario(
     'escape',
@@ -222,13 +296,11 @@ ONBUILD RUN echo §TRIGGERED > seen`,
   ),
 ];
 
-/** These must fail with the same exit status. */
+/** These must fail. */
 export const FAILURES: readonly string[] = [
   '',
-  'FROM scratch',
   'RUN true',
   'FROM busybox AS 1st',
-  'FROM busybox AS a\nFROM busybox AS A',
   ...[
     'RUN exit 7',
     'FROB x',
@@ -242,7 +314,6 @@ export const FAILURES: readonly string[] = [
     'SHELL sh -c',
     'CMD [1]',
     'VOLUME [""]',
-    'WORKDIR §UNSET',
     'WORKDIR /etc/passwd',
     'HEALTHCHECK --interval=soon CMD true',
     'ONBUILD FROM busybox',
@@ -251,13 +322,19 @@ export const FAILURES: readonly string[] = [
     'ADD odd/cut.tar.gz /',
     'COPY a',
     'COPY missing /',
-    'COPY missing* /',
+    'COPY missing/* /',
+    'RUN ln -s tmp /lib\nCOPY tree /',
+    'WORKDIR /a\nCOPY a /',
+    'RUN --mount=source=missing,target=/m true',
+    'RUN --mount=target=/m touch /m/file',
+    'RUN --mount=type=cache,target=/m,ro touch /m/file',
+    'RUN --mount=type=secret,id=token,required true',
+    'RUN --network=other true',
+    `ADD --checksum=sha256:${'0'.repeat(64)} http://${SERVER}/a /`,
+    `ADD --checksum=${CHECKSUM_OF_A} a /`,
     'COPY ignored/x /',
     'COPY Dockerfile /',
-    'COPY ../a /',
-    'COPY *.txt /file',
     'COPY a /etc/passwd/a',
-    'COPY --chown=stranger a /',
     'COPY --from=0 /bin /bin',
     'COPY --frob=1 a /',
     `COPY http://${SERVER}/a /`,
@@ -266,16 +343,13 @@ export const FAILURES: readonly string[] = [
 ];
 
 /** The deliberate differences, with the output of the image's command on each engine. It is absent if the build fails. */
-export const DIFFERENCES: ReadonlyArray<{ steps: string; ours: string; theirs?: string }> = [
-  { steps: 'COPY a b.txt .\nCMD cat a b.txt', ours: 'a\nb' },
+export const DIFFERENCES: ReadonlyArray<{ steps: string; ours?: string; theirs?: string }> = [
   { steps: 'ARG IMAGE=busybox\nCOPY --from=$IMAGE /etc/group /copy\nCMD ls copy', ours: 'copy' },
-  { steps: 'COPY --chown=nobody a /\nCMD stat -c %u:%g a', ours: '65534:65534' },
+  { steps: 'COPY --chown=stranger a /\nCMD stat -c %u a', theirs: '0' },
+  // In the remaining cases, Ruche follows later versions of BuildKit.
+  { steps: 'COPY --chmod=g+w a /\nCMD stat -c %a a', ours: '775', theirs: '755' },
+  { steps: 'FROM busybox AS base\nONBUILD COPY --from=variables /text /\nFROM base\nCMD ls text', ours: 'text' },
   { steps: 'ADD --chown=1:2 archives/p.tar /\nCMD stat -c %u:%g hard', ours: '1:2', theirs: '3:4' },
-  {
-    steps: 'ADD archives/p.tar /\nFROM busybox\nCOPY --from=0 --chown=1 /hard /\nCMD stat -c %a hard',
-    ours: '4755',
-    theirs: '755',
-  },
 ];
 
 /** Each `RUN` step writes a new random value, which shows whether it came from the cache. */
@@ -290,7 +364,7 @@ COPY --chown=$OWNER dir /dir
 ADD http://${SERVER}/pages/index.js /
 ARG WORD
 LABEL version=1
-RUN cat /proc/sys/kernel/random/uuid > /stamp-last; echo $WORD $MODE > /word`;
+RUN --mount=source=tree,target=/tree cat /proc/sys/kernel/random/uuid > /stamp-last; echo $WORD $MODE > /word`;
 
 /** The changes accumulate. `script` runs in the context, `flags` apply to one build, and `base` is added to the base image. */
 export const CACHE_CHANGES: ReadonlyArray<{ name: string; script?: string; flags?: string[]; base?: string }> = [
@@ -302,13 +376,11 @@ export const CACHE_CHANGES: ReadonlyArray<{ name: string; script?: string; flags
   },
   { name: 'an argument of RUN', flags: ['--build-arg=WORD=1'] },
   { name: 'an argument of COPY', flags: ['--build-arg=OWNER=2'] },
-  {
-    name: 'content with the same size and time',
-    script: 'cp -p dir/sub/g old; echo h > dir/sub/g; touch -r old dir/sub/g',
-  },
-  { name: 'a mode', script: 'chmod 700 dir/empty' },
+  { name: 'content', script: 'echo h > dir/sub/g' },
+  { name: 'a mode', script: 'chmod 700 dir/sub/g' },
   { name: 'a symlink', script: 'ln -sfn sub dir/link' },
   { name: 'a file of another stage', script: 'echo 2 > c.txt' },
+  { name: 'a mounted file', script: 'echo 2 > tree/lib/l' },
   { name: 'a download', script: 'echo 2 > pages/index.js' },
   { name: 'a label before a step', script: 'sed -i s/version=1/version=2/ Dockerfile' },
   { name: 'the settings of the base image', base: 'ENV MODE=new\nWORKDIR /tmp' },

@@ -157,9 +157,11 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
   test.each([
     ['FROM busybox\nFROB x', /build failed: .*FROB/],
     ['FROM busybox\nRUN exit 7', /status 7: .*The command '.bin.sh -c exit 7' returned a non-zero code: 7/s],
-    ['FROM busybox\nCOPY ../Dockerfile/../ignore /', /build failed: .*outside the build context/],
+    ['FROM busybox\nCOPY ../Dockerfile/../ignore /', /build failed: .*file not found in the build context/],
     ['FROM busybox\nCOPY host/passwd /', /build failed: .*file not found in the build context/],
-    ['FROM busybox\nRUN --mount=source=host,target=/x true', /RUN --mount=type=bind is not supported/],
+    ['FROM busybox\nRUN --mount=source=host,target=/x true', /line 2: .*file not found in the build context/],
+    ['FROM busybox\nRUN --mount=target=/dev true', /cannot mount at .dev:/],
+    ['FROM busybox\nRUN --mount=type=tmpfs,target=/proc/sys true', /cannot mount at .proc.sys:/],
     [`FROM ${REGISTRY}/private`, /pull access denied/],
   ])('explains why %j fails', async (dockerfile, message) => {
     const directory = await context(dockerfile);
@@ -168,11 +170,13 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     await expectNoLeftovers();
   });
 
-  test('rejects a mount in a trigger of the base image', async () => {
-    const change = 'ONBUILD RUN --mount=type=bind,target=/context true';
+  test('keeps the mount of a trigger inside the context', async () => {
+    const change = 'ONBUILD RUN --mount=type=bind,source=../../../../../../../../etc,target=/context true';
     const input = await archive(await context(''));
     await succeed('docker', ['import', '--change', change, '-', 'trigger'], { env: env(), input });
-    await expect(docker(`build ${await context('FROM trigger')}`)).rejects.toThrow(/RUN --mount.* is not supported/);
+    await expect(docker(`build ${await context('FROM trigger')}`)).rejects.toThrow(
+      /ONBUILD trigger: .*file not found in the build context/,
+    );
   });
 
   test('a step in an image whose /dev is a symlink does not change the host', async () => {
@@ -227,6 +231,49 @@ RUN --mount=type=cache,target=/link/a/cache --mount=type=cache,target=/link/b/ca
     await docker(`build ${directory}`);
     const id = await docker(`build -q --no-cache ${directory}`);
     expect(await docker(`run --rm --network none ${id} sh -c cat</tmp/log;test\t!\t-e\t/cache`)).toBe('x\nx');
+  });
+
+  /** Builds as `ruche deploy` does, and resolves when the output contains `marker`. */
+  async function buildForStack(stack: string, steps: string, marker = 'Successfully built', values = {}) {
+    const secrets = Buffer.from(JSON.stringify(values));
+    const body = Buffer.concat([secrets, await archive(await context(`FROM busybox\n${steps}`))]);
+    return startUntil(marker, `/build?t=${stack}&stack=${stack}&networkmode=none&secretsbytes=${secrets.length}`, body);
+  }
+
+  test('shows a cache mount only to its stack, also through the results of steps', async () => {
+    const read = 'RUN --mount=type=cache,target=/c ls /c > /seen';
+    await buildForStack('shop', 'RUN --mount=type=cache,target=/c touch /c/private');
+    for (const [stack, seen] of Object.entries({ shop: 'private', blog: '' })) {
+      await buildForStack(stack, read);
+      expect(await docker(`run --rm --network none ${stack} cat /seen`)).toBe(seen);
+    }
+  });
+
+  test('gives a secret to its step, and stores it nowhere', async () => {
+    const secret = randomBytes(16).toString('hex');
+    const steps = `USER nobody
+RUN --mount=type=secret,id=token,uid=65534 --mount=type=secret,id=token,env=TOKEN \\
+  (rev /run/secrets/token; echo $TOKEN | rev) > /tmp/seen; echo ready | rev; until [ -e /tmp/go ]; do sleep 0.1; done
+RUN test ! -e /run/secrets && test -z "$TOKEN"`;
+    const filesWithSecret = async (directory: string) =>
+      (await run('grep', ['-rlF', '-e', secret, '-e', btoa(secret), directory])).stdout;
+    const { output } = await buildForStack('vault', steps, 'ydaer', { token: btoa(secret) });
+    const container = await docker('ps -q');
+    expect(await docker(`inspect ${container}`)).not.toContain(secret);
+    expect(await filesWithSecret(path('state'))).toBe('');
+    await docker(`exec -d ${container} touch /tmp/go`);
+    expect(await output).not.toContain(secret);
+    const seen = await docker('run --rm --network none vault rev /tmp/seen');
+    expect(seen.replaceAll('\n', '')).toBe(secret + secret);
+    expect(await filesWithSecret(path())).toBe('');
+  });
+
+  test('evicts what exceeds the limit of the cache, and keeps the image and the other entries', async () => {
+    const steps = 'RUN cat /proc/sys/kernel/random/uuid > /id\nRUN --mount=type=cache,target=/large';
+    await buildForStack('large', `${steps} truncate -s 11G /large/sparse`);
+    const id = await docker('run --rm --network none large cat /id');
+    await buildForStack('large', `${steps} test ! -e /large/sparse`);
+    expect(await docker('run --rm --network none large cat /id')).toBe(id);
   });
 
   test('builds here-documents and --chmod, and warns about --cache-from', async () => {

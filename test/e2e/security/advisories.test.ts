@@ -82,12 +82,17 @@ test('containers, execs and build steps have no inheritable capabilities', async
 test('the options of a build mount cannot name a directory of the host', async () => {
   const path = `${'../'.repeat(20)}${host}`;
   await build('cache-id', `RUN --mount=type=cache,id=${path},target=/m touch /m/escaped`);
-  for (const options of [
-    `type=bind,source=${path}`,
-    `type=cache,source=${path}`,
-    'type=cache,bind-propagation=rshared',
+  await build('cache-source', `RUN --mount=type=cache,source=${path},target=/m touch /m/escaped`);
+  await build('host-link', `RUN ln -s ${host} /link && mknod /device c 1 3`);
+  for (const [options, message] of [
+    [`type=bind,source=${path}`, 'file not found'],
+    ['type=bind,from=host-link,source=/link', 'file not found'],
+    ['type=cache,from=host-link,source=/link/marker', 'file not found'],
+    ['type=bind,from=host-link,source=/device', 'not a file or a directory'],
+    [`type=secret,source=${host}/marker,required`, 'is required'],
+    ['type=cache,bind-propagation=rshared', 'not supported'],
   ])
-    await expect(build('mount', `RUN --mount=${options},target=/m touch /m/escaped`)).rejects.toThrow(/support/);
+    await expect(build('mount', `RUN --mount=${options},rw,target=/m touch /m/escaped`)).rejects.toThrow(message);
   expect(await readdir(host)).toEqual(['marker']);
 });
 

@@ -7,10 +7,12 @@ import { decompress } from '../../../images/layers/index.ts';
 import { readTar } from '../../../images/tar/index.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
-import { checksumOf, writeCopyLayer } from './copy-step.ts';
-import type { BuildBackend, MakeLayer, Snapshot, StepResult } from './interpreter.ts';
-import { writeRunLayer } from './run-step.ts';
-import type { CopyStep, RunStep } from './steps.ts';
+import { checksumOf, readsContext, writeCopyLayer } from './copy-step.ts';
+import type { BuildBackend, MakeLayer, PreparedStep, SourceLayers, StepResult } from './interpreter.ts';
+import { contentOf, type StepMount } from './mounts.ts';
+import type { Snapshot } from './plan.ts';
+import { MOUNT_ENTRY, type PreparedFiles, writeRunLayer } from './run-step.ts';
+import type { CopyStep, FileStep, RunStep } from './steps.ts';
 
 /** The parts of a request that pulls need. */
 export interface BuildClient {
@@ -27,7 +29,7 @@ export class Backend implements BuildBackend {
   readonly #client: BuildClient;
   /** A name means the same image throughout the build, even if its tag moves. */
   readonly #images = new Map<string, Snapshot>();
-  /** The archives that `prepareCopy` has written for the current step. */
+  /** The archives that `prepare` has written for the current step. */
   readonly #prepared: string[] = [];
 
   constructor(build: Build, context: BuildContext, client: BuildClient) {
@@ -71,24 +73,51 @@ export class Backend implements BuildBackend {
     return result;
   }
 
-  async run(layers: readonly Digest[], step: RunStep): Promise<Digest | undefined> {
-    return await this.#addLayer(await writeRunLayer(this.#build, layers, step));
+  async prepare(layers: readonly Digest[], step: FileStep, sources: SourceLayers): Promise<PreparedStep> {
+    if (step.kind === 'run') return await this.#prepareRun(layers, step, sources);
+    const { checksum, archive } = await this.#prepareFiles(layers, step, sources);
+    return { inputs: checksum, makeLayer: async () => this.#addLayer(await archive()) };
   }
 
-  async prepareCopy(layers: readonly Digest[], step: CopyStep) {
+  async #prepareRun(layers: readonly Digest[], step: RunStep, sources: SourceLayers): Promise<PreparedStep> {
+    const { options, secrets } = this.#build;
+    const contents = new Map<StepMount, PreparedFiles>();
+    for (const mount of step.mounts) {
+      const content = contentOf(mount);
+      if (content === undefined) continue;
+      const { from, path } = content;
+      const copy: CopyStep = { kind: 'copy', from, sources: [{ kind: 'entry', path }], destination: MOUNT_ENTRY };
+      contents.set(mount, await this.#prepareFiles([], copy, sources));
+    }
+    // The result may reveal what a cache mount or a secret contains, so no other stack can reuse it.
+    const isPrivate = step.mounts.some(({ kind }) => kind === 'cache' || kind === 'secret');
+    // The cache must not even have a digest of a secret's value.
+    const mountInputs = step.mounts.map((mount) =>
+      mount.kind === 'secret' ? secrets.has(mount.id) : contents.get(mount)?.checksum,
+    );
+    return {
+      inputs: [step, mountInputs, isPrivate ? options.stack : ''],
+      makeLayer: async () => this.#addLayer(await writeRunLayer(this.#build, layers, step, contents)),
+    };
+  }
+
+  async #prepareFiles(layers: readonly Digest[], step: CopyStep, sources: SourceLayers): Promise<PreparedFiles> {
     const { cache, signal } = this.#build;
-    const write = () => writeCopyLayer(this.#build, this.#context, layers, step);
+    const sourceLayers = step.from === undefined ? undefined : sources.get(step.from);
+    const write = async () => {
+      const path = await writeCopyLayer(this.#build, this.#context, layers, step, sourceLayers);
+      this.#prepared.push(path);
+      return path;
+    };
     // The same inputs always have the same checksum, so an unchanged build reads no files. Only a URL can change by itself.
-    const readsContext = step.from === undefined && step.sources.length > 0;
-    const inputs = ['checksum', layers, step, readsContext ? this.#context.key : ''];
-    const hasUrl = step.sources.some(({ kind }) => kind === 'url');
-    const known = hasUrl ? undefined : await cache.read<Digest>(inputs);
-    if (known !== undefined) return { checksum: known, makeLayer: async () => this.#addLayer(await write()) };
-    const archive = await write();
-    this.#prepared.push(archive);
-    const checksum = await checksumOf(archive, signal);
-    if (!hasUrl) await cache.write(inputs, checksum);
-    return { checksum, makeLayer: () => this.#addLayer(archive) };
+    const inputs = ['checksum', layers, step, readsContext(step) ? this.#context.key : sourceLayers];
+    const mayChange = step.sources.some((source) => source.kind === 'url' && source.checksum === undefined);
+    const known = mayChange ? undefined : await cache.read<Digest>(inputs);
+    if (known !== undefined) return { checksum: known, archive: write };
+    const path = await write();
+    const checksum = await checksumOf(path, signal);
+    if (!mayChange) await cache.write(inputs, checksum);
+    return { checksum, archive: async () => path };
   }
 
   /** Adds a layer to the image store and to the cache, unless it is empty. */
@@ -103,9 +132,12 @@ export class Backend implements BuildBackend {
   /** Makes sure that the image store has the layer of a cached step. Returns false if the step must run again. */
   async #restoreLayer({ diffId }: StepResult): Promise<boolean> {
     const { store, cache, engine, signal } = this.#build;
-    if (diffId === undefined || store.useLayer(diffId)) return true;
+    if (diffId === undefined) return true;
+    const archive = await cache.useLayer(diffId);
+    if (store.useLayer(diffId)) return true;
+    if (archive === undefined) return false;
     try {
-      await store.addLayer(cache.layerPath(diffId), signal, diffId);
+      await store.addLayer(archive, signal, diffId);
       return true;
     } catch (cause) {
       signal.throwIfAborted();

@@ -3,12 +3,14 @@ import type { BuildStore, Images } from '../../../images/index.ts';
 import type { EngineContext } from '../context.ts';
 import type { BuildCache } from './cache.ts';
 import type { BuildOptions } from './options.ts';
+import type { BuildSecrets } from './secrets.ts';
 
 /** What the steps of one build share. */
 export interface Build {
   /** The directory for temporary files. It is on the same file system as the cache. */
   readonly directory: string;
   readonly options: BuildOptions;
+  readonly secrets: BuildSecrets;
   readonly signal: AbortSignal;
   readonly engine: EngineContext;
   readonly images: Images;

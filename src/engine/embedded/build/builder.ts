@@ -15,6 +15,7 @@ import { BuildCache } from './cache.ts';
 import { BuildContext } from './context.ts';
 import { interpret } from './interpreter.ts';
 import { type BuildOptions, parseBuildOptions } from './options.ts';
+import { receiveSecrets, secretsRoot } from './secrets.ts';
 
 const MAX_CONCURRENT_BUILDS = 8;
 /** How much of the end of its output a quiet build shows if it fails. */
@@ -26,7 +27,7 @@ const OBSOLETE_DIRECTORIES = ['root', 'run'];
 export interface BuildRequest extends BuildClient {
   /** The parameters of `POST /build`. */
   readonly query: URLSearchParams;
-  /** The context, as a plain or compressed tar archive. */
+  /** The context, as a plain or compressed tar archive. Secrets may precede it. */
   readonly archive: AsyncIterable<Buffer>;
   /** Resolves when the client has read the earlier lines. */
   readonly drained: () => Promise<void>;
@@ -37,7 +38,8 @@ export interface BuildRequest extends BuildClient {
 export class Builder {
   readonly #context: EngineContext;
   readonly #images: Images;
-  readonly #cache: string;
+  readonly #cache: BuildCache;
+  readonly #maxCacheBytes: number;
   /** Contains one directory for each running build. */
   readonly #work: string;
   readonly #slots = new Semaphore(MAX_CONCURRENT_BUILDS);
@@ -48,21 +50,23 @@ export class Builder {
   readonly #requests = new Set<Promise<void>>();
   #running = 0;
 
-  constructor(context: EngineContext, images: Images, directory: string) {
+  constructor(context: EngineContext, images: Images, directory: string, maxCacheBytes: number) {
     this.#context = context;
     this.#images = images;
-    this.#cache = join(directory, 'cache');
+    this.#cache = new BuildCache(join(directory, 'cache'), (path) => this.#measure(path));
+    this.#maxCacheBytes = maxCacheBytes;
     this.#work = join(directory, 'work');
   }
 
   /** Removes what a crash during a build left. That includes the cache, which may be incomplete. Never rejects. */
   async recover(): Promise<void> {
     try {
+      await removeTree(secretsRoot(this.#context));
       for (const id of (await ignoreMissing(readdir(this.#work))) ?? []) {
-        await removeTree(this.#cache);
+        await this.#cache.clear();
         await removeTree(join(this.#work, id));
       }
-      for (const name of OBSOLETE_DIRECTORIES) await removeTree(join(this.#cache, name));
+      for (const name of OBSOLETE_DIRECTORIES) await removeTree(join(this.#cache.root, name));
     } catch (cause) {
       this.#context.log.warn({ cause }, 'failed to clean up interrupted builds');
     }
@@ -101,9 +105,9 @@ export class Builder {
 
   /** Returns the `BuildCache` of `GET /system/df`, which has one record for the whole cache. `Size` is in bytes. */
   async usage() {
-    const stats = await ignoreMissing(stat(join(this.#cache, 'used')));
+    const stats = await ignoreMissing(stat(join(this.#cache.root, 'used')));
     if (stats === undefined) return [];
-    const [size = 0] = await treeSizes(this.#context.launcher, [this.#cache], this.#closing.signal);
+    const size = await this.#measure(this.#cache.root);
     const times = { CreatedAt: stats.birthtime.toISOString(), LastUsedAt: stats.mtime.toISOString() };
     return [
       { ID: CACHE_ID, Type: 'regular', InUse: this.#running > 0, Shared: false, Size: Math.max(0, size), ...times },
@@ -126,7 +130,7 @@ export class Builder {
       // After a crash, this directory makes `recover` finish the removal.
       const marker = join(this.#work, 'prune');
       await mkdir(marker, { recursive: true });
-      await removeTree(this.#cache);
+      await this.#cache.clear();
       await removeTree(marker);
       // The image store still has the layers of early stages and of failed builds.
       await this.#images.collectGarbage();
@@ -143,24 +147,40 @@ export class Builder {
   async #run(id: string, options: BuildOptions, request: BuildRequest): Promise<Digest> {
     const { signal, emit } = request;
     const directory = join(this.#work, id);
-    for (const path of [directory, this.#cache]) await mkdir(path, { recursive: true, mode: 0o700 });
-    await writeFile(join(this.#cache, 'used'), id);
+    for (const path of [directory, this.#cache.root]) await mkdir(path, { recursive: true, mode: 0o700 });
+    await writeFile(join(this.#cache.root, 'used'), id);
     using store = this.#images.openBuildStore();
-    const cache = new BuildCache(this.#cache);
+    const cache = this.#cache;
+    const { secrets, archive } = await receiveSecrets(request.archive, options.secretsBytes);
     const write = (stream: string) => {
       emit({ stream });
       return abortable(request.drained(), signal);
     };
     const shared = { engine: this.#context, images: this.#images, mountLock: this.#mountLock };
-    const build: Build = { ...shared, directory, options, signal, store, cache, write };
-    const context = await BuildContext.receive(request.archive, directory, options.dockerfile, signal);
+    const build: Build = { ...shared, directory, options, secrets, signal, store, cache, write };
+    const context = await BuildContext.receive(archive, directory, options.dockerfile, signal);
     const backend = new Backend(build, context, request);
     for (const warning of options.warnings) backend.print(`[Warning] ${warning}`);
-    const result = await interpret(await context.dockerfile(cache), options, backend);
+    const result = await interpret(
+      await context.dockerfile(cache),
+      { ...options, secretIds: [...secrets.keys()] },
+      backend,
+    );
     return await this.#images.addBuilt(store, result.isStored ? result.id : result.config, options.tags);
   }
 
+  async #measure(directory: string): Promise<number> {
+    const [size = 0] = await treeSizes(this.#context.launcher, [directory], this.#closing.signal);
+    return size;
+  }
+
   async #cleanUp(id: string): Promise<void> {
+    try {
+      // The image store has the unpacked copies of the evicted layers.
+      if (await this.#cache.trim(this.#maxCacheBytes, join(this.#work, id))) await this.#images.collectGarbage();
+    } catch (cause) {
+      this.#context.log.warn({ cause }, 'failed to limit the size of the build cache');
+    }
     await removeTree(join(this.#work, id)).catch((cause: unknown) =>
       this.#context.log.warn({ build: id, cause }, 'failed to clean up build'),
     );

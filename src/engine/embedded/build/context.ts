@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, rm, unlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, rm, unlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
+import { PathPatterns } from '../../../images/tar/index.ts';
 import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
-import { isIgnored } from '../archive/wildcards.ts';
 import { readContent, resolveInLayers } from '../rootfs/union.ts';
 import type { BuildCache } from './cache.ts';
 import { buildError } from './errors.ts';
@@ -69,15 +69,8 @@ export class BuildContext {
   async #unpack(): Promise<string> {
     const root = join(this.#directory, 'context');
     const archive = join(this.#directory, 'context.tar');
-    await mkdir(root);
-    const target: ConfinedTree = {
-      tree: { name: 'the build context', root: '/context', readOnly: false, mounts: [] },
-      jail: { mounts: [{ kind: 'bind', source: root, target: '/context', readOnly: false }] },
-    };
-    const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, owner: { uid: 0, gid: 0 } } as const;
     try {
-      const input = decompress(createReadStream(archive));
-      await Array.fromAsync(runArchiveHelper(target, operation, { input, signal: this.#signal }));
+      await unpackArchive(archive, root, this.#signal, { uid: 0, gid: 0 });
     } catch (cause) {
       if (!(cause instanceof RucheError) || cause.code !== 'container-archive-outside') throw cause;
       throw buildError('build-failed', { reason: cause.message.replace(/"\/"$/, 'the build context'), cause });
@@ -88,12 +81,29 @@ export class BuildContext {
       const dockerfile = await readInside(root, path);
       if (dockerfile === undefined) continue;
       // The client has applied the ignore file, but it always sends these two files.
-      const ignoreFile = (await readInside(root, IGNORE_FILE)) ?? '';
-      for (const sent of [path, IGNORE_FILE]) if (isIgnored(ignoreFile, sent)) await removeInside(root, sent);
+      const ignored = PathPatterns.ofIgnoreFile((await readInside(root, IGNORE_FILE)) ?? '');
+      for (const sent of [path, IGNORE_FILE]) if (ignored.matches(sent)) await removeInside(root, sent);
       return dockerfile;
     }
     throw buildError('build-dockerfile-missing', { path: this.#dockerfilePath });
   }
+}
+
+/** Unpacks an untrusted archive into the new directory `root`, in a jail. By default, the files keep their owners. */
+export async function unpackArchive(
+  archive: string,
+  root: string,
+  signal: AbortSignal,
+  owner?: { uid: number; gid: number },
+): Promise<void> {
+  await mkdir(root);
+  await chmod(root, 0o755);
+  const target: ConfinedTree = {
+    tree: { name: 'the build context', root: '/context', readOnly: false, mounts: [] },
+    jail: { mounts: [{ kind: 'bind', source: root, target: '/context', readOnly: false }] },
+  };
+  const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, ...(owner && { owner }) } as const;
+  await Array.fromAsync(runArchiveHelper(target, operation, { input: decompress(createReadStream(archive)), signal }));
 }
 
 async function readInside(root: string, path: string): Promise<string | undefined> {

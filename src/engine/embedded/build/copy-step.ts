@@ -12,9 +12,11 @@ import { toRawName } from '../rootfs/descriptors.ts';
 import { resolveUser } from '../spec/user.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
-import type { CopyStep, StepSource } from './steps.ts';
+import type { CopyStep, StepSource, UrlSource } from './steps.ts';
 
 const READ_BYTES = 256 * 1024;
+/** BuildKit's name for a download whose URL has no path. */
+const UNNAMED_FILE = '__unnamed__';
 
 /** Writes the layer archive of a step to a temporary file, and returns its path. The archive helper reads all files in a jail. */
 export async function writeCopyLayer(
@@ -22,6 +24,7 @@ export async function writeCopyLayer(
   context: BuildContext,
   layers: readonly Digest[],
   step: CopyStep,
+  sourceLayers: readonly Digest[] | undefined,
 ): Promise<string> {
   const { store, signal } = build;
   const directory = await mkdtemp(join(build.directory, 'copy-'));
@@ -31,27 +34,26 @@ export async function writeCopyLayer(
     await layersMount(directory, 'image', store.directories(layers)),
     { kind: 'bind', source: files, target: '/files', readOnly: true },
   ];
-  if (step.from !== undefined) mounts.push(await layersMount(directory, 'source', store.directories(step.from.layers)));
-  else if (step.sources.some(({ kind }) => kind === 'pattern'))
+  if (sourceLayers !== undefined) mounts.push(await layersMount(directory, 'source', store.directories(sourceLayers)));
+  else if (readsContext(step))
     mounts.push({ kind: 'bind', source: await context.files(), target: '/source', readOnly: true });
   const sources: CopySource[] = [];
   for (const source of step.sources) sources.push(await provideSource(build, source, join(files, `${sources.length}`)));
-  const sourceName = step.from
-    ? `the stage or image ${step.from.name}`
-    : 'the build context, or excluded by .dockerignore';
+  const sourceName = step.from ? `the stage or image ${step.from}` : 'the build context, or excluded by .dockerignore';
   const operation: CopyOperation = {
     kind: 'copy',
     from: { name: sourceName, root: '/source' },
     sources,
     destination: toRawName(step.destination),
-    unpacksArchives: step.unpacksArchives,
-    owner: step.owner === undefined ? undefined : await resolveOwner(step.owner, store.directories(layers)),
+    excludes: step.excludes ?? [],
+    owner: step.owner ? await resolveOwner(step.owner, store.directories(layers)) : undefined,
     mode: step.mode,
   };
+  const mayUnpack = sources.some((source) => 'mayUnpack' in source && source.mayUnpack);
   const image: ConfinedTree = {
     tree: { name: 'the build', root: '/image', readOnly: true, mounts: [] },
     // The helper runs xz and bzip2 as an unprivileged user, and it must be able to stop them.
-    jail: { mounts, extraCapabilities: step.unpacksArchives ? ['setuid', 'setgid', 'kill'] : [] },
+    jail: { mounts, extraCapabilities: mayUnpack ? ['setuid', 'setgid', 'kill'] : [] },
     cwd: directory,
   };
   async function* archive(): AsyncGenerator<Buffer> {
@@ -62,6 +64,10 @@ export async function writeCopyLayer(
   await writeFile(path, archive());
   await rm(files, { recursive: true });
   return path;
+}
+
+export function readsContext({ from, sources }: CopyStep): boolean {
+  return from === undefined && sources.some((source) => 'path' in source);
 }
 
 /** Returns a digest of the names, metadata and content in an archive. As in Docker's cache, times do not count. */
@@ -85,31 +91,47 @@ async function layersMount(directory: string, name: string, layers: readonly str
 
 /** Stores a download or a here-document as `path`, and describes the source to the helper. */
 async function provideSource(build: Build, source: StepSource, path: string): Promise<CopySource> {
-  if (source.kind === 'pattern') return { kind: 'pattern', pattern: toRawName(source.pattern) };
+  if ('path' in source) return { ...source, path: toRawName(source.path) };
   if (source.kind === 'text') await writeFile(path, source.content);
-  const name = source.kind === 'text' ? source.name : await download(build, new URL(source.url), path);
+  const name = source.kind === 'text' ? source.name : await download(build, source, path);
   await chmod(path, source.kind === 'text' ? 0o644 : 0o600);
-  return { kind: 'file', file: `/files/${basename(path)}`, name: name === '.' || name === '..' ? '' : toRawName(name) };
+  const fileName = ['', '.', '..'].includes(name) ? UNNAMED_FILE : toRawName(name);
+  return {
+    kind: 'file',
+    file: `/files/${basename(path)}`,
+    name: fileName,
+    mayUnpack: source.kind === 'url' && source.mayUnpack,
+  };
 }
 
-/** Downloads a file and returns its name, which is empty if neither the URL nor the response has one. */
-async function download({ images, signal }: Build, url: URL, path: string): Promise<string> {
+/** Downloads and verifies a file, and returns the last name in its URL. */
+async function download({ images, signal }: Build, source: UrlSource, path: string): Promise<string> {
+  const url = new URL(source.url);
   const { status, headers, body } = await images.download(url, signal);
   if (status !== 200) {
     await body.dump();
     throw new Error(`the server responded with status ${status}`);
   }
   await writeFile(path, body);
+  if (source.checksum !== undefined) await verifyChecksum(path, source.checksum, signal);
   const modifiedAt = new Date(Date.parse(headers.get('last-modified') ?? '') || 0);
   await utimes(path, modifiedAt, modifiedAt);
-  const suggested = /filename="?([^";]+)/.exec(headers.get('content-disposition') ?? '')?.[1] ?? '';
-  return basename(url.pathname.endsWith('/') ? suggested : decodeURIComponent(url.pathname));
+  return basename(decodeURIComponent(url.pathname));
 }
 
-/** Resolves `--chown`. The default group has the user's name or number. Without such a group, it is the user's primary group. */
+async function verifyChecksum(path: string, expected: string, signal: AbortSignal): Promise<void> {
+  const [algorithm = ''] = expected.split(':');
+  const hash = createHash(algorithm);
+  for await (const chunk of createReadStream(path, { signal, highWaterMark: READ_BYTES })) hash.update(chunk);
+  const actual = `${algorithm}:${hash.digest('hex')}`;
+  if (actual !== expected) throw new Error(`digest mismatch: the download has the checksum ${actual}`);
+}
+
+/** Resolves `--chown`. Without a group, a name gets its primary group, and a number is also the group's ID. */
 async function resolveOwner(owner: string, layers: readonly string[]): Promise<{ uid: number; gid: number }> {
-  const accounts = await readAccounts(layers);
-  const hasNamesake = /^\d+$/.test(owner) || accounts.group.split('\n').some((line) => line.startsWith(`${owner}:`));
-  const { uid, gid } = resolveUser(hasNamesake && !owner.includes(':') ? `${owner}:${owner}` : owner, [], accounts);
+  // BuildKit knows root even in an image without account files.
+  const parts = owner.split(':').map((part) => (part === 'root' ? '0' : part));
+  const [user = '', group = /^\d+$/.test(user) ? user : ''] = parts;
+  const { uid, gid } = resolveUser(`${user}:${group}`, [], await readAccounts(layers));
   return { uid, gid };
 }

@@ -1,11 +1,11 @@
-import { type CodeOf, defineErrors } from '../../../base/index.ts';
+import { type CodeOf, defineErrors, messageOf, RucheError } from '../../../base/index.ts';
 
 /** Errors of `docker build` on the embedded engine. */
 export const buildError = defineErrors({
   'build-unsupported': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) =>
-      `${what} is not supported by the embedded engine's builder: omit it, or run Ruche with --engine docker`,
+      `${what} is not supported by the embedded engine's builder: omit it, or build with Docker on the client, which ruche deploy uses if it is running`,
   },
   'build-dockerfile-missing': {
     kind: 'invalid',
@@ -19,6 +19,27 @@ export const buildError = defineErrors({
       `The command '${command}' returned a non-zero code: ${exitCode}`,
   },
 });
+
+/** An instruction, and where it is, such as `line 3`. */
+interface Located {
+  readonly text: string;
+  readonly location: string;
+}
+
+/** Adds the instruction to the message of an error, unless the error already says enough. */
+export function failureAt({ text, location }: Located, cause: unknown): RucheError {
+  if (cause instanceof RucheError && ['build-failed', 'build-command-failed'].includes(cause.code)) return cause;
+  return buildError('build-failed', { reason: `Dockerfile ${location}: ${text}: ${messageOf(cause)}`, cause });
+}
+
+/** Calls `perform`, and passes its error through `failureAt`. */
+export async function explainFailure<T>(instruction: Located, perform: () => T | Promise<T>): Promise<T> {
+  try {
+    return await perform();
+  } catch (cause) {
+    throw failureAt(instruction, cause);
+  }
+}
 
 declare module '../../../base/index.ts' {
   interface ErrorCodes {

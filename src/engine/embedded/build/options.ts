@@ -17,6 +17,9 @@ import {
 import type { HostConfig } from '../../interface/container.ts';
 import { buildError } from './errors.ts';
 
+/** The limit for all encoded secrets of a build, which are kept in memory. */
+const MAX_SECRETS_BYTES = 4 * 1024 * 1024;
+
 /** The validated parameters of `POST /build`. */
 export interface BuildOptions {
   /** The Dockerfile's path in the context. */
@@ -26,6 +29,10 @@ export interface BuildOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
+  /** The stack that owns the cache mounts, or an empty string. This parameter and the next are Ruche's own. */
+  readonly stack: string;
+  /** The length of the secrets at the start of the body. See `receiveSecrets`. */
+  readonly secretsBytes: number;
   readonly isQuiet: boolean;
   readonly alwaysPull: boolean;
   readonly usesCache: boolean;
@@ -65,12 +72,17 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
     throw buildError('build-unsupported', { what: `--platform ${get('platform')}` });
   const args = parseDocument(argsSchema, json('buildargs', '{}'), 'buildargs');
   const target = get('target').toLowerCase();
+  const secretsBytes = limit('secretsbytes');
+  if (secretsBytes < 0 || secretsBytes > MAX_SECRETS_BYTES)
+    throw buildError('build-failed', { reason: 'the secrets of a build can have at most 3 MiB in total' });
   return {
     dockerfile: get('dockerfile') || 'Dockerfile',
     tags: query.getAll('t').filter(Boolean).map(parseTag),
     args,
     labels: parseDocument(textMap, json('labels', '{}'), 'labels'),
     target,
+    stack: get('stack'),
+    secretsBytes,
     isQuiet: isSet('q'),
     alwaysPull: isSet('pull'),
     usesCache: !isSet('nocache'),

@@ -138,6 +138,11 @@ async function checkPropagation(mounts: ContainerRecord['mounts']): Promise<void
   }
 }
 
+function withSecretVariables({ record, secretVariables }: Container): ContainerRecord {
+  const others = record.env.filter((entry) => !secretVariables.has(entry.slice(0, entry.indexOf('='))));
+  return { ...record, env: [...others, ...[...secretVariables].map(([name, value]) => `${name}=${value}`)] };
+}
+
 /** Starts the monitor and the container's process, and returns the running phase. */
 async function run(
   context: EngineContext,
@@ -149,7 +154,7 @@ async function run(
   if (Object.keys(container.record.create.HostConfig?.Sysctls ?? {}).length > 0) await linked;
   // The limits of a standalone container can change between its runs. Devices and namespaces are looked up at each start.
   if (!isTaskContainer(container.record) || hasHostAccess(container.record.create.HostConfig ?? {}))
-    await context.files.perform(await bundleFileSteps(context, container.record));
+    await context.files.perform(await bundleFileSteps(context, withSecretVariables(container)));
   await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
   await requireResponsiveMounts(context, container.record.mounts);

@@ -65,7 +65,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   });
   opened.engine = engine;
   await images.collectGarbage();
-  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'));
+  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'), configuration.buildCacheBytes);
   const { network, containers, configNetworks } = await networking.promise;
   return {
     engine,

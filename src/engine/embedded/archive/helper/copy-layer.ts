@@ -1,18 +1,27 @@
-// Creates the layer of COPY, ADD or WORKDIR. The rules are those of the Dockerfile reference and of Docker's classic builder.
+// Creates the layer of COPY, ADD or WORKDIR. The rules are those of the Dockerfile reference and of BuildKit.
 import { createReadStream } from 'node:fs';
 import { basename, dirname, join } from 'node:path/posix';
 import { RucheError } from '../../../../base/index.ts';
 import { decompress } from '../../../../images/layers/index.ts';
 import type { TarHeader } from '../../../../images/tar/index.ts';
-import { END_OF_ARCHIVE, encodeHeader, padding, readTar, startsWithTarHeader } from '../../../../images/tar/index.ts';
+import {
+  END_OF_ARCHIVE,
+  encodeHeader,
+  hasWildcards,
+  nameMatcher,
+  PathPatterns,
+  padding,
+  readTar,
+  startsWithTarHeader,
+} from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { descriptorPath, displayName, splitPath } from '../../rootfs/descriptors.ts';
-import { hasWildcards, nameMatcher } from '../wildcards.ts';
+import { descriptorPath, displayName, splitPath, toRawName } from '../../rootfs/descriptors.ts';
+import { applyModeChange } from '../file-mode.ts';
 import { type Entry, FileTree } from './file-tree.ts';
 import { LayerPaths, type Owner } from './layer-paths.ts';
 import { ArchiveWriter } from './pack.ts';
-import type { CopyOperation } from './protocol.ts';
+import type { CopyOperation, CopySource } from './protocol.ts';
 
 const ROOT: Owner = { uid: 0, gid: 0 };
 
@@ -20,9 +29,19 @@ const ROOT: Owner = { uid: 0, gid: 0 };
 interface Match {
   readonly tree: FileTree;
   readonly path: string;
-  /** The name that a file gets in a destination directory. It is empty for a URL without one. */
+  /** The name that a file gets in a destination directory. */
   readonly name: string;
-  readonly mayUnpack: boolean;
+  readonly source: CopySource;
+}
+
+/** The part of a directory that `--parents` and `--exclude` select. */
+interface Selection {
+  readonly tree: FileTree;
+  readonly writer: ArchiveWriter;
+  readonly included: PathPatterns;
+  readonly destination: string;
+  /** Adds the ancestors of the current file that are copied only if something in them is. */
+  readonly pendingParents: Array<() => Promise<unknown>>;
 }
 
 const invalid = (reason: string) => embeddedError('container-copy-invalid', { reason });
@@ -33,32 +52,33 @@ export async function writeCopyLayer(
   operation: CopyOperation,
   send: (bytes: Buffer) => void,
 ): Promise<void> {
-  const matches = findSources(operation);
+  const matches = operation.sources.flatMap((source) => findMatches(source, operation.from));
   using existing = image.find(operation.destination);
   const exists = existing?.stats.isDirectory() === true;
-  const intoDirectory = exists || operation.destination.endsWith('/');
-  if (matches.length > 1 && !intoDirectory)
-    throw invalid('with more than one source file, the destination must be a directory and end with a /');
-  const layer = new CopyLayer(image, operation, send);
-  if (matches.length === 0 && !exists) layer.addDestination(ROOT);
-  for (const match of matches) await layer.copy(match, intoDirectory);
+  const layer = new CopyLayer(image, operation, send, exists || operation.destination.endsWith('/'));
+  if (operation.sources.length === 0 && !exists) layer.addDestination();
+  for (const match of matches) await layer.copy(match);
   send(END_OF_ARCHIVE);
 }
 
-function findSources({ from, sources, unpacksArchives }: CopyOperation): Match[] {
+/** Wildcards may match nothing, but the path before the first one must exist. */
+function findMatches(source: CopySource, from: CopyOperation['from']): Match[] {
+  if (source.kind === 'file')
+    return [{ tree: new FileTree(dirname(source.file)), path: basename(source.file), name: source.name, source }];
   const tree = new FileTree(from.root);
-  const matches = sources.flatMap((source): Match[] => {
-    if (source.kind === 'file')
-      return [{ tree: new FileTree(dirname(source.file)), path: basename(source.file), ...source, mayUnpack: false }];
-    const paths = hasWildcards(source.pattern) ? expandWildcards(tree, source.pattern) : [source.pattern];
-    return paths.map((path) => ({ tree, path, name: basename(path), mayUnpack: unpacksArchives }));
-  });
-  if (sources.length > 0 && matches.length === 0) throw invalid(`no source files were found in ${from.name}`);
-  for (const match of matches) {
-    using entry = match.tree.find(match.path);
-    if (entry === undefined) throw invalid(`file not found in ${from.name}: ${displayName(match.path)}`);
-  }
-  return matches;
+  const requirePath = (path: string) => {
+    using location = tree.resolve(path);
+    using entry = location && tree.open(location.directory, location.name);
+    if (entry === undefined) throw invalid(`file not found in ${from.name}: ${displayName(path)}`);
+  };
+  const names = splitPath(source.path);
+  const firstWildcard = source.kind === 'entry' ? -1 : names.findIndex(hasWildcards);
+  if (firstWildcard >= 0) requirePath(names.slice(0, firstWildcard).join('/'));
+  else if (source.kind === 'parents' && !hasWildcards(source.pattern))
+    requirePath(join(source.path, toRawName(source.pattern)));
+  else requirePath(source.path);
+  const paths = firstWildcard >= 0 ? expandWildcards(tree, source.path) : [source.path];
+  return paths.map((path) => ({ tree, path, name: basename(path), source }));
 }
 
 /** Returns the existing paths that match a pattern, sorted. A match is never interpreted as a pattern again. */
@@ -81,39 +101,79 @@ class CopyLayer {
   readonly #operation: CopyOperation;
   readonly #send: (bytes: Buffer) => void;
   readonly #paths: LayerPaths;
+  readonly #excluded: PathPatterns;
+  /** Whether a file goes into the destination, instead of replacing it. */
+  #intoDirectory: boolean;
 
-  constructor(image: FileTree, operation: CopyOperation, send: (bytes: Buffer) => void) {
+  constructor(image: FileTree, operation: CopyOperation, send: (bytes: Buffer) => void, intoDirectory: boolean) {
     this.#image = image;
+    this.#excluded = new PathPatterns(operation.excludes);
+    this.#intoDirectory = intoDirectory;
     this.#operation = operation;
     this.#send = send;
     this.#paths = new LayerPaths(image);
   }
 
   /** Adds the destination as a directory, and returns its resolved path. */
-  addDestination(owner: Owner): string {
-    const path = this.#paths.addDirectory(this.#operation.destination, owner);
+  addDestination(): string {
+    const path = this.#paths.addDirectory(this.#operation.destination, this.#operation.owner ?? ROOT);
+    this.#intoDirectory = true;
     this.#send(this.#encodePending());
     return path;
   }
 
   /** Copies the content of a directory or an archive, or a single file. A source that is itself a symlink is followed. */
-  async copy({ tree, path, name, mayUnpack }: Match, intoDirectory: boolean): Promise<void> {
-    const { destination, owner = ROOT } = this.#operation;
+  async copy({ tree, path, name, source }: Match): Promise<void> {
+    const { destination } = this.#operation;
     using location = tree.resolve(path, { followLast: true });
     using entry = location && tree.open(location.directory, location.name);
-    if (location === undefined || entry === undefined) throw invalid(`file not found: ${displayName(path)}`);
-    if (mayUnpack && (await isArchive(entry))) return await this.#unpack(entry, this.addDestination(owner));
-    const writer = new ArchiveWriter(tree, this.#send, (header) => this.#encode(header));
-    if (entry.stats.isDirectory()) {
-      await writer.addContents(entry, join(this.addDestination(owner), '/'));
-    } else if (intoDirectory) {
-      if (name === '') throw invalid('the URL has no file name, so the destination must be a file');
+    if (location === undefined || entry === undefined)
+      throw invalid(`file not found in ${this.#operation.from.name}: ${displayName(path)}`);
+    const isDirectory = entry.stats.isDirectory();
+    if (!isDirectory && this.#excluded.matches(displayName(name))) return;
+    if ('mayUnpack' in source && source.mayUnpack && (await isArchive(entry)))
+      return await this.#unpack(entry, this.addDestination());
+    const writer = new ArchiveWriter(tree, this.#send, (header) => this.#encodeCopy(header));
+    if (source.kind === 'entry') {
+      // The result becomes the source of a mount on the node, so it must not be a symlink or a device.
+      if (!isDirectory && !entry.stats.isFile()) throw invalid(`${displayName(path)} is not a file or a directory`);
+      await writer.add(location.directory, location.name, destination);
+    } else if (isDirectory) {
+      const included = new PathPatterns([
+        source.kind === 'parents' && source.pattern !== '' ? `/${source.pattern}` : '*',
+      ]);
+      await this.#copyContents(entry, '', {
+        tree,
+        writer,
+        included,
+        destination: this.addDestination(),
+        pendingParents: [],
+      });
+    } else if (this.#intoDirectory) {
       await writer.add(location.directory, location.name, join(destination, name));
     } else {
       using target = this.#image.resolve(destination, { followLast: true });
       await writer.add(location.directory, location.name, target?.path ?? destination);
     }
     await writer.drain();
+  }
+
+  /** `prefix` is the directory's path within the source. Symlinks are copied as they are. */
+  async #copyContents(directory: Entry, prefix: string, selection: Selection): Promise<void> {
+    const { tree, writer, included, destination, pendingParents } = selection;
+    for (const name of tree.list(directory)) {
+      reportProgress();
+      const path = join(prefix, name);
+      const text = displayName(path);
+      const isIncluded = included.matches(text);
+      if ((!isIncluded && !included.mayMatchBelow(text)) || this.#excluded.matchesTree(text)) continue;
+      const withContents = isIncluded && !this.#excluded.mayMatchBelow(text);
+      pendingParents.push(() => writer.add(directory, name, join(destination, path), { withContents }));
+      if (isIncluded && !this.#excluded.matches(text)) for (const add of pendingParents.splice(0)) await add();
+      using entry = withContents ? undefined : tree.open(directory, name);
+      if (entry?.stats.isDirectory()) await this.#copyContents(entry, path, selection);
+      pendingParents.pop();
+    }
   }
 
   async #unpack(archive: Entry, directory: string): Promise<void> {
@@ -138,10 +198,21 @@ class CopyLayer {
     }
   }
 
-  /** Returns the bytes of a header with the requested owner and mode, after those of its missing parents. */
+  /** Unlike the files of an archive, a copied file gets the requested mode, and it cannot replace a directory or the reverse. */
+  #encodeCopy(header: TarHeader): Buffer {
+    const { owner = ROOT, mode } = this.#operation;
+    const isDirectory = header.kind === 'directory';
+    const existing = this.#paths.kindAt(header.name, owner);
+    if (existing !== undefined && (existing === 'directory') !== isDirectory)
+      throw invalid(`cannot replace the ${existing} ${displayName(join(header.name, '.'))} with a ${header.kind}`);
+    if (mode === undefined || header.kind === 'symlink') return this.#encode(header);
+    return this.#encode({ ...header, mode: applyModeChange(mode, header.mode, isDirectory) });
+  }
+
+  /** Returns the bytes of a header with the requested owner, after those of its missing parents. */
   #encode(header: TarHeader): Buffer {
-    const { owner, mode = header.mode } = this.#operation;
-    this.#paths.add({ ...header, ...owner, mode: header.kind === 'symlink' ? header.mode : mode }, owner ?? ROOT);
+    const { owner } = this.#operation;
+    this.#paths.add({ ...header, ...owner }, owner ?? ROOT);
     return this.#encodePending();
   }
 

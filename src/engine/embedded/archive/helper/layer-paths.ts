@@ -58,6 +58,11 @@ export class LayerPaths {
     this.#record(resolve(header.name), { ...header, linkName });
   }
 
+  /** Adds the parents of a path, and returns the kind of the file that is there now. */
+  kindAt(path: string, parentOwner: Owner): TarHeader['kind'] | undefined {
+    return this.#find(join(this.addDirectory(dirname(path), parentOwner), basename(path)))?.kind;
+  }
+
   /** Returns the entries that were added since the last call, in order. */
   take(): TarHeader[] {
     return this.#pending.splice(0);

@@ -1,5 +1,7 @@
 // The requests of the archive helper. Paths in the tree are raw names (see `toRawName`).
 
+import type { ModeChange } from '../file-mode.ts';
+
 /** A mount of the container. */
 export interface TreeMount {
   readonly target: string;
@@ -28,12 +30,20 @@ export interface RequestedPath {
   readonly isDirectory: boolean;
 }
 
+/** Files in the context or in a stage. */
+export type TreeSource =
+  /** Files, or the contents of directories. The path may have wildcards. */
+  | { readonly kind: 'pattern'; readonly path: string; readonly mayUnpack: boolean }
+  /** What matches `pattern` below `path`, with the directories in between. The pattern is text. */
+  | { readonly kind: 'parents'; readonly path: string; readonly pattern: string }
+  /** The source of a mount: one file or directory, which becomes the destination. */
+  | { readonly kind: 'entry'; readonly path: string };
+
 /** A source of `COPY` or `ADD`. */
 export type CopySource =
-  /** A path in the source tree. It may have wildcards. */
-  | { readonly kind: 'pattern'; readonly pattern: string }
+  | TreeSource
   /** A download or a here-document. `file` is a trusted path in the jail, and `name` is the name that it is copied as. */
-  | { readonly kind: 'file'; readonly file: string; readonly name: string };
+  | { readonly kind: 'file'; readonly file: string; readonly name: string; readonly mayUnpack: boolean };
 
 /** A build step that adds files to the tree. Without sources, it only creates the destination directory. */
 export interface CopyOperation {
@@ -43,9 +53,10 @@ export interface CopyOperation {
   readonly sources: readonly CopySource[];
   /** An absolute path. It is a directory if it ends in a slash. */
   readonly destination: string;
-  readonly unpacksArchives: boolean;
+  /** The patterns of `--exclude`, as text. */
+  readonly excludes: readonly string[];
   readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
-  readonly mode?: number | undefined;
+  readonly mode?: ModeChange | undefined;
 }
 
 /** The paths in the jail of a container's image and of its writable layer. */

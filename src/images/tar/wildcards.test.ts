@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isIgnored, nameMatcher } from './wildcards.ts';
+import { nameMatcher, PathPatterns } from './wildcards.ts';
 
 test.each([
   ['*', '.hidden', true],
@@ -26,7 +26,11 @@ test.each([
   ['Dockerfile', 'app/Dockerfile', false],
   ['a/../app', 'app/Dockerfile', true],
   ['./app/', 'app/Dockerfile', true],
+  ['**.log', 'a/b.log', true],
+  ['logs/**', 'logs', false],
+  ['logs/**', 'logs/a/b', true],
+  ['\uFEFF.env', '.env', true],
   ['**/Dockerfile', 'a/b/Dockerfile', true],
 ])('the ignore file %j excludes %s: %s', (ignoreFile, path, expected) => {
-  expect(isIgnored(ignoreFile, path)).toBe(expected);
+  expect(PathPatterns.ofIgnoreFile(ignoreFile).matches(path)).toBe(expected);
 });
