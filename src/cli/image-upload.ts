@@ -79,13 +79,14 @@ async function sendLayer(
       onProgress?.(layer, readBytes);
     }
   }
-  const isLocalSocket = typeof daemon === 'string';
-  const chunks = layer.isCompressed || isLocalSocket ? read() : compress(read());
+  const chunks = layer.isCompressed ? read() : compressFor(daemon, read());
   const query = stack === undefined ? '' : `?${new URLSearchParams({ stack })}`;
   await putBytes(daemon, `/ruche/v1/layers/${layer.diffId}${query}`, chunks, signal);
 }
 
-function compress(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+/** Compresses an archive with gzip, unless it goes to a local socket. */
+export function compressFor(daemon: DaemonAddress, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  if (typeof daemon === 'string') return chunks;
   const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize: GZIP_CHUNK_BYTES });
   // The pipeline destroys `gzip` with any error, so its reader gets that error.
   return pipeline(Readable.from(chunks, { objectMode: false }), gzip, () => undefined);

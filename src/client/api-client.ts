@@ -9,7 +9,7 @@ import { errorCode } from '../os/index.ts';
 import { type DaemonAddress, type Failover, formatAddress, type RemoteAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
 import { clientError } from './errors.ts';
-import type { StreamTransport } from './live/transport.ts';
+import { linesOf, type StreamTransport } from './live/transport.ts';
 import { groupOfSocket } from './socket-group.ts';
 
 /** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
@@ -205,24 +205,61 @@ export async function downloadTo(file: string, daemon: DaemonAddress, path: stri
 /** One line of Docker's JSON progress stream. */
 interface ProgressLine {
   readonly stream?: string;
+  readonly id?: string;
+  readonly status?: string;
+  readonly progress?: string;
+  readonly aux?: { readonly ID?: string };
   readonly errorDetail?: { readonly message: string };
 }
 
 /** Posts a tar archive and returns the daemon's progress output. Rejects if that output reports an error. */
 export async function uploadTo(daemon: DaemonAddress, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
-  const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
-  const response = await sendWrite(daemon, options, (req) => pipeline(archive, req));
-  const received = await text(response).catch((cause: unknown) => {
-    throw clientError('daemon-unreachable', { address: formatAddress(daemon), cause, mayHaveRun: true });
-  });
-  if (response.statusCode !== 200) throw rejectionOf(response, received);
-  const lines = received
-    .split('\n')
-    .filter((line) => line.trim() !== '')
-    .map((line) => JSON.parse(line) as ProgressLine);
-  const failure = lines.find(({ errorDetail }) => errorDetail !== undefined)?.errorDetail;
-  if (failure !== undefined) throw clientError('daemon-stream-failed', { text: failure.message });
+  const lines = await Array.fromAsync(streamUpload(daemon, path, archive));
   return lines.map(({ stream = '' }) => stream).join('');
+}
+
+/** Like `uploadTo`, but yields each line when it arrives. It has no deadline, and the end of the response stops the transfer. */
+export async function* streamUpload(
+  daemon: DaemonAddress,
+  path: string,
+  archive: AsyncIterable<Buffer>,
+  extra: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
+): AsyncGenerator<ProgressLine> {
+  const options = {
+    ...extra,
+    path,
+    method: 'POST',
+    headers: { ...extra.headers, 'content-type': 'application/x-tar' },
+  };
+  const finished = new AbortController();
+  // An archive that cannot be read also breaks the connection, but its own error is the one to report.
+  let readError: unknown;
+  async function* source(): AsyncGenerator<Buffer> {
+    try {
+      yield* archive;
+    } catch (error) {
+      readError = error;
+      throw error;
+    }
+  }
+  try {
+    const response = await sendWrite(daemon, options, (req) => pipeline(source, req, { signal: finished.signal }));
+    if (response.statusCode !== 200) throw rejectionOf(response, await text(response));
+    for await (const lines of linesOf(response)) {
+      for (const line of lines.filter((each) => each.trim() !== '')) {
+        const parsed = JSON.parse(line) as ProgressLine;
+        if (parsed.errorDetail !== undefined)
+          throw clientError('daemon-stream-failed', { text: parsed.errorDetail.message });
+        yield parsed;
+      }
+    }
+  } catch (cause) {
+    if (readError !== undefined) throw readError;
+    if (cause instanceof RucheError) throw cause;
+    throw clientError('daemon-unreachable', { address: formatAddress(daemon), cause, mayHaveRun: true });
+  } finally {
+    finished.abort();
+  }
 }
 
 /** Sends bytes as the body of a `PUT` request without a deadline. An early error response stops the transfer. Returns the response's body. */

@@ -11,6 +11,7 @@ export {
   responseError,
   singleManager,
   streamTransport,
+  streamUpload,
   upgradeApi,
   uploadTo,
 } from './api-client.ts';

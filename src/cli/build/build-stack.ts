@@ -52,6 +52,10 @@ export async function buildStack(cluster: DaemonAddress, stack: Stack, flags: Bu
   if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
   const problems = targets.flatMap((target) => problemsOf(target, builder)).map(printable);
   if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
+  if (builder.kind === 'classic')
+    report(
+      "Warning: Docker's classic builder reads some Dockerfiles differently. For BuildKit, use the docker CLI with the buildx plugin.",
+    );
 
   // An interrupt must not leave an exported image behind.
   const interrupted = new AbortController();
@@ -98,6 +102,10 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
   const { problems } = translateBuild(build, builder.kind);
   if (!isRemote(build.context) && statSync(build.context, { throwIfNoEntry: false })?.isDirectory() !== true)
     problems.push(`context: ${build.context} is not a directory`);
+  if (isRemote(build.context) && builder.client === 'ruche')
+    problems.push(
+      'context: the cluster cannot fetch a URL; clone the repository, or build with Docker on this machine',
+    );
   const foreign = platforms.filter((platform) => architectureOf(platform) !== builder.architecture);
   if (builder.kind === 'embedded' && foreign.length > 0) {
     const advice = 'build with Docker, or set "platform" on the service';
@@ -113,7 +121,7 @@ async function buildTarget(session: Session, target: Target, { dryRun }: BuildFl
   for (const platform of target.platforms) {
     const services = formatList(target.services.map(({ key }) => key));
     report(`Building the image of ${services} for ${platform} with ${builder.description}.`);
-    ids.push(await buildImage(builder, target, platform, signal));
+    ids.push(await buildImage(builder, target, platform, session));
   }
   const tag = await publish(session, target, ids);
   // As in Compose, the builder's image gets the names from the file. Other services may follow those names.
@@ -136,7 +144,7 @@ async function publish(session: Session, target: Target, ids: readonly string[])
     report(`The cluster already has ${formatList(namesWith(tag))}.`);
     return tag;
   }
-  return withExportedImages(builder, target, ids, signal, async (images) => {
+  return withExportedImages(builder, ids, signal, async (images) => {
     // Docker's containerd image store identifies an image by its manifest, and the cluster by its configuration.
     const exportedTag = tagOf(images.map((image) => image.id));
     for (const name of namesWith(exportedTag)) await upload(session, name, images);

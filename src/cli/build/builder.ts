@@ -1,6 +1,8 @@
 /** Chooses the daemon that builds the images of a deployment. */
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
-import { type DaemonAddress, dockerAddress, fetchApi, formatAddress } from '../../client/index.ts';
+import { type DaemonAddress, dockerAddress, fetchApi, formatAddress, singleManager } from '../../client/index.ts';
 import { exec, execOutput } from '../../os/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { printable } from '../output.ts';
@@ -28,8 +30,10 @@ interface Endpoint {
 export interface Builder extends Endpoint {
   /** Whether this is the manager that receives the deployment. */
   readonly isCluster: boolean;
-  /** `classic` is Docker's builder from before BuildKit. `embedded` is Ruche's, which has the same API. */
+  /** `classic` is Docker's builder from before BuildKit. `embedded` is Ruche's, which has the same API, but reads a Dockerfile as BuildKit does. */
   readonly kind: 'buildkit' | 'classic' | 'embedded';
+  /** What sends the build: the docker CLI with or without its plugin, or this command. */
+  readonly client: 'buildx' | 'docker' | 'ruche';
   /** The daemon's CPU architecture in the OCI spelling, such as `amd64`. */
   readonly architecture: string;
 }
@@ -52,16 +56,17 @@ interface Version {
  * The client's own Docker is the daemon that the docker CLI selects, or else the first context with a local socket that
  * responds. A Ruche daemon never counts. Other remote contexts are not tried, because they would receive the source code.
  *
- * @throws {RucheError} `deploy-build-needs-cli` or `deploy-builder-unusable`.
+ * @throws {RucheError} `deploy-builder-unusable`.
  */
 export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags, env: Environment): Promise<Builder> {
-  const contexts = await listContexts(env);
   const { builder: name } = flags;
   if (name === undefined) {
-    const own = await findOwnDocker(cluster, contexts, env);
+    const own = await findOwnDocker(cluster, env);
     if (own !== undefined) return own;
   } else if (name !== CLUSTER) {
     const unusable = (reason: string) => deployBuildError('deploy-builder-unusable', { name, reason });
+    if (!(await canRun(['--version'], env))) throw unusable('the docker CLI is not installed');
+    const contexts = await listContexts(env);
     const endpoint = contexts.find((context) => context.name === name);
     if (endpoint === undefined) throw unusable('it does not exist; to list the contexts, run: docker context ls');
     const version = await versionOf(endpoint).catch((error: unknown) => Promise.reject(unusable(messageOf(error))));
@@ -71,11 +76,12 @@ export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags,
   return describeBuilder(endpoint, await versionOf(endpoint), true);
 }
 
-async function findOwnDocker(
-  cluster: DaemonAddress,
-  contexts: readonly Endpoint[],
-  env: Environment,
-): Promise<Builder | undefined> {
+async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<Builder | undefined> {
+  if (!(await canRun(['--version'], env))) {
+    process.stderr.write('This machine has no docker CLI, so the cluster builds the images.\n');
+    return undefined;
+  }
+  const contexts = await listContexts(env);
   const selected = dockerAddress({}, env);
   const candidates = [
     ...(selected === undefined ? [] : [{ description: formatAddress(selected), address: selected, options: [], env }]),
@@ -102,9 +108,7 @@ async function findOwnDocker(
 async function listContexts(inherited: Environment): Promise<Array<Endpoint & { readonly name: string }>> {
   const env = withoutSelection(inherited);
   const listing = ['context', 'ls', '--format', '{{.Name}}\t{{.DockerEndpoint}}'];
-  const output = await execOutput('docker', listing, { env, timeoutMs: CLI_TIMEOUT_MS }).catch((error: unknown) =>
-    Promise.reject(deployBuildError('deploy-build-needs-cli', { reason: messageOf(error) })),
-  );
+  const output = await execOutput('docker', listing, { env, timeoutMs: CLI_TIMEOUT_MS });
   const contexts = output.split('\n').flatMap((line) => {
     const [name = '', host = ''] = line.split('\t');
     if (!/^(unix|npipe|tcp|ssh):/.test(host)) return [];
@@ -120,8 +124,6 @@ function clusterEndpoint(address: DaemonAddress, { host, context }: ConnectionOp
   const cluster = { description: 'the cluster', address };
   if (typeof address === 'string')
     return { ...cluster, options: [`--host=${formatAddress(address)}`], env: withoutSelection(env) };
-  // The docker CLI cannot use the token, and would build on whichever daemon it selects itself.
-  if (address.token !== undefined) throw deployBuildError('deploy-build-needs-login');
   if (host !== undefined) return { ...cluster, options: [`--host=${host}`], env };
   return { ...cluster, options: context === undefined ? [] : [`--context=${context}`], env };
 }
@@ -141,16 +143,31 @@ function hasComponent({ Components = [] }: Version, name: string): boolean {
 }
 
 async function describeBuilder(endpoint: Endpoint, version: Version, isCluster: boolean): Promise<Builder> {
-  const kind = await kindOf(endpoint, version);
+  const { kind, client } = await methodOf(endpoint, version);
+  // The image exists only on the manager that has built it.
+  const address = client === 'ruche' ? await singleManager(endpoint.address) : endpoint.address;
   // The command chooses the platform. Attestations contain the time, and would make every build a new image.
   const { DOCKER_DEFAULT_PLATFORM, ...inherited } = endpoint.env;
   const env = { ...inherited, DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0', BUILDX_NO_DEFAULT_ATTESTATIONS: '1' };
-  return { ...endpoint, env, isCluster, kind, architecture: version.Arch ?? '' };
+  return { ...endpoint, address, env, isCluster, kind, client, architecture: version.Arch ?? '' };
 }
 
-async function kindOf({ env }: Endpoint, version: Version): Promise<Builder['kind']> {
-  if (hasComponent(version, 'Ruche') && !hasComponent(version, 'Docker Engine')) return 'embedded';
-  if (/^(0|false)$/i.test(env.DOCKER_BUILDKIT ?? '') || hasComponent(version, 'Podman Engine')) return 'classic';
-  const buildx = await exec('docker', ['buildx', 'version'], { env, timeoutMs: CLI_TIMEOUT_MS });
-  return buildx.code === 0 ? 'buildkit' : 'classic';
+async function methodOf({ address, env }: Endpoint, version: Version): Promise<Pick<Builder, 'kind' | 'client'>> {
+  if (hasComponent(version, 'Ruche') && !hasComponent(version, 'Docker Engine'))
+    return { kind: 'embedded', client: 'ruche' };
+  // The docker CLI cannot use a token, and would build on whichever daemon it selects itself.
+  const hasToken = typeof address !== 'string' && address.token !== undefined;
+  if (hasToken || !(await canRun(['--version'], env))) return { kind: 'classic', client: 'ruche' };
+  const isRequested = /^(1|t|true)$/i.test(env.DOCKER_BUILDKIT ?? '');
+  const isDeclined = /^(0|f|false)$/i.test(env.DOCKER_BUILDKIT ?? '') || hasComponent(version, 'Podman Engine');
+  if ((isRequested || !isDeclined) && (await canRun(['buildx', 'version'], env)))
+    return { kind: 'buildkit', client: 'buildx' };
+  // Before version 23, the docker CLI can use BuildKit without the plugin. Later ones explain that it is missing.
+  return { kind: isRequested ? 'buildkit' : 'classic', client: 'docker' };
+}
+
+/** Reports whether the docker CLI exists and has a command. */
+async function canRun(args: readonly string[], env: Environment): Promise<boolean> {
+  const isInstalled = (env.PATH ?? '').split(delimiter).some((directory) => existsSync(join(directory, 'docker')));
+  return isInstalled && (await exec('docker', args, { env, timeoutMs: CLI_TIMEOUT_MS })).code === 0;
 }

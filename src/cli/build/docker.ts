@@ -1,15 +1,17 @@
-/** Runs the docker CLI against a builder. No shell is involved. */
+/** Builds, tags and exports the images of a builder. */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fetchApi } from '../../client/index.ts';
+import { messageOf } from '../../base/index.ts';
+import { fetchApi, streamTransport } from '../../client/index.ts';
 import { parseDigest, type SavedImage, withSavedImages } from '../../images/index.ts';
-import { describeExit, spawn, waitForExit } from '../../os/index.ts';
+import { spawn, waitForExit } from '../../os/index.ts';
 import { printable } from '../output.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
 import type { Builder } from './builder.ts';
 import { deployBuildError } from './errors.ts';
 import { forwardWithoutNotice } from './notice.ts';
+import { type BuildRequest, requestBuild } from './request.ts';
 import { architectureOf, type Target } from './targets.ts';
 
 /**
@@ -22,18 +24,39 @@ export async function buildImage(
   builder: Builder,
   { key, build }: Target,
   platform: string,
-  signal: AbortSignal,
+  { stack, signal }: Pick<BuildRequest, 'stack' | 'signal'>,
 ): Promise<string> {
   const failure = (reason: string) => deployBuildError('deploy-build-failed', { service: key, reason });
   const architecture = architectureOf(platform);
+  // Old versions of the classic builder pull the base image again whenever they get a platform.
+  const isImplied = builder.kind !== 'buildkit' && platform === `linux/${builder.architecture}`;
+  const run = builder.client === 'ruche' ? requestBuild : runDockerBuild;
+  const reportedId = await run(builder, { build, stack, platform: isImplied ? undefined : platform, signal }).catch(
+    (error: unknown) => {
+      const reason = printable(messageOf(error)).replace(/^build failed: /, '');
+      const emulation = `; ${platform} needs an emulator on this builder, or else set "platform" on the service`;
+      throw failure(architecture === builder.architecture ? reason : reason + emulation);
+    },
+  );
+  const id = parseDigest(reportedId, 'the ID of the built image');
+  // The classic builder can return a base image or a cached step of another architecture.
+  const image = await fetchApi<{ Architecture?: string }>(builder.address, `/images/${id}/json`, { signal });
+  const advice = builder.kind === 'classic' ? 'build it with the buildx plugin' : 'check its base image';
+  if (image.Architecture !== architecture)
+    throw failure(`the result is for ${image.Architecture} instead of ${architecture}; ${advice}`);
+  return id;
+}
+
+/** Runs the docker CLI without a shell, and returns the image ID that it reports. */
+async function runDockerBuild(builder: Builder, { build, platform, signal }: BuildRequest): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-build-'));
   try {
     const idFile = join(directory, 'id');
-    // Old versions of the classic builder pull the base image again whenever they get a platform.
-    const isImplied = builder.kind !== 'buildkit' && platform === `linux/${builder.architecture}`;
     const options = [
       ...translateBuild(build, builder.kind).options,
-      ...(isImplied ? [] : [`--platform=${platform}`]),
+      // A buildx builder in a container keeps its result to itself without --load.
+      builder.client === 'buildx' ? '--load' : '--force-rm',
+      ...(platform === undefined ? [] : [`--platform=${platform}`]),
       `--iidfile=${idFile}`,
     ];
     const child = spawn('docker', [...builder.options, 'build', ...options, '--', build.context], {
@@ -45,16 +68,8 @@ export async function buildImage(
     if (child.stderr !== null) forwardWithoutNotice(child.stderr, (text) => process.stderr.write(text));
     child.stdin?.end(build.dockerfile_inline);
     const { code } = await waitForExit(child);
-    const emulation = `; ${platform} needs an emulator on this builder, or else set "platform" on the service`;
-    if (code !== 0) throw failure(`see the output above${architecture === builder.architecture ? '' : emulation}`);
-
-    const id = parseDigest((await readFile(idFile, 'utf8')).trim(), 'the ID of the built image');
-    // The classic builder can return a base image or a cached step of another architecture.
-    const image = await fetchApi<{ Architecture?: string }>(builder.address, `/images/${id}/json`, { signal });
-    const advice = builder.kind === 'buildkit' ? 'check its base image' : 'build it with the buildx plugin';
-    if (image.Architecture !== architecture)
-      throw failure(`the result is for ${image.Architecture} instead of ${architecture}; ${advice}`);
-    return id;
+    if (code !== 0) throw deployBuildError('deploy-build-stopped', { reason: 'see the output above' });
+    return (await readFile(idFile, 'utf8')).trim();
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
@@ -69,29 +84,12 @@ export async function tagImage({ address }: Builder, id: string, name: string, s
 /** Exports images from the builder, and calls `use` with them if the export is complete. */
 export async function withExportedImages<T>(
   builder: Builder,
-  { key }: Target,
   ids: readonly string[],
   signal: AbortSignal,
   use: (images: readonly SavedImage[]) => Promise<T>,
 ): Promise<T> {
-  const args = [...builder.options, 'save', '--', ...ids];
-  const child = spawn('docker', args, { env: builder.env, stdio: ['ignore', 'pipe', 'pipe'], signal });
-  const requireSuccess = waitForExit(child).then((exit) => {
-    const reason = `docker save failed: ${printable(describeExit(exit))}`;
-    if (exit.code !== 0) throw deployBuildError('deploy-build-failed', { service: key, reason });
-  });
-  // The archive's reader may stop at its end marker, so the pipe must stay open for the padding after that.
-  async function* archive(): AsyncGenerator<Buffer> {
-    yield* child.stdout.iterator({ destroyOnReturn: false });
-    await requireSuccess;
-  }
-  const result = withSavedImages(archive(), signal, async (images) => {
-    child.stdout.resume();
-    await requireSuccess;
-    return use(images);
-  });
-  // Both promises have a handler from the start. A failure of the export also rejects `result`.
-  const [outcome] = await Promise.allSettled([result.finally(() => child.stdout.destroy()), requireSuccess]);
-  if (outcome.status === 'rejected') throw outcome.reason;
-  return outcome.value;
+  const query = new URLSearchParams(ids.map((id): [string, string] => ['names', id]));
+  const { chunks } = await streamTransport(builder.address).open(`/images/get?${query}`, signal);
+  // In Node.js, the chunks of a response are buffers.
+  return await withSavedImages(chunks as AsyncIterable<Buffer>, signal, use);
 }

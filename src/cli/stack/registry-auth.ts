@@ -39,6 +39,26 @@ export async function withRegistryAuth(request: StackRequest, env = process.env)
   return { ...request, Services: withHeaders };
 }
 
+/**
+ * Returns the X-Registry-Config header of a build. Like the docker CLI's, it has all logins, because only the builder knows which images
+ * it needs. A credential helper that fails therefore causes only a warning.
+ */
+export async function registryConfigHeader(env = process.env): Promise<string> {
+  const { auths, credHelpers } = readDockerConfig(env);
+  const logins = new Map<string, object>();
+  for (const serveraddress of Object.keys({ ...auths, ...credHelpers })) {
+    // Docker Desktop stores its own tokens below the address of Docker Hub.
+    if (serveraddress !== DOCKER_HUB && serveraddress.startsWith(DOCKER_HUB)) continue;
+    try {
+      const login = await findLogin(serveraddress, env);
+      if (login !== undefined) logins.set(serveraddress, { ...login, serveraddress });
+    } catch (error) {
+      process.stderr.write(`Warning: ${messageOf(error)}\n`);
+    }
+  }
+  return encodeHeader(Object.fromEntries(logins));
+}
+
 async function findLogin(address: string, env: NodeJS.ProcessEnv): Promise<Login | undefined> {
   const { auths = {}, credHelpers = {}, credsStore } = readDockerConfig(env);
   const entryOf = <Value>(entries: Readonly<Record<string, Value>>) =>
@@ -78,6 +98,6 @@ function hostOf(address: string): string {
 }
 
 /** Docker Engine requires the URL-safe alphabet together with padding. */
-function encodeHeader(login: Login & { readonly serveraddress: string }): string {
-  return Buffer.from(JSON.stringify(login)).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
+function encodeHeader(value: object): string {
+  return Buffer.from(JSON.stringify(value)).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
 }

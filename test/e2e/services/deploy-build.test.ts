@@ -140,4 +140,37 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(first).toContain('so the cluster builds the images');
     expect(first).not.toContain('Uploaded');
   });
+
+  test('on the cluster without a docker CLI, with secrets, mounts and .dockerignore', slow, async () => {
+    await write('app/.dockerignore', 'ignored\nDockerfile');
+    await write('app/ignored', '');
+    await write(
+      'app/Dockerfile',
+      `FROM busybox AS tools
+FROM busybox
+COPY --link --chmod=u+x . /app/
+RUN --mount=source=version,target=/version --mount=from=tools,source=/bin,target=/tools --mount=type=tmpfs,target=/scratch \\
+  cp /version /tools/busybox /scratch && test -x /app/version
+RUN --mount=type=secret,id=file --mount=type=secret,id=variable,env=V echo $(ls -A /app) $(wc -w < /run/secrets/file) \${#V} > /greeting`,
+    );
+    const secrets = { file: { file: 'password' }, variable: { environment: 'TOKEN' } };
+    await write(
+      'compose.yaml',
+      JSON.stringify({ ...JSON.parse(composeFile({ secrets: Object.keys(secrets) })), secrets }),
+    );
+    await ok('root', 'ruche', 'user', 'grant', 'alice', '--role', 'operator', '--allow', 'images');
+    const env = {
+      PATH: directory,
+      TOKEN: '12345',
+      DOCKER_CONFIG: join(directory, 'operator'),
+      DOCKER_HOST: '',
+      DOCKER_CONTEXT: 'ruche',
+    };
+    const result = await run(process.execPath, [resolve('dist/ruche.mjs'), ...deployment('wiki')], {
+      env,
+      timeoutMs: 120_000,
+    });
+    expect(result, result.stderr).toMatchObject({ status: 0, stderr: expect.stringContaining('no docker CLI') });
+    expect(await served('wiki')).toContain('.dockerignore version 3 5\n');
+  });
 });
