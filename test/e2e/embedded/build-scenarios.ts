@@ -139,6 +139,8 @@ COPY *.txt /last
 COPY dir a /became-directory
 COPY a b.txt .
 COPY --chown=nobody a /named
+COPY --chown=nobody:stranger a /unknown-group
+COPY --chown=stranger a /unknown-user
 COPY --chmod=700 dir /mode/directory
 COPY --chmod=4711 a /mode2/file/`,
   ),
@@ -343,9 +345,8 @@ export const FAILURES: readonly string[] = [
 ];
 
 /** The deliberate differences, with the output of the image's command on each engine. It is absent if the build fails. */
-export const DIFFERENCES: ReadonlyArray<{ steps: string; ours?: string; theirs?: string }> = [
+export const DIFFERENCES: ReadonlyArray<{ steps: string; ours: string; theirs?: string }> = [
   { steps: 'ARG IMAGE=busybox\nCOPY --from=$IMAGE /etc/group /copy\nCMD ls copy', ours: 'copy' },
-  { steps: 'COPY --chown=stranger a /\nCMD stat -c %u a', theirs: '0' },
   // In the remaining cases, Ruche follows later versions of BuildKit.
   { steps: 'COPY --chmod=g+w a /\nCMD stat -c %a a', ours: '775', theirs: '755' },
   { steps: 'FROM busybox AS base\nONBUILD COPY --from=variables /text /\nFROM base\nCMD ls text', ours: 'text' },

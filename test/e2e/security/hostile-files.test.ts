@@ -364,7 +364,7 @@ test('no mount target or volume content lets a task, a container, an exec or a b
     await docker('service', 'rm', id);
 
     const cache = `type=cache,id=${id}`;
-    const body = `FROM busybox\nRUN --mount=${cache},target=/fill ${fill}\nFROM ${id}\nRUN ${mountFlags(cache).join(' ')} ${ESCAPE}`;
+    const body = `FROM busybox\nRUN --mount=${cache},target=/fill ${fill}\nFROM ${id}\nCOPY --from=0 /etc/group /\nRUN ${mountFlags(cache).join(' ')} ${ESCAPE}`;
     const built = await call('POST', '/build?networkmode=none', buildArchive([{ name: 'Dockerfile', body }]));
     await check('build', Number(/non-zero code: (\d+)/.exec(built.body.toString())?.[1]));
   });

@@ -46,7 +46,7 @@ export async function writeCopyLayer(
     sources,
     destination: toRawName(step.destination),
     excludes: step.excludes ?? [],
-    owner: step.owner ? await resolveOwner(step.owner, store.directories(layers)) : undefined,
+    owner: step.owner ? await resolveOwner(build, step.owner, store.directories(layers)) : undefined,
     mode: step.mode,
   };
   const mayUnpack = sources.some((source) => 'mayUnpack' in source && source.mayUnpack);
@@ -128,10 +128,20 @@ async function verifyChecksum(path: string, expected: string, signal: AbortSigna
 }
 
 /** Resolves `--chown`. Without a group, a name gets its primary group, and a number is also the group's ID. */
-async function resolveOwner(owner: string, layers: readonly string[]): Promise<{ uid: number; gid: number }> {
-  // BuildKit knows root even in an image without account files.
-  const parts = owner.split(':').map((part) => (part === 'root' ? '0' : part));
-  const [user = '', group = /^\d+$/.test(user) ? user : ''] = parts;
-  const { uid, gid } = resolveUser(`${user}:${group}`, [], await readAccounts(layers));
+async function resolveOwner(
+  { write }: Build,
+  owner: string,
+  layers: readonly string[],
+): Promise<{ uid: number; gid: number }> {
+  const accounts = await readAccounts(layers);
+  // Real Dockerfiles depend on BuildKit's rule that an unknown name means root.
+  const orRoot = async (name: string, file: keyof typeof accounts) => {
+    if (/^\d*$/.test(name) || accounts[file].split('\n').some((line) => line.trim().startsWith(`${name}:`)))
+      return name;
+    if (name !== 'root') await write(`[Warning] ${name} is not in the image's /etc/${file}, so root is used instead\n`);
+    return '0';
+  };
+  const [user = '', group = /^\d+$/.test(user) ? user : ''] = owner.split(':');
+  const { uid, gid } = resolveUser(`${await orRoot(user, 'passwd')}:${await orRoot(group, 'group')}`, [], accounts);
   return { uid, gid };
 }
