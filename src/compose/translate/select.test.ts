@@ -25,3 +25,13 @@ test('selects services with their indirect dependencies, and only the objects th
     Configs: [{ Name: `${stack.name}_site` }],
   });
 });
+
+test.each(['app', 'app:latest', 'app:edge'])('selects the service that builds the image %s', (image) => {
+  const services = {
+    web: { image: 'app', build: { context: '.', tags: ['app:edge'] } },
+    worker: { image },
+    other: { build: '.' },
+  };
+  const stack = selectServices(stackOf({ files: { 'compose.yaml': JSON.stringify({ services }) } }), ['worker']);
+  expect(stack.services.map(({ key }) => key)).toEqual(['web', 'worker']);
+});

@@ -1,6 +1,7 @@
 import {
   configReferences,
   imageReferenceOf,
+  normalImageTag,
   routeSecretNames,
   secretReferences,
   taskNetworks,
@@ -33,6 +34,9 @@ export function selectServices(stack: Stack, keys: readonly string[]): Stack {
 }
 
 function needs({ dependsOn, build, spec }: StackService, other: StackService): boolean {
-  const runsItsImage = build === undefined && other.build?.image === imageReferenceOf(spec);
+  const image = imageReferenceOf(spec);
+  const builtTags =
+    other.build === undefined ? [] : [other.build.image, ...(other.build.tags ?? [])].map(normalImageTag);
+  const runsItsImage = build === undefined && !image.includes('@') && builtTags.includes(normalImageTag(image));
   return runsItsImage || dependsOn.some(({ service }) => service === other.key);
 }
