@@ -105,6 +105,7 @@ export {
   describeOverruled,
   desiredCertificate,
   findRouteSecret,
+  hasSubstitute,
   taskRouting,
   workingTasks,
 } from './ingress/index.ts';
@@ -208,6 +209,7 @@ export {
   describeAttachment,
   detach,
   requireAttachable,
+  STOP_WAIT_MS,
   slotKeyOf,
   toleratedConditions,
 } from './tasks/index.ts';

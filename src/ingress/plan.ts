@@ -37,6 +37,8 @@ export interface Server {
   readonly address: string;
   /** Absent if the task serves every route on the route's own port. */
   readonly targets?: readonly RouteTarget[];
+  /** The ports that override those of the targets, by backend. See `withKeptPorts`. */
+  readonly keptPorts?: ReadonlyMap<string, number>;
 }
 
 /** A task in one backend. During a release, the tasks of a backend can differ in their port and protocol. */
@@ -44,10 +46,13 @@ export interface BackendServer extends Pick<Server, 'name' | 'address'> {
   readonly target: RouteTarget;
 }
 
-export function serversOfBackend(servers: ProxyPlan['servers'], { serviceId, route }: Backend): BackendServer[] {
-  return (servers.get(serviceId) ?? []).flatMap(({ name, address, targets = [route] }) => {
+export function serversOfBackend(servers: ProxyPlan['servers'], backend: Backend): BackendServer[] {
+  const { serviceId, route } = backend;
+  return (servers.get(serviceId) ?? []).flatMap(({ name, address, targets = [route], keptPorts }) => {
     const target = targets.find(({ Name }) => Name === route.Name);
-    return target === undefined ? [] : { name, address, target };
+    if (target === undefined) return [];
+    const Port = keptPorts?.get(backend.name);
+    return { name, address, target: Port === undefined ? target : { ...target, Port } };
   });
 }
 

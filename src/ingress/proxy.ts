@@ -22,9 +22,11 @@ import {
 } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { Haproxy } from './haproxy.ts';
+import { withKeptPorts } from './kept-ports.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
+import { RequestDrains } from './request-drains.ts';
 import { infoField } from './runtime-api.ts';
-import { RequestDrains, WorkerServers } from './servers.ts';
+import { WorkerServers } from './servers.ts';
 import { type ServiceTraffic, TrafficCounters } from './traffic.ts';
 
 /** The interval at which an idle proxy is checked. */
@@ -118,12 +120,12 @@ export class IngressProxy {
 
   /**
    * Resolves when HAProxy has the routes of earlier updates, sends no more requests to the tasks that they have removed,
-   * and their requests in progress have ended or timed out. A proxy that cannot start or reload does not delay it.
+   * and their requests in progress have ended or are in `report`. A proxy that cannot start or reload does not delay it.
    */
   async applied(): Promise<void> {
     await this.#loop.applied();
     await this.#pendingReload?.promise;
-    await this.#drains.ended();
+    await this.#drains.acknowledgeable();
   }
 
   /** Reads the request counters of the routed services. Rejects if a running HAProxy does not respond. */
@@ -185,17 +187,20 @@ export class IngressProxy {
     this.#setReport(undefined);
   }
 
-  async #reconcile(plan: ProxyPlan): Promise<void> {
+  async #reconcile(requested: ProxyPlan): Promise<void> {
     this.#mayBeRunning = true;
+    let worker = await this.#findWorker();
+    const plan = worker ? await withKeptPorts(requested, worker.servers, this.#host.sourceAddress) : requested;
     const desired = this.#configurationOf(plan.routing);
     // Servers are changed first, so that new tasks never depend on a reload that is delayed or fails.
-    let worker = await this.#applyServers(plan);
+    if (worker !== undefined) await this.#applyServers(worker, plan);
     if (worker !== undefined && this.#isCurrent(worker, plan)) this.#loadProblem = undefined;
     else if (this.#options.clock.now() >= this.#nextLoadAt && !this.#isClosed) {
-      const spared = worker?.servers.surplus(plan) ?? [];
+      const dropped = worker?.servers.droppedByReload(plan) ?? [];
       await this.#load(plan, desired, worker);
-      for (const { backend, server } of spared) this.#drains.add(backend, server);
-      worker = await this.#applyServers(plan);
+      for (const { backend, server } of dropped) this.#drains.add(backend, server);
+      worker = await this.#findWorker();
+      if (worker !== undefined) await this.#applyServers(worker, plan);
     }
     if (worker !== undefined && this.#awaitsReload(worker, plan)) this.#pendingReload ??= Promise.withResolvers();
     else this.#endReloadWait();
@@ -204,18 +209,18 @@ export class IngressProxy {
     let hasMoreCertificates = false;
     if (worker === undefined) this.#drains.clear();
     else {
-      await this.#drains.check();
-      if (this.#drains.isEmpty) await worker.servers.deleteDisabled();
+      await this.#drains.check(worker.servers);
+      if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
       hasMoreCertificates = await this.#certificates.apply();
     }
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
-    const isBusy = hasMoreCertificates || !this.#drains.isEmpty || this.#pendingReload !== undefined;
+    const isBusy = hasMoreCertificates || this.#drains.delaysAcknowledgment || this.#pendingReload !== undefined;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
   }
 
-  /** Updates the servers of the current worker and returns it. Returns `undefined` if HAProxy is not running. */
-  async #applyServers(plan: ProxyPlan): Promise<Worker | undefined> {
+  /** Returns the current worker, or `undefined` if HAProxy is not running. */
+  async #findWorker(): Promise<Worker | undefined> {
     if (!(await this.#haproxy.isRunning())) {
       if (this.#worker !== undefined) this.#options.log.warn({}, 'HAProxy has exited');
       this.#worker = undefined;
@@ -227,7 +232,10 @@ export class IngressProxy {
       const configuration = parseConfigurationId(infoField(info, 'description'));
       this.#worker = { pid, configuration, servers: await WorkerServers.read(this.#haproxy) };
     }
-    const worker = this.#worker;
+    return this.#worker;
+  }
+
+  async #applyServers(worker: Worker, plan: ProxyPlan): Promise<void> {
     // Additions come first, so that a backend is never empty in between.
     await worker.servers.enable(plan);
     const awaitsReload = this.#awaitsReload(worker, plan);
@@ -237,7 +245,6 @@ export class IngressProxy {
       await worker.servers.disable(surplus);
       this.#drains.add(surplus.backend, surplus.server);
     }
-    return worker;
   }
 
   #isCurrent({ configuration, servers }: Worker, plan: ProxyPlan): boolean {
@@ -311,11 +318,13 @@ export class IngressProxy {
     const RejectedCertificates = [...this.#certificates.rejected]
       .slice(0, MAX_REJECTED_CERTIFICATES)
       .map(([Host, reason]) => ({ Host, Reason: toLine(reason) }));
+    const BusyTasks = this.#drains.busyTasks;
     this.#setReport({
       Ports: this.#worker?.configuration.ports ?? [],
       ...(this.#settingsDigest !== undefined && { SettingsDigest: this.#settingsDigest }),
       ...(problem !== undefined && { Problem: toLine(problem) }),
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
+      ...(BusyTasks.length > 0 && { BusyTasks }),
     });
   }
 

@@ -83,10 +83,20 @@ export function parseServerStates(response: string): ReadonlyArray<{
     });
 }
 
-/** Returns the servers that have requests in progress, from the response to `show stat`. */
+/** Returns the servers that have requests in progress or tunnels, from the response to `show stat`. */
 export function parseBusyServers(response: string): readonly string[] {
   return response.split('\n').flatMap((line) => {
     const [, server = '', , , currentSessions] = line.split(',');
     return Number(currentSessions) > 0 ? server : [];
+  });
+}
+
+/** Returns the servers that have requests in progress as `BACKEND/SERVER`, from the response to `show sess`. */
+export function parseRequests(response: string): readonly string[] {
+  return response.split('\n').flatMap((line) => {
+    const [, backend, server] = / be=(\S+) srv=(\S+)/.exec(line) ?? [];
+    // HAProxy removes the analyzers of both directions when a stream becomes a tunnel, such as a WebSocket.
+    const isTunnel = line.match(/,an=0+h/g)?.length === 2;
+    return server === undefined || isTunnel ? [] : `${backend}/${server}`;
   });
 }

@@ -1,15 +1,8 @@
-import type { Clock, Instant } from '../base/index.ts';
 import { serverOptions } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
 import { type Backend, type BackendServer, type ProxyPlan, serversOfBackend } from './plan.ts';
-import { parseBusyServers, parseServerStates } from './runtime-api.ts';
-
-/**
- * How long a stopping task waits for its requests in progress, in milliseconds. An acknowledgment can wait for two such
- * periods in a row, and managers wait 10 seconds for it. Longer requests and streams get the task's stop grace period.
- */
-const REQUEST_DRAIN_MS = 4_000;
+import { parseServerStates } from './runtime-api.ts';
 
 interface ServerState {
   readonly port: number;
@@ -56,6 +49,11 @@ export class WorkerServers {
     );
   }
 
+  /** Returns the port to which a server sends requests, if the worker has that server. */
+  portOf(backend: string, server: string): number | undefined {
+    return this.#backends.get(backend)?.get(server)?.port;
+  }
+
   /** Adds the plan's servers to the backends that the worker has. After an error, the worker must be read again. */
   async enable({ routing, servers }: ProxyPlan): Promise<void> {
     for (const backend of routing.backends) {
@@ -83,6 +81,20 @@ export class WorkerServers {
       const unwanted = enabled.filter((server) => !wanted.has(server));
       return unwanted.map((server) => ({ backend, server, emptiesBackend: unwanted.length === enabled.length }));
     });
+  }
+
+  /** Returns the servers that a reload with the plan takes out of service. */
+  droppedByReload(plan: ProxyPlan): Array<Pick<SurplusServer, 'backend' | 'server'>> {
+    const planned = new Set(plan.routing.backends.map(({ name }) => name));
+    const withoutBackend = [...this.#backends]
+      .filter(([backend]) => !planned.has(backend))
+      .flatMap(([backend, current]) => Array.from(current.keys(), (server) => ({ backend, server })));
+    return [...this.surplus(plan), ...withoutBackend];
+  }
+
+  /** Reports whether a server receives requests. */
+  isEnabled(backend: string, server: string): boolean {
+    return this.#backends.get(backend)?.get(server)?.isEnabled === true;
   }
 
   /** Stops the requests to a server. After an error, the worker must be read again. */
@@ -115,66 +127,5 @@ export class WorkerServers {
   async #change(command: string, expected = ''): Promise<void> {
     const response = await this.#haproxy.command(command);
     if (response !== expected) throw ingressError('haproxy-failed', { action: 'change a server', reason: response });
-  }
-}
-
-interface Drain {
-  readonly backend: string;
-  readonly server: string;
-  readonly deadline: Instant;
-  readonly ended: PromiseWithResolvers<void>;
-}
-
-/** Waits for the requests that disabled servers are still working on, in the current worker and in the old ones. */
-export class RequestDrains {
-  readonly #haproxy: Haproxy;
-  readonly #clock: Clock;
-  readonly #drains = new Set<Drain>();
-
-  constructor(haproxy: Haproxy, clock: Clock) {
-    this.#haproxy = haproxy;
-    this.#clock = clock;
-  }
-
-  get isEmpty(): boolean {
-    return this.#drains.size === 0;
-  }
-
-  add(backend: string, server: string): void {
-    const deadline = this.#clock.now() + REQUEST_DRAIN_MS;
-    this.#drains.add({ backend, server, deadline, ended: Promise.withResolvers() });
-  }
-
-  /** Resolves when the drains that have started so far have ended. Only `check` and `clear` end them. */
-  async ended(): Promise<void> {
-    await Promise.all([...this.#drains].map(({ ended }) => ended.promise));
-  }
-
-  /** Ends the drains of the servers that are idle, and those that have reached their deadline. */
-  async check(): Promise<void> {
-    for (const drain of this.#drains) if (drain.deadline <= this.#clock.now()) this.#end(drain);
-    if (this.isEmpty) return;
-    const { oldWorkers } = await this.#haproxy.processes();
-    for (const [backend, drains] of Map.groupBy(this.#drains, (drain) => drain.backend)) {
-      // The numbers select all servers of the backend.
-      const command = `show stat ${backend} 4 -1`;
-      const busy = new Set(parseBusyServers(await this.#haproxy.command(command)));
-      for (const pid of oldWorkers) {
-        const [result] = await Promise.allSettled([this.#haproxy.commandOldWorker(pid, command)]);
-        // An old worker can exit at any time. The next check no longer lists it.
-        if (result.status === 'rejected') return;
-        for (const server of parseBusyServers(result.value)) busy.add(server);
-      }
-      for (const drain of drains) if (!busy.has(drain.server)) this.#end(drain);
-    }
-  }
-
-  clear(): void {
-    for (const drain of this.#drains) this.#end(drain);
-  }
-
-  #end(drain: Drain): void {
-    this.#drains.delete(drain);
-    drain.ended.resolve();
   }
 }

@@ -158,7 +158,12 @@ export {
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
-export { MAX_PROXY_MESSAGE, MAX_REJECTED_CERTIFICATES, type ProxyReport } from './ingress/proxy-report.ts';
+export {
+  MAX_BUSY_TASKS,
+  MAX_PROXY_MESSAGE,
+  MAX_REJECTED_CERTIFICATES,
+  type ProxyReport,
+} from './ingress/proxy-report.ts';
 export {
   claimsConflict,
   claimsOfHost,
@@ -520,7 +525,7 @@ export {
   updatePolicy,
   withDefaults,
 } from './service/policies.ts';
-export { checkPortConflicts, hasFixedHostPort, portKey } from './service/ports.ts';
+export { checkPortConflicts, fixedPorts, hasFixedHostPort, portKey } from './service/ports.ts';
 export {
   MAX_MOVES,
   type Rebalance,

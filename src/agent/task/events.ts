@@ -68,6 +68,8 @@ export interface TaskPolicy {
   readonly restartsOffline: boolean;
   /** Whether the task receives traffic through load balancers, so that its endpoint must be drained before it stops. */
   readonly isLoadBalanced: boolean;
+  /** How long the managers may extend the drain for HTTP requests in progress. Absent if the task has no routes. */
+  readonly requestWaitMs?: number;
   /** Set if the image tag is not known to be pinned. The node then reports the image, so that managers can compare replicas. */
   readonly reportsImage?: true;
   /** Absent if the task has no probes. */

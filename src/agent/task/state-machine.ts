@@ -3,6 +3,7 @@ import {
   compareStates,
   type DesiredState,
   errorReasonOf,
+  hasHttpRoutes,
   isMutableReference,
   isTerminal,
   probesOf,
@@ -12,6 +13,7 @@ import {
   type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
+import { stopGraceMs } from '../container/spec.ts';
 import { pendingStatuses } from '../probes/tracker.ts';
 import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
@@ -104,11 +106,15 @@ export function advance(
   }
   if (isTerminal(next.status.State) && !isTerminal(machine.status.State)) effects.push({ kind: 'release' });
   if (next.drain === undefined && isServing(next) && !shouldRun(next))
-    next = { ...next, drain: { until: now + DRAIN_TIMEOUT_MS } };
+    next = { ...next, drain: { until: drainDeadlineOf(next, now) } };
   const { machine: chosen, effects: steps } = chooseStep(next, now);
   effects.push(...steps);
   if (isCleanedUp(chosen)) effects.push({ kind: 'forget' });
   return { machine: chosen, effects };
+}
+
+function drainDeadlineOf({ policy }: TaskMachine, now: Instant): Instant {
+  return now + Math.max(DRAIN_TIMEOUT_MS, policy.requestWaitMs ?? 0);
 }
 
 /** Once the lease has ended, nothing may delay the kill: neither a drain, nor a backoff, nor the grace period. */
@@ -177,7 +183,7 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
 function applyManagerReached(machine: TaskMachine, now: Instant): TaskMachine {
   // The manager starts the drain again. The deadline follows only once, so that a flapping node still stops its tasks.
   if (isDraining(machine) && machine.drain.hasRestarted === undefined)
-    return { ...machine, drain: { until: now + DRAIN_TIMEOUT_MS, hasRestarted: true } };
+    return { ...machine, drain: { until: drainDeadlineOf(machine, now), hasRestarted: true } };
   return machine.offlineRestart?.phase === 'waiting' ? { ...machine, offlineRestart: undefined } : machine;
 }
 
@@ -284,6 +290,7 @@ export function taskPolicy(
   return {
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
+    ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
     restartsOffline: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
     isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };

@@ -1,11 +1,11 @@
-import { type StoredStack, stopGraceMs } from '../../model/index.ts';
+import { hasHttpRoutes, type StoredStack, stopGraceMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isDirty, isKnownToRun, isLive } from '../tasks/index.ts';
 import { servicesOfStack } from './find.ts';
 
 export interface StoppingTasks {
   readonly count: number;
-  /** The longest of their grace periods, or 0. */
+  /** The longest time that one of them may take, or 0. */
   readonly graceMs: number;
 }
 
@@ -26,7 +26,10 @@ export function stoppingTasks(view: View, { Spec, Deployment }: StoredStack): St
       if (isLive(task) || !isKnownToRun(view, task)) continue;
       if (service !== undefined && task.DesiredState !== 'remove' && !isDirty(view, service, task)) continue;
       count++;
-      graceMs = Math.max(graceMs, stopGraceMs(view.template(id, task.Internal.SpecVersion)?.Spec.ContainerSpec ?? {}));
+      const template = view.template(id, task.Internal.SpecVersion);
+      // Requests in progress get a grace period of their own before the stop signal.
+      const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
+      graceMs = Math.max(graceMs, periods * stopGraceMs(template?.Spec.ContainerSpec ?? {}));
     }
   }
   return { count, graceMs };

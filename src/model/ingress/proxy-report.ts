@@ -1,3 +1,5 @@
+import type { TaskId } from '../ids.ts';
+
 /** The state of the proxy on an ingress node. It has no time or counter, because every change is a Raft write. */
 export interface ProxyReport {
   /** The HTTP and HTTPS ports on which the proxy listens. The list is empty while it does not run. */
@@ -7,7 +9,12 @@ export interface ProxyReport {
   /** Why the proxy does not run, or runs with an outdated configuration. */
   readonly Problem?: string;
   readonly RejectedCertificates?: ReadonlyArray<{ readonly Host: string; readonly Reason: string }>;
+  /** The tasks that get no new requests, but are still working on a long one. Managers delay their stop. */
+  readonly BusyTasks?: readonly TaskId[];
 }
+
+/** The maximum number of busy tasks that a node reports. */
+export const MAX_BUSY_TASKS = 256;
 
 /** The maximum number of rejected certificates that a node reports. */
 export const MAX_REJECTED_CERTIFICATES = 16;

@@ -25,6 +25,7 @@ export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
       if (ConflictingPorts.length > 0) keys.push('portConflicts');
       if (unreachablePeersOf(node) !== undefined) keys.push('unreachablePeers');
       if (conditionsOf(node).length > 0) keys.push('conditions');
+      if (node.Description?.Internal?.Proxy?.BusyTasks !== undefined) keys.push('busyTasks');
       return keys.length > 1 ? keys : keys[0];
     },
   },

@@ -9,6 +9,7 @@ import {
   isCidr,
   isDevicePath,
   isTunnelPublicKey,
+  MAX_BUSY_TASKS,
   MAX_CDI_NAMES,
   MAX_CONDITION_MESSAGE,
   MAX_PROBE_MESSAGE,
@@ -149,6 +150,7 @@ const proxyReport = object(
     SettingsDigest: matching('a digest', /^[0-9a-f]{64}$/),
     Problem: proxyMessage,
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
+    BusyTasks: list(taskId, MAX_BUSY_TASKS),
   },
 );
 

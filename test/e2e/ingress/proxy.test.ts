@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { Agent } from 'node:http';
+import { Agent, createServer as createHttpServer, type ServerResponse } from 'node:http';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -404,13 +404,14 @@ test('a connection from before a reload uses the current tasks, and its request 
   socket.close();
 });
 
-test('an open stream delays the stop of its task only for a limited time', async () => {
+test('a WebSocket does not delay the stop of its task', async () => {
   records.putService('web', { host: 'a.test', port, tls: 'off' });
   await startTask('web', 1);
   await apply();
   const socket = await openWebSocket(plain('a.test'));
   records.putTask('t1', 'web', '127.0.1.1', false);
   await apply();
+  expect(proxy.report?.BusyTasks).toBeUndefined();
   expect(await socket.echo('still open')).toBe('still open');
   expect(await statusOf(plain('a.test'))).toBe(503);
   socket.close();
@@ -606,4 +607,34 @@ test('loses no request if a host name moves and its old task stops while the rel
   await stopOld();
   const next = await serverOf(plain('web.test'));
   expect([next, (await load.stop()).failures]).toEqual(['t2', []]);
+});
+
+test('reports a task as busy until its streamed response ends, even if its route is gone', async () => {
+  const server = await listen(createHttpServer(), port, '127.0.1.1');
+  onTestFinished(() => void server.close().closeAllConnections());
+  records.putService('web', { host: 'web.test', port, tls: 'off' });
+  records.putTask('t1', 'web', '127.0.1.1');
+  await apply();
+  const status = statusOf(plain('web.test'));
+  const [, response] = (await once(server, 'request')) as [unknown, ServerResponse];
+  response.write('first part');
+  records.putService('web', {});
+  await apply();
+  expect(proxy.report?.BusyTasks).toEqual(['t1']);
+  response.end();
+  expect(await status).toBe(200);
+  await expect.poll(() => proxy.report?.BusyTasks).toBeUndefined();
+});
+
+test('keeps the port of a running task across reloads until its new port is open', async () => {
+  await startTask('web', 1);
+  records.putService('web', { host: 'web.test', port, tls: 'off' });
+  await apply();
+  const [Port = 0] = await freePorts(1);
+  records.putTask('t1', 'web', '127.0.1.1', true, [{ Name: '', Port, Protocol: 'http' }]);
+  await reload('other');
+  expect(await serverOf(plain('web.test'))).toBe('t1');
+  const other = await listen(createApp('other port'), Port, '127.0.1.1');
+  onTestFinished(() => void other.close().closeAllConnections());
+  await expect.poll(() => serverOf(plain('web.test'))).toBe('other port');
 });

@@ -1,17 +1,10 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import {
-  compareStates,
-  isTerminal,
-  type NetworkId,
-  type Node,
-  type NodeId,
-  type Task,
-  type TaskId,
-} from '../../../model/index.ts';
+import { compareStates, isTerminal, type NetworkId, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
 import { HOST_UNREACHABLE } from '../liveness/node-states.ts';
 import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
+import { BusyTasks, type BusyTasksOptions, type StoppingTask } from './busy-tasks.ts';
 import { DrainRound, type QueryManager } from './drain-round.ts';
 import { ManagerContact } from './manager-contact.ts';
 import { findIngressId } from './records.ts';
@@ -24,12 +17,10 @@ import { findIngressId } from './records.ts';
 const MAX_SEPARATE_ROUNDS = 96;
 const SHARED_ROUND_INTERVAL_MS = 200;
 
-export interface EndpointDrainerOptions extends AckTrackerOptions {
+export interface EndpointDrainerOptions extends AckTrackerOptions, BusyTasksOptions {
   readonly managers: () => readonly RemoteManager[];
   /** Absent if there are no other managers. */
   readonly queryManager?: QueryManager;
-  /** Notifies a node that these tasks have been drained. Does nothing if the node has no session with this manager. */
-  readonly notifyDrained: (nodeId: NodeId, tasks: readonly TaskId[]) => void;
 }
 
 /** Stopping tasks that have the same networks. */
@@ -37,7 +28,7 @@ interface DrainGroup {
   readonly networks: readonly NetworkId[];
   /** A Raft index at which all of the tasks have been removed from the load balancers. */
   index: number;
-  readonly tasks: Array<{ readonly taskId: TaskId; readonly nodeId: NodeId }>;
+  readonly tasks: StoppingTask[];
 }
 
 /**
@@ -50,6 +41,7 @@ interface DrainGroup {
 export class EndpointDrainer {
   readonly #options: EndpointDrainerOptions;
   readonly #acks: AckTracker;
+  readonly #busy: BusyTasks;
   readonly #rounds = new Set<DrainRound>();
   /** Nodes that may be running, but have no session owner. Each is waited for until it has made one round time out. */
   readonly #unowned = new Map<NodeId, 'awaited' | 'timed out'>();
@@ -68,6 +60,7 @@ export class EndpointDrainer {
   constructor(options: EndpointDrainerOptions) {
     this.#options = options;
     this.#acks = new AckTracker(options);
+    this.#busy = new BusyTasks(options);
     this.#unresponsive = new UnresponsiveManagers({
       clock: options.clock,
       isManager: (id) => this.#managers.has(id),
@@ -122,7 +115,7 @@ export class EndpointDrainer {
     const key = networks.join(' ');
     const group = this.#waiting.get(key) ?? { networks, index: 0, tasks: [] };
     group.index = this.#options.view.index;
-    group.tasks.push({ taskId: ID, nodeId: NodeID });
+    group.tasks.push({ taskId: ID, nodeId: NodeID, since: this.#options.clock.now() });
     // Defer to a microtask, so that all entries applied in this turn share their rounds.
     if (!this.#waiting.has(key)) Promise.resolve().then(() => this.#startRounds());
     this.#waiting.set(key, group);
@@ -166,6 +159,7 @@ export class EndpointDrainer {
 
   clear(): void {
     this.#acks.clear();
+    this.#busy.clear();
     for (const round of this.#rounds) round.cancel();
     this.#rounds.clear();
     this.#unowned.clear();
@@ -245,14 +239,7 @@ export class EndpointDrainer {
   #drain(groups: readonly DrainGroup[]): void {
     const networks = [...new Set(groups.flatMap((group) => group.networks))];
     const index = Math.max(...groups.map((group) => group.index));
-    this.#startRound({ index, networks }, () => {
-      const tasks = groups.flatMap((group) => group.tasks);
-      for (const [nodeId, ofNode] of Map.groupBy(tasks, (task) => task.nodeId))
-        this.#options.notifyDrained(
-          nodeId,
-          ofNode.map(({ taskId }) => taskId),
-        );
-    });
+    this.#startRound({ index, networks }, () => this.#busy.release(groups.flatMap((group) => group.tasks)));
   }
 
   /** Calls `onDrained` when all nodes have applied the current state of the networks, unless `clear` is called first. */
