@@ -1,5 +1,5 @@
 import { type Clock, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
-import type { Engine, ImageArchives, ImageLayers } from '../engine/index.ts';
+import type { Engine, ImageArchives, ImageLayers, OnCopyProgress } from '../engine/index.ts';
 import { type ImageSource, loadableImage, parseDigest, readContents } from '../images/index.ts';
 import { localImageIds } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
@@ -51,6 +51,7 @@ export interface LayerLoader {
   readonly archives: Pick<ImageArchives, 'loadImages'>;
   readonly layers: ImageLayers;
   readonly log: Pick<Log, 'info' | 'warn'>;
+  readonly onProgress?: OnCopyProgress;
 }
 
 /**
@@ -59,7 +60,7 @@ export interface LayerLoader {
  * @returns The ID by which the engine knows the image.
  */
 export async function loadLayers(
-  { engine, archives, layers, log }: LayerLoader,
+  { engine, archives, layers, log, onProgress }: LayerLoader,
   source: ImageSource,
   image: string,
   signal: AbortSignal,
@@ -71,21 +72,26 @@ export async function loadLayers(
   if (loaded !== undefined) return loaded.id;
 
   let sourceFailure: { readonly error: unknown } | undefined;
-  async function* archiveWithout(existing: ReadonlySet<string>): AsyncGenerator<Buffer> {
+  async function* archiveWithout(existing: ReadonlySet<string>, totalBytes: number): AsyncGenerator<Buffer> {
+    let copiedBytes = 0;
     try {
-      yield* archive(existing);
+      for await (const chunk of archive(existing)) {
+        copiedBytes += chunk.length;
+        onProgress?.(copiedBytes, totalBytes);
+        yield chunk;
+      }
     } catch (error) {
       sourceFailure = { error };
       throw error;
     }
   }
   const load = async (existing: ReadonlySet<string>): Promise<void> => {
-    // An engine reports a broken archive in its own words, which hide the cause.
-    await archives.loadImages(archiveWithout(existing), signal).catch((error: unknown) => {
-      throw sourceFailure?.error ?? error;
-    });
     const fetched = contents.layers.filter(({ digest }) => !existing.has(digest));
     const fetchedBytes = fetched.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    // An engine reports a broken archive in its own words, which hide the cause.
+    await archives.loadImages(archiveWithout(existing, fetchedBytes), signal).catch((error: unknown) => {
+      throw sourceFailure?.error ?? error;
+    });
     log.info({ image, layers: contents.layers.length, fetchedLayers: fetched.length, fetchedBytes }, 'fetched image');
   };
   const diffIds = contents.layers.map(({ digest }) => digest);

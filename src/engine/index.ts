@@ -9,7 +9,13 @@
 export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
 export { engineError } from './errors.ts';
-export { type ImageArchives, type ImageLayers, type PeerFetchResult, parseImageId } from './interface/archives.ts';
+export {
+  type ImageArchives,
+  type ImageLayers,
+  type OnCopyProgress,
+  type PeerFetchResult,
+  parseImageId,
+} from './interface/archives.ts';
 export type {
   ContainerCreate,
   ContainerEvent,

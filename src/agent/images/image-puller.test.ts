@@ -42,8 +42,8 @@ function createPuller(
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (_fields: unknown, event: string) => void warnings.push(event) };
   let fetched: EngineImage | undefined;
-  const fetchAndStore: FetchImage = async (reference, inner) => {
-    const outcome = (await fetch?.(reference, inner)) ?? { isAvailable: false };
+  const fetchAndStore: FetchImage = async (...request) => {
+    const outcome = (await fetch?.(...request)) ?? { isAvailable: false };
     if (outcome.isAvailable) fetched = builtLocally;
     return outcome;
   };
@@ -274,4 +274,51 @@ test('remembers the ID under which the engine has loaded a fetched image', async
   const { images } = createPuller(undefined, { fetch: async () => ({ isAvailable: true, id }) });
   await images.ensure(requested, undefined, signal);
   expect([images.engineReference(requested), images.engineReference('app:1')]).toEqual([id, 'app:1']);
+});
+
+describe('a long transfer', () => {
+  test('from a registry shows its bytes to all waiting tasks, at a limited rate', async () => {
+    const { clock, pulls, ensure } = createPuller();
+    const tasks = [ensure(), ensure()];
+    await settled();
+    const emit = (id: string, status: string, progressDetail = {}) =>
+      pulls[0]?.onProgress?.({ id, status, progressDetail });
+    emit('b', 'Pulling fs layer');
+    for (const current of [1024, 2048]) emit('a', 'Downloading', { current, total: 4096 });
+    await settled();
+    clock.advance(10_000);
+    emit('a', 'Pull complete');
+    emit('b', 'Downloading', { current: 1024, total: 4096 });
+    clock.advance(10_000);
+    emit('b', 'Extracting', { current: 2048, total: 4096 });
+    clock.advance(10_000);
+    emit('b', 'Pull complete');
+    pulls[0]?.resolve(pulled);
+    await settled();
+    clock.advance(10_000);
+    for (const { notices } of tasks)
+      expect(notices).toEqual([
+        'downloading the image: 2 KiB of at least 4 KiB',
+        'downloading the image: 5 KiB of 8 KiB',
+        'extracting the image: 6 KiB of 8 KiB',
+      ]);
+  });
+
+  test('from a manager shows its bytes', async () => {
+    const copy = Promise.withResolvers<{ isAvailable: boolean }>();
+    const fetch: FetchImage = (_reference, _signal, onProgress) => {
+      onProgress(1024, 4096);
+      return copy.promise;
+    };
+    const { clock, images } = createPuller(undefined, { fetch });
+    const notices: unknown[] = [];
+    const ensured = images.ensure(`sha256:${'a'.repeat(64)}`, undefined, signal, {
+      onWaiting: (text) => notices.push(text),
+    });
+    await settled();
+    clock.advance(10_000);
+    copy.resolve({ isAvailable: true });
+    await ensured;
+    expect(notices).toEqual(['copying the image from a manager: 1 KiB of 4 KiB']);
+  });
 });

@@ -1,10 +1,17 @@
 import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
-import { type Engine, type EngineImage, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
+import {
+  type Engine,
+  type EngineImage,
+  type OnCopyProgress,
+  type PeerFetchResult,
+  parseImageId,
+} from '../../engine/index.ts';
 import { isFromRegistry, isMutableReference, type PullCredentials, type TaskId } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { WorkQueue } from '../task/work-queue.ts';
+import { describeCopy, type PullProgress, PullSummary, TransferProgress } from './transfer-progress.ts';
 
 /** A pull is aborted if the registry sends nothing for this many milliseconds. */
 export const PULL_STALL_MS = 120_000;
@@ -46,7 +53,11 @@ export type FindCredentials = (taskId: TaskId, signal: AbortSignal) => Promise<P
 /** Called after each successful pull. `previous` is the local image that the reference resolved to before. */
 export type OnImagePulled = (reference: string, image: EngineImage, previous: EngineImage | undefined) => void;
 
-export type FetchImage = (reference: string, signal: AbortSignal) => Promise<PeerFetchResult>;
+export type FetchImage = (
+  reference: string,
+  signal: AbortSignal,
+  onProgress: OnCopyProgress,
+) => Promise<PeerFetchResult>;
 
 /** Receives the texts that a task's status shows about its image. */
 export interface PullObserver {
@@ -81,6 +92,7 @@ interface FetchOutcome {
  */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
+  readonly #progress: TransferProgress;
   readonly #finds = new Map<string, Promise<EngineImage | undefined>>();
   readonly #pulls = new Map<string, SharedPull>();
   /** Fetches have their own limit, because pulls from an unresponsive registry can occupy all pull slots. */
@@ -97,6 +109,7 @@ export class ImagePuller {
 
   constructor(options: ImagePullerOptions) {
     this.#options = options;
+    this.#progress = new TransferProgress(options.clock);
   }
 
   /**
@@ -109,11 +122,26 @@ export class ImagePuller {
     reference: string,
     credentials: PullCredentials | undefined,
     signal: AbortSignal,
-    { version = '', taskId, login, onWaiting, onFallback }: PullContext = {},
+    context: PullContext = {},
+  ): Promise<void> {
+    const stopWatching = context.onWaiting && this.#progress.watch(reference, context.onWaiting);
+    try {
+      await this.#obtain(reference, credentials, signal, context);
+    } finally {
+      stopWatching?.();
+    }
+  }
+
+  async #obtain(
+    reference: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+    { version = '', taskId, login, onWaiting, onFallback }: PullContext,
   ): Promise<void> {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#canSkipPull(reference, local)) return;
     if (isImageId(reference)) {
+      this.#progress.publish(reference, 'waiting for a manager to provide the image');
       const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
       if (localImage !== undefined) return;
       throw agentError('no-such-image', { image: reference, transfer });
@@ -273,7 +301,10 @@ export class ImagePuller {
     try {
       return await queue.run('pull', signal, () => {
         cancel = clock.after(PULL_STALL_MS, stalled);
-        const onProgress = () => {
+        const summary = new PullSummary();
+        const onProgress = (line: PullProgress) => {
+          const text = summary.record(line);
+          if (text !== undefined) this.#progress.publish(reference, text);
           onFirstResponse();
           cancel();
           cancel = clock.after(PULL_STALL_MS, stalled);
@@ -305,7 +336,8 @@ export class ImagePuller {
     const existing = this.#fetches.get(reference);
     if (existing !== undefined) return existing;
     const { signal } = this.#closing;
-    const fetched = this.#fetching.run(() => this.#track(fetch(reference, signal)), signal);
+    const onProgress: OnCopyProgress = (...bytes) => this.#progress.publish(reference, describeCopy(...bytes));
+    const fetched = this.#fetching.run(() => this.#track(fetch(reference, signal, onProgress)), signal);
     this.#fetches.set(reference, fetched);
     const forget = () => void this.#fetches.delete(reference);
     fetched.then(forget, forget);

@@ -258,6 +258,8 @@ function exitMessage(
   if (healthReport !== undefined) return { message: healthReport, reason: 'health-check-failed' };
   if (killedByReboot) return { message: HOST_RESTARTED, reason: 'host-restarted' };
   const reason = reasonOf(status);
+  // The check did not end this container, so its last result must not hide the exit code.
+  if (reason === 'health-check-failed') return { message: HEALTH_PENDING_MESSAGE, reason: 'health-check-pending' };
   return reason === 'host-restarted' ? { message: STARTED_AGAIN } : { message: status.Message, reason };
 }
 

@@ -46,6 +46,7 @@ import { AbortGroup } from './abort-group.ts';
 import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
+import { HealthPoller } from './health-poller.ts';
 import { isToBeRemoved, shouldRun } from './observe.ts';
 import { predecessorError } from './predecessor.ts';
 import { StartProgress } from './start-progress.ts';
@@ -89,6 +90,7 @@ export class TaskManager {
   readonly #containers: ContainerIndex;
   readonly #cleanup: TaskCleanup;
   readonly #inspector: ContainerInspector;
+  readonly #health: HealthPoller;
   readonly #assignments: AssignmentCache;
   readonly #resolutions: ResolutionWaiters;
   /** The part of the task manager's state that is persisted. */
@@ -120,6 +122,9 @@ export class TaskManager {
     this.#inspector = new ContainerInspector({
       ...common,
       onInspected: (taskId, id, found) => this.#onInspected(taskId, id, found),
+    });
+    this.#health = new HealthPoller(options.clock, (taskId, id) => {
+      if (this.#outageReason === undefined) this.#inspector.inspect(taskId, id);
     });
     this.#reports = new StatusReporter({ ...options, isAssigned: (id) => this.#assignments.tasks.has(id) });
     this.#savedBootId = options.bootId;
@@ -315,6 +320,7 @@ export class TaskManager {
   stop(): void {
     this.#stopping.stop(agentError('agent-stopped'));
     this.#options.probes.stopAll();
+    this.#health.stopAll();
     for (const entry of this.#entries.values()) {
       entry.cancelTimer?.();
       entry.stepAbort?.abort(agentError('agent-stopped'));
@@ -423,6 +429,7 @@ export class TaskManager {
         'task state changed',
       );
     this.#scheduleWake(entry);
+    this.#health.sync(entry.task.ID, entry.machine);
     this.#options.probes.sync(entry.task.ID, entry.machine, (kind, status) => {
       this.#options.log.info({ taskId: entry.task.ID, probe: kind, ...status }, 'probe status changed');
       this.#dispatch(entry, { kind: 'probed', statuses: { [kind]: status } });

@@ -29,21 +29,22 @@ function open(terminal: object = {}) {
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-test('a log gets each change once, a line during a silence, and no control characters', () => {
+test('a log gets each change once, the cause of a wait, a line during a silence, and no control characters', () => {
   const { writes, display } = open();
-  display.update(status([entry('web')]));
+  display.update(status([entry('web', { Routine: true, Message: 'the task is in the state new' })]));
   display.update(status([entry('web', { Routine: true, Message: 'the task is in the state assigned' })]));
-  vi.advanceTimersByTime(30_000);
+  vi.advanceTimersByTime(34_000);
   const failed = entry('web', { State: 'failed', Message: '\x1b[2Jcrashed' });
   display.update(status([failed], [entry('web', { State: 'done', Ready: 2 })]));
   display.close();
   expect(writes.join('').split('\n')).toEqual([
     '[0:00] web  updating     0/2',
-    '[0:30] web  updating     0/2  the task is in the state assigned',
-    '[0:30] web  failed       0/2  crashed',
+    '[0:04] web  updating     0/2  the task is in the state assigned',
+    '[0:34] web  updating     0/2  the task is in the state assigned',
+    '[0:34] web  failed       0/2  crashed',
     '',
     'Rolling back to revision 1, because web failed.',
-    '[0:30] web  restored     2/2',
+    '[0:34] web  restored     2/2',
     '',
   ]);
 });

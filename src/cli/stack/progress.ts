@@ -9,6 +9,8 @@ const FRAME_MS = 100;
 const SPINNER = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏';
 /** A log gets a line after this much silence, because some CI systems end a job that prints nothing. */
 const HEARTBEAT_MS = 30_000;
+/** A log gets the message about a starting task once it has been the same for this long. */
+const ROUTINE_MS = 4_000;
 /** The length of the longest state. */
 const STATE_WIDTH = 'interrupted'.length;
 
@@ -100,6 +102,8 @@ class AppendedLines implements Renderer {
   readonly #startedAt: number;
   readonly #heartbeat = setInterval(() => this.#repeatActive(), HEARTBEAT_MS).unref();
   readonly #printed = new Map<string, string>();
+  /** The current routine message of each service, with the timer that prints it. */
+  readonly #deferred = new Map<string, { readonly line: string; readonly timer: NodeJS.Timeout }>();
   #rows: readonly Row[] = [];
   #notice = '';
 
@@ -112,6 +116,7 @@ class AppendedLines implements Renderer {
     this.#rows = rows;
     const format = formatColumns(rows);
     for (const row of rows) {
+      this.#defer(row.name, row.isRoutine && row.message !== '' ? format(row) : undefined);
       const message = row.isRoutine ? '' : row.message;
       // A waiting service has nothing to report until the cluster has looked at it.
       if (row.kind === 'idle' && message === '' && ['waiting', 'unchanged'].includes(row.state)) continue;
@@ -131,6 +136,15 @@ class AppendedLines implements Renderer {
 
   close(): void {
     clearInterval(this.#heartbeat);
+    for (const { timer } of this.#deferred.values()) clearTimeout(timer);
+  }
+
+  #defer(name: string, line: string | undefined): void {
+    const previous = this.#deferred.get(name);
+    if (previous?.line === line) return;
+    clearTimeout(previous?.timer);
+    if (line === undefined) this.#deferred.delete(name);
+    else this.#deferred.set(name, { line, timer: setTimeout(() => this.announce(line), ROUTINE_MS).unref() });
   }
 
   #repeatActive(): void {

@@ -104,7 +104,10 @@ export function assessService(view: View, service: Service, since: Instant, now:
     const cause = stable === undefined ? '' : `: ${describeTask(stable).message}`;
     return { ...counts, state: 'pending', message: `starting a stable replica to run beside the canary${cause}` };
   }
-  if (Canary !== undefined) return { ...counts, state: 'pending', message: 'starting the canary' };
+  if (Canary !== undefined) {
+    const wait = describeWait(updated);
+    return { ...counts, ...wait, state: 'pending', message: `starting the canary${wait ? `: ${wait.message}` : ''}` };
+  }
   const stage = stages.findLast((candidate) => countAt(candidate) >= desired) ?? 'pending';
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);
@@ -113,9 +116,20 @@ export function assessService(view: View, service: Service, since: Instant, now:
   if (stage === 'ready' && !isChanging) return { ...counts, state: 'ready' };
   if (hasReached(stage, 'running') && !isJob(service.Spec))
     return { ...counts, state: 'running', message: 'checking that the tasks keep running' };
+  return { ...counts, state: stage, ...describeWait(replicas) };
+}
+
+/** Describes a replica that does not run yet, and prefers one whose task reports a cause. */
+function describeWait(replicas: readonly Replica[]): ReturnType<typeof describeTask> | undefined {
   const behind = replicas.filter((replica) => !hasReached(replica.stage, 'running')).flatMap(({ task }) => task ?? []);
-  const subject = behind.find(({ Status }) => Status.Err !== undefined) ?? behind[0];
-  return { ...counts, state: stage, ...(subject && describeTask(subject)) };
+  const subject = behind.find(({ Status }) => Status.Err !== undefined) ?? behind.find(hasStarted) ?? behind[0];
+  if (
+    subject?.Status.State === 'ready' &&
+    subject.DesiredState === 'ready' &&
+    subject.Internal.StartAfter !== undefined
+  )
+    return { message: subject.Status.Err ?? 'waiting for the old task to stop', taskId: subject.ID };
+  return subject && describeTask(subject);
 }
 
 /** The replicas of a service that do not work. */

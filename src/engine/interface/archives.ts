@@ -28,3 +28,6 @@ export interface PeerFetchResult {
   /** The error from the last attempt. Set if another node has the image but the transfer failed. */
   readonly failure?: Error | undefined;
 }
+
+/** Receives the progress of a copy from another node. The total leaves out the layers that the engine already has. */
+export type OnCopyProgress = (copiedBytes: number, totalBytes: number) => void;

@@ -35,7 +35,7 @@ export type TaskErrorReason =
   | 'unhealthy'
   /** Something other than the agent removed the container. */
   | 'container-missing'
-  /** The node waits for the registry, or for the managers to resolve the tag. */
+  /** The node waits for the registry, for the transfer of the image, or for the managers to resolve the tag. */
   | 'image-pending'
   | 'image-unavailable'
   | 'other';

@@ -243,8 +243,8 @@ export class ActiveMember {
         checkVolume: context.checkVolume,
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
-        fetchImage: async (reference, signal) => {
-          const fetched = await active.#images.fetch(reference, signal);
+        fetchImage: async (reference, signal, onProgress) => {
+          const fetched = await active.#images.fetch(reference, signal, onProgress);
           if (fetched.id !== undefined) disk.pulledImages?.recordCopy(reference, fetched.id);
           return fetched;
         },

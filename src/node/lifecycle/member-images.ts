@@ -17,7 +17,7 @@ import {
   serveWholeArchives,
   transferFailure,
 } from '../../distribution/index.ts';
-import { type PeerFetchResult, parseImageId } from '../../engine/index.ts';
+import { type OnCopyProgress, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
 import type { ImageSource } from '../../images/index.ts';
 import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
 import { findShortage, measureDisk } from '../../os/index.ts';
@@ -98,12 +98,12 @@ export class MemberImages implements ImagesPort {
   }
 
   /** Loads an image into the engine from the first manager that can provide it. Rejects only if `signal` aborts. */
-  async fetch(reference: string, signal: AbortSignal): Promise<PeerFetchResult> {
+  async fetch(reference: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<PeerFetchResult> {
     const { nodeId, connections } = this.#options;
     const managers = [...(connections.manager === undefined ? [] : [nodeId]), ...this.#otherManagers()];
     let failure: Error | undefined;
     for (const manager of managers) {
-      const result = await this.#fetchFrom(manager, reference, signal);
+      const result = await this.#fetchFrom(manager, reference, signal, onProgress);
       if (result.isAvailable) return result;
       failure ??= result.failure;
     }
@@ -153,7 +153,12 @@ export class MemberImages implements ImagesPort {
     return manager.view();
   }
 
-  async #fetchFrom(manager: NodeId, reference: string, signal: AbortSignal): Promise<PeerFetchResult> {
+  async #fetchFrom(
+    manager: NodeId,
+    reference: string,
+    signal: AbortSignal,
+    onProgress: OnCopyProgress,
+  ): Promise<PeerFetchResult> {
     const { context, nodeId, connections } = this.#options;
     const { clock, log, node } = context;
     const { peers } = connections;
@@ -166,7 +171,8 @@ export class MemberImages implements ImagesPort {
     try {
       const source =
         manager === nodeId ? await this.#ownSource(id, signal) : managerSource({ peers, clock }, manager, id);
-      return { isAvailable: true, id: await loadLayers({ ...node, layers: node.layers, log }, source, id, signal) };
+      const loader = { ...node, layers: node.layers, log, onProgress };
+      return { isAvailable: true, id: await loadLayers(loader, source, id, signal) };
     } catch (error) {
       signal.throwIfAborted();
       const code = error instanceof RucheError ? error.code : undefined;
