@@ -42,7 +42,7 @@ export function taskEffects(view: View, { action, startsTasks, live, desired }: 
   const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
   const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
   if (desired === undefined) return { started: 0, replaced: 0, stopped: replicas.length };
-  const target = replicaCount(view, withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec)));
+  const target = replicasAfter(view, live, desired);
   if (isJob(desired.Spec)) {
     const stopped = live === undefined || isJob(live.Spec) ? 0 : replicas.length;
     return { started: startsTasks ? target : 0, replaced: 0, stopped };
@@ -55,7 +55,9 @@ export function taskEffects(view: View, { action, startsTasks, live, desired }: 
   return { started: target - kept, replaced, stopped: replicas.length - kept };
 }
 
-function replicaCount(view: View, Spec: ServiceSpec): number {
+/** Returns the number of replicas that a service has after its deployment. */
+export function replicasAfter(view: View, live: Service | undefined, desired: RevisionService): number {
+  const Spec = withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec));
   if (!serviceModeKind(Spec).startsWith('global')) return desiredReplicas(Spec);
   const service = { Spec } as Service; // Only the spec decides on which nodes a global service runs.
   return [...view.list('node')].filter((node) => mayRunGlobal(service, node)).length;

@@ -18,6 +18,7 @@ import type { Candidate } from './candidate.ts';
 import type { ServiceChange } from './compare.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
 import { removedFirst } from './handover.ts';
+import { portReleases } from './port-handover.ts';
 import { plannedRouteOwners } from './route-order.ts';
 import { writeService } from './write-service.ts';
 
@@ -68,6 +69,8 @@ export function* predictFit(
     });
 
   const serviceWrites = removedFirst(changes).map(({ name }) => removal(name));
+  for (const { desired } of portReleases(forecast.view, changes))
+    if (desired !== undefined) serviceWrites.push(write(desired, false, volumes, routeOwners));
   const services: string[] = [];
   for (const { name, action, startsTasks, desired } of changes) {
     if (desired === undefined) continue;

@@ -244,7 +244,6 @@ test.each([
   ['a cycle', [service('a', 'web:1', { after: { a: 'started' } })], 'earlier service'],
   ['an endless wait', [service('a', 'web:1'), service('b', 'web:1', { after: { a: 'completed' } })], 'not a job'],
   ['a port twice', [service('old', 'web:1'), ...['a', 'b'].map((key) => service(key, 'web:1', published))], 'in use'],
-  ['the port of a removed service', [service('new', 'web:1', published)], 'docker service rm shop_old'],
 ])('rejects a request with %s before anything changes', (_title, services, message) => {
   const world = new StackWorld();
   world.createNetwork({ Name: 'ingress', Ingress: true });

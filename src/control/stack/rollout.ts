@@ -7,9 +7,11 @@ import {
   isJob,
   LEVEL_0_4,
   type RevisionService,
+  routeAddresses,
   type Service,
   type ServiceProgress,
   type StoredStack,
+  servedRoutes,
   updatePolicy,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -21,6 +23,7 @@ import { failDeployment, stopDeployment, withNote } from './failure.ts';
 import { awaitsFailureLog } from './failure-log.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from './find.ts';
 import { gainedVolumes, predecessorsOf, writtenVolumes } from './handover.ts';
+import { claimedPorts, withoutClaimedPorts } from './port-handover.ts';
 import {
   activeProgress,
   DEFAULT_TIMEOUT_MS,
@@ -137,10 +140,11 @@ export class RolloutStep {
     return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: now });
   }
 
-  #wasChangedByOthers({ Name, State, Action, Version }: ServiceProgress): boolean {
+  #wasChangedByOthers({ Name, State, Action, Version, RemovedID }: ServiceProgress): boolean {
     const live = this.#live.get(Name);
     if (State === 'failed' || hasRolledBackItself(live)) return false;
-    if (Action === 'remove') return live !== undefined && live.Version.Index !== Version;
+    const hasReleasedPorts = Version === undefined && RemovedID === undefined;
+    if (Action === 'remove') return live !== undefined && !hasReleasedPorts && live.Version.Index !== Version;
     return State === 'waiting' ? live?.Version.Index !== Version : !this.#hasWrittenSpec(Name, live);
   }
 
@@ -230,6 +234,7 @@ export class RolloutStep {
       volumes: this.#stack.Volumes,
     };
     try {
+      if (this.#awaitsPorts(entry)) return;
       // The store checks all preconditions before it applies a change, so the write must not depend on the batch.
       this.#batch.add(writeService(this.#view, request, this.#context).transaction);
       this.#set(rolling);
@@ -266,6 +271,46 @@ export class RolloutStep {
     // A rollback can start while a service that the deployment has removed is still stopping.
     if (awaited.length === 0 && ![...this.#all(), ...this.#stack.Deployment.Services].some(isStopping)) return false;
     this.#set(withState(entry, 'waiting', { message: 'waiting for the previous user of its volumes to stop' }));
+    return true;
+  }
+
+  /** Takes the ports that a waiting service needs from the services to remove, and reports whether one still has any. */
+  #awaitsPorts(entry: ServiceProgress): boolean {
+    if (!hasFeatureLevel(this.#view, LEVEL_0_4)) return false;
+    const { Spec } = this.#desiredOf(entry.Name);
+    for (const owner of this.#all()) {
+      const live = this.#live.get(owner.Name);
+      if (owner.Action !== 'remove' || live === undefined) continue;
+      const ports = [...(live.Spec.EndpointSpec?.Ports ?? []), ...(live.Endpoint?.Ports ?? [])];
+      if (claimedPorts(ports, [Spec]).length === 0) continue;
+      if (owner.Version !== undefined && !this.#releasePorts(owner, live)) continue;
+      this.#set(withState(entry, 'waiting', { message: `waiting for the ports of ${owner.Name}` }));
+      return true;
+    }
+    return false;
+  }
+
+  /** Returns false if the spec has no port to give up, because the allocator has chosen it. */
+  #releasePorts(owner: ServiceProgress, live: Service): boolean {
+    if (this.#isRollback && routeAddresses(servedRoutes(live)).length === 0) {
+      this.#remove(owner, live, 'rolling');
+      return true;
+    }
+    const specs = Array.from(this.#desired.values(), ({ Spec }) => Spec);
+    const desired = withoutClaimedPorts(live, specs);
+    if (desired === undefined) return false;
+    // Like a rollback, this write has no canary.
+    const request = {
+      live,
+      desired,
+      restarts: false,
+      isRollback: true,
+      routeOwners: this.#routeOrder.owners,
+      volumes: [],
+    };
+    this.#batch.add(writeService(this.#view, request, this.#context).transaction);
+    const { Version: _outdated, ...released } = owner;
+    this.#set(released);
     return true;
   }
 

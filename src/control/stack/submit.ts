@@ -24,13 +24,15 @@ import { compareStack, matchesRevision, type ServiceChange } from './compare.ts'
 import { checkDataIsUsable } from './existing-data.ts';
 import { describeJobs } from './failure.ts';
 import { contentOf, latestRecord, servicesOfStack } from './find.ts';
-import { handoverWarnings, removedFirst } from './handover.ts';
+import { removedFirst } from './handover.ts';
 import { keepImplicitVolumes } from './implicit-volumes.ts';
+import { outageWarnings } from './outages.ts';
+import { portReleases } from './port-handover.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from './progress.ts';
 import { assessService } from './readiness.ts';
 import { about } from './request.ts';
 import { CLAIM_CONFLICTS } from './rollout.ts';
-import { checkDistinctRoutes, plannedRouteOwners, routeGapWarnings } from './route-order.ts';
+import { checkDistinctRoutes, plannedRouteOwners } from './route-order.ts';
 import { servicesWithUntrackedData } from './untracked-data.ts';
 import { mayHaveConvertedData, rememberVolumes } from './volumes.ts';
 import { writeService } from './write-service.ts';
@@ -98,8 +100,8 @@ export function decideSubmission(candidate: Candidate, options: SubmitOptions): 
   }
   checkDistinctRoutes(content.Services);
   checkDataIsUsable(candidate, changes);
-  const rehearsal = rehearse(view, changes, options);
-  const canaries = origin === 'rollback' ? new Map<string, number>() : rehearsal.canaries;
+  const rehearsal = rehearse(candidate, changes, options);
+  const { canaries } = rehearsal;
   // A rollback runs no job, not even one that loses its schedule.
   const warnings =
     origin === 'rollback'
@@ -305,25 +307,28 @@ function expiredRecords(records: readonly RevisionRecord[], running: number | un
  *
  * @returns The warnings of the writes, and the sizes of the canaries that they start.
  */
-function rehearse(view: View, changes: readonly ServiceChange[], context: WriteContext) {
+function rehearse({ view, origin }: Candidate, changes: readonly ServiceChange[], context: WriteContext) {
   const staged = new StagedView(view);
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   for (const { live } of removedFirst(changes))
     if (live !== undefined) stage({ kind: 'remove', table: 'service', id: live.ID });
-  const warnings = [...handoverWarnings(changes), ...routeGapWarnings(view, changes)];
+  const warnings = outageWarnings(view, changes);
   const routeOwners = plannedRouteOwners(
     view,
     changes.flatMap(({ desired }) => desired ?? []),
   );
   const canaries = new Map<string, number>();
-  const write = ({ name, action, live, desired }: ServiceChange) => {
+  const releases = portReleases(view, changes);
+  const write = (change: ServiceChange) => {
+    const { name, action, live, desired } = change;
     if (desired === undefined) return;
     const isReplaced = action === 'replace' && live !== undefined;
     if (isReplaced) stage({ kind: 'remove', table: 'service', id: live.ID });
-    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback: false, volumes: [] };
+    const isRollback = origin === 'rollback' || releases.includes(change);
+    const request = { live: isReplaced ? undefined : live, desired, restarts: false, isRollback, volumes: [] };
     const written = about(`service ${name}`, () => writeService(staged, { ...request, routeOwners }, context));
     const { Canary } = written.service.Internal;
-    if (Canary !== undefined) canaries.set(name, Canary.Slots.length);
+    if (Canary !== undefined && !isRollback) canaries.set(name, Canary.Slots.length);
     // A rule can name a service that is written later.
     const premature = affinityWarnings(staged, desired.Spec);
     warnings.push(...written.warnings.filter((text) => !premature.includes(text)).map((text) => `${name}: ${text}`));
@@ -333,7 +338,7 @@ function rehearse(view: View, changes: readonly ServiceChange[], context: WriteC
   };
 
   const written = changes.filter(({ action }) => action !== 'none' && action !== 'remove');
-  let remaining = written;
+  let remaining = [...releases, ...written];
   // A service can claim a port or a route that a later write releases, so a conflict is tried again in the next round.
   for (let round = 1; remaining.length > 0; round++) {
     const blocked: ServiceChange[] = [];
@@ -353,7 +358,7 @@ function rehearse(view: View, changes: readonly ServiceChange[], context: WriteC
   return { warnings, canaries };
 }
 
-/** A renamed service conflicts with its old self, which is removed only after the new one runs. */
+/** Below the feature level of 0.4, a renamed service conflicts with its old self, which is removed only after the new one runs. */
 function withRemovalAdvice(error: RucheError, changes: readonly ServiceChange[]): RucheError {
   const owner = changes.find(({ name, action }) => action === 'remove' && name === error.params.service);
   if (owner === undefined) return error;

@@ -81,7 +81,10 @@ export interface ServiceProgress {
   /** The largest number of tasks that have run or completed so far. It never decreases, so a deployment must end. */
   readonly Ready: number;
   readonly Desired: number;
-  /** The `Version.Index` that a waiting service must still have. It is absent if the service must not exist. */
+  /**
+   * The `Version.Index` that a waiting service must still have. It is absent if the service must not exist, or if it is to
+   * be removed and has given up its ports.
+   */
   readonly Version?: number;
   /** The service that this deployment removed, whose tasks may still be stopping. */
   readonly RemovedID?: ServiceId;
