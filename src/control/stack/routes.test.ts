@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../test/support/control/route-world.ts';
-import { job, type RequestedService } from '../../../test/support/control/stack-world.ts';
-import { randomCases } from '../../../test/support/tier.ts';
+import type { RequestedService } from '../../../test/support/control/stack-world.ts';
 import { serviceCreation } from '../writes/index.ts';
 
 const [A, API, B] = ['a.test/', 'a.test/api', 'b.test/'];
@@ -158,51 +157,4 @@ describe('a host name or a path', () => {
       'already has a route',
     );
   });
-});
-
-/** Returns a stack with random services, versions, ports, dependencies and owners of the routes. */
-function randomStack({ random }: RouteWorld): RequestedService[] {
-  const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T;
-  const keys = pick([['x'], ['y'], ['x', 'y'], ['y', 'x'], ['z', 'x'], ['x', 'y', 'z']]);
-  const addresses = [A, '*.c.test/', ...[API, B, 'www.c.test/'].filter(() => pick([true, false]))];
-  const routesOf = Map.groupBy(addresses, () => pick(keys));
-  return keys.map((key, index) => {
-    const image = pick(['only:80', 'only:81', 'app:1', 'late:1']);
-    const routes = (routesOf.get(key) ?? []).map((address) => `${address}:${image === 'only:81' ? 81 : 80}`);
-    const after = index > 0 && pick([true, false]) ? { [pick(keys.slice(0, index))]: 'healthy' as const } : {};
-    return routed(key, image, routes, { after, ...pick([{}, TWO_REPLICAS]) });
-  });
-}
-
-const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? randomCases(4)) }, (_, index) => index + 1);
-
-test.each(
-  SEEDS,
-)('random releases fail no request without a warning, and end like a first deployment (seed %i)', (seed) => {
-  const urls = [A, API, B, 'www.c.test/', 'other.c.test/'];
-  const world = new RouteWorld(seed);
-  world.agents.setBehavior('late:1', { startMs: 12_000 });
-  let current = randomStack(world);
-  world.deploy(current);
-  for (let release = 0; release < 5; release++) {
-    const next = randomStack(world);
-    const fails = world.random.below(3) === 0;
-    world.agents.setBehavior('job:bad', { exitsAfterMs: 1 + world.random.below(30_000), exitCode: 1 });
-    const first = running(...next);
-    const kept = urls.filter((url) => !isFailure(world.get(url)) && !isFailure(first.get(url)));
-    world.watch(...kept);
-    const { warnings } = world.start(fails ? [...next, job('check', 'job:bad')] : next);
-    const context = JSON.stringify({ release, fails, current, next });
-    expect(world.finish().State, context).toBe(fails ? 'rolled-back' : 'succeeded');
-    if (!warnings.some((warning) => warning.includes('can fail until')))
-      for (const url of kept)
-        expect(world.responses(url).filter(isFailure), `${url} ${world.responses(url)} ${context}`).toEqual([]);
-    if (!fails) current = next;
-    const expected = fails ? running(...current) : first;
-    expect(
-      urls.map((url) => world.get(url)),
-      context,
-    ).toEqual(urls.map((url) => expected.get(url)));
-    expectNoTransfer(world);
-  }
 });

@@ -5,10 +5,21 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/index.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
 import { setHeartbeat } from '../../support/heartbeat.ts';
-import { send } from '../../support/ingress/client.ts';
+import { send, type Target } from '../../support/ingress/client.ts';
+import {
+  appAt,
+  type Containers,
+  composeServices,
+  editProject,
+  initialProject,
+  isBroken,
+  URLS,
+  warnsAbout,
+} from '../../support/ingress/random-releases.ts';
 import { routeLabels } from '../../support/ingress/records.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
@@ -35,28 +46,42 @@ function app(version: string, { listen = '3000', startSeconds = 0, ...route }: R
   };
 }
 
+const containers: Containers = {
+  app({ key, version, port, startsLate, defect }) {
+    const listen = defect === 'closed-port' ? 9 : port;
+    const { command, ...rest } = app(`${key}-${version}`, { listen, startSeconds: startsLate ? 4 : 0 });
+    const prelude = defect === 'never-ready' ? '' : 'mkdir -p /www; touch /www/ready;';
+    return { ...rest, command: ['sh', '-c', defect === 'crash' ? 'exit 1' : `${prelude} ${command.at(-1)}`] };
+  },
+  job: (fails) => ({ image: 'busybox', init: true, command: ['sh', '-c', fails ? 'sleep 8; exit 1' : 'true'] }),
+};
+
 async function deploy(services: object, timeout = '2m', program = BUNDLE) {
   const file = join(directory, 'compose.yaml');
-  await writeFile(file, JSON.stringify({ services }));
+  await writeFile(file, JSON.stringify({ services, networks: { other: {} } }));
   return ruche(`deploy --name shop --yes --pull never --timeout ${timeout} -f ${file}`, program);
 }
 
 /** Returns the version that responds through the last node, or else the status or the error. */
-function visit(path = '/'): Promise<string> {
+function visit(path = '/', options: Partial<Target> = {}): Promise<string> {
   const host = labHostAddress(swarm.lab, { name: swarm.hosts.at(-1) ?? '' });
-  return send({ name: 'shop.test', host, port: 80, path }).then(
+  return send({ name: 'shop.test', host, port: 80, path, ...options }).then(
     ({ status, echo }) => echo?.name ?? String(status),
     String,
   );
 }
 
 /** Requests a path during an action. `seen` has the distinct responses, and `last` the one right after the action. */
-async function underTraffic<Result extends object>(action: () => Promise<Result>, path = '/') {
+async function underTraffic<Result extends object>(
+  action: () => Promise<Result>,
+  path = '/',
+  get: (path: string) => Promise<string> = visit,
+) {
   const seen = new Set<string>();
   let isDone = false;
   const visitor = async () => {
     while (!isDone) {
-      seen.add(await visit(path));
+      seen.add(await get(path));
       await delay(30);
     }
   };
@@ -64,7 +89,7 @@ async function underTraffic<Result extends object>(action: () => Promise<Result>
     isDone = true;
   };
   const [result] = await Promise.all([action().finally(finish), visitor()]);
-  const last = await visit(path);
+  const last = await get(path);
   return { ...result, seen: [...seen.add(last)], last };
 }
 
@@ -122,12 +147,96 @@ describe('a release', LONG, () => {
     expect(await underTraffic(() => deploy({ web }), '/api/')).toMatchObject({ status: 0, seen: ['api', 'v4'] });
   });
 
+  test('lets a request of 45 seconds finish, although the server exits on the stop signal', async () => {
+    const web = (version: string) => ({ ...app(version, { timeout: '3m' }), stop_grace_period: '3m' });
+    expect(await deploy({ web: web('v5') })).toMatchObject({ status: 0 });
+    const [old] = await taskIds();
+    const script = String.raw`#!/bin/sh\ntouch /www/started; while [ ! -e /done ]; do sleep 1; done; echo; cat /www/index.html`;
+    const container = (await docker(`inspect --format {{.Status.ContainerStatus.ContainerID}} ${old}`)).trim();
+    const exec = (command: string) => succeed('docker', ['exec', container, 'sh', '-c', command], options());
+    await exec(`mkdir /www/cgi-bin; cd /www/cgi-bin; printf '${script}' > report; chmod +x report`);
+    const report = visit('/cgi-bin/report', { method: 'POST', signal: AbortSignal.timeout(LONG.timeout) });
+    await expect.poll(() => visit('/started')).toBe('200');
+    const release = deploy({ web: web('v6') });
+    await expect.poll(() => visit(), { timeout: 60_000 }).toBe('v6');
+    // This outlasts the timeouts of an ordinary drain.
+    await delay(45_000);
+    await exec('touch /done');
+    expect([await report, (await release).status]).toEqual(['v5', 0]);
+    await expect.poll(() => docker(`inspect --format {{.Status.State}} ${old}`)).toContain('shutdown');
+  });
+
+  test('shows the last result of a health check that it waits for', async () => {
+    const healthcheck = { test: 'echo no database; exit 1', interval: '1s', start_interval: '1s', start_period: '5m' };
+    const { stdout } = await deploy({ web: { ...app('v7'), healthcheck } }, '25s');
+    expect(stdout).toMatch(/shop_web +updating .*the health check failed during the start period.*no database/);
+  });
+
+  test('warns about a change of networks, and renames a service with a published port', async () => {
+    const db = { ...app('db'), deploy: {} };
+    const ports = ['8081:3000'];
+    expect(await deploy({ db, web: { ...app('v8'), ports } })).toMatchObject({ status: 0 });
+    const networks = ['other'];
+    const result = await underTraffic(() =>
+      deploy({ db: { ...db, networks }, site: { ...app('v9'), ports, networks } }),
+    );
+    expect(result).toMatchObject({ status: 0, seen: ['v8', 'v9'] });
+    expect(result.stdout).toContain('shop_db: it leaves the network shop_default, so the running tasks of shop_web');
+    expect(await visit('/', { port: 8081 })).toBe('v9');
+  });
+
+  test('of one service builds only the image of that service', async () => {
+    const built = (host: string, version: string) => ({
+      ...app('unused', { host }),
+      image: undefined,
+      build: { dockerfile_inline: `FROM busybox\nENV PAGE='{"name":"${version}"}'` },
+      command: ['sh', '-c', 'echo $$PAGE > index.html; exec httpd -f -p 3000'],
+    });
+    const release = async (version: number, selection: string) => {
+      const services = { web: built('shop.test', `web${version}`), api: built('api.test', `api${version}`) };
+      const file = join(directory, 'compose.yaml');
+      await writeFile(file, JSON.stringify({ services }));
+      return ruche(`deploy --name shop --yes --builder cluster -f ${file} ${selection}`.trim());
+    };
+    expect(await release(1, '')).toMatchObject({ status: 0 });
+    const { status, stderr } = await release(2, 'web');
+    expect([status, stderr.match(/Building the image of \w+/g)]).toEqual([0, ['Building the image of web']]);
+    expect([await visit(), await visit('/', { name: 'api.test' })]).toEqual(['web2', 'api1']);
+    expect(await deploy({ web: app('v4') })).toMatchObject({ status: 0 });
+  });
+
   test('says beside the URL why it has no certificate', async () => {
     await ruche('ingress enable --acme-directory https://127.0.0.1:9/directory');
     const { stdout } = await deploy({ web: app('v4', { tls: 'acme' }) });
     expect(stdout).toContain('fail until the certificate is issued');
     expect(stdout).toMatch(/https:\/\/shop\.test {2}certificate (problem|pending): /);
     expect((await deploy({ web: app('v4', { tls: 'internal' }) })).stdout).toMatch(/^ {2}https:\/\/shop\.test$/m);
+  });
+
+  test('with random edits fails no request without a warning, and ends with the routes of its file', {
+    timeout: 900_000,
+  }, async () => {
+    const random = new SeededRandom(Number(process.env.SEED ?? 1));
+    const get = (url: string) => visit(url.endsWith('api') ? '/api/' : '/', { name: url.split('/')[0] ?? '' });
+    let current = initialProject();
+    expect(await deploy(composeServices(current, containers))).toMatchObject({ status: 0 });
+    for (let version = 1; version <= 4; version++) {
+      const next = editProject(current, version, random);
+      const release = deploy(composeServices(next, containers), isBroken(next) ? '30s' : '2m');
+      const served = URLS.filter((url) => appAt(current, url) !== undefined);
+      const visitors = served.map(async (url) => ({ url, ...(await underTraffic(() => release, url, get)) }));
+      for (const { url, seen, status, stdout, stderr } of await Promise.all(visitors)) {
+        const context = `${url} ${JSON.stringify({ current, next })}\n${stdout}${stderr}`;
+        expect(status, context).toBe(isBroken(next) ? 1 : 0);
+        const failures = seen.filter((response) => !/^\w-\d$/.test(response));
+        if (!warnsAbout(stdout, url, current, next)) expect(failures, context).toEqual([]);
+      }
+      if (!isBroken(next)) current = next;
+      const expected = URLS.map((url) => appAt(current, url)).map((each) =>
+        each ? `${each.key}-${each.version}` : '404',
+      );
+      expect(await Promise.all(URLS.map(get))).toEqual(expected);
+    }
   });
 });
 
@@ -149,16 +258,20 @@ describe('an upgrade from 0.3.0', {
   }, 700_000);
   afterAll(() => lab(BUNDLE, 'down'));
 
-  test('restarts no task and loses no request, even if the service also has a dead route', async () => {
+  test('restarts no task and loses no request, even if the service has a dead route and a wrong port label', async () => {
     await ruche('ingress enable', previous);
     const web = app('v1', { 'dead.host': 'dead.test', 'dead.port': 81, 'dead.tls': 'off' });
     expect(await deploy({ web }, '2m', previous)).toMatchObject({ status: 0 });
     await expect.poll(() => visit()).toBe('v1');
+    // That version ignores this change.
+    await docker('service update --detach --label-add ruche.http.port=82 shop_web');
     const tasks = await taskIds();
     const upgrade = async () => {
       for (const host of swarm.hosts) await lab(BUNDLE, `restart ${host}`);
       const status = async () => (await ruche('status')).stdout;
-      await expect.poll(status, { timeout: 90_000 }).toContain('serves dead.test/: the proxy cannot connect');
+      await expect
+        .poll(status, { timeout: 90_000 })
+        .toContain('serves dead.test/, shop.test/: the proxy cannot connect');
       return { tasks: await taskIds() };
     };
     expect(await underTraffic(upgrade)).toMatchObject({ tasks, seen: ['v1'] });

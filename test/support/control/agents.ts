@@ -33,6 +33,8 @@ export interface ImageBehavior {
   readonly exitCode?: number;
   /** The ports on which the container listens. By default, it listens on all. */
   readonly ports?: readonly number[];
+  /** The lasting result of the readiness probe. By default, the task reports none. */
+  readonly readiness?: 'passing' | 'pending';
 }
 
 /**
@@ -158,6 +160,7 @@ export class FakeAgents {
         return task.DesiredState === 'ready' ? undefined : { state: 'starting', afterMs: 0 };
       case 'starting':
         if (task.Status.Probes?.Ports?.State === 'pending') return undefined;
+        if (task.Status.Probes?.Readiness?.State === 'pending') return undefined;
         return { state: behavior.exitsAfterMs === 0 ? exitState : 'running', afterMs: behavior.startMs ?? 500 };
       case 'running':
         return behavior.exitsAfterMs === undefined ? undefined : { state: exitState, afterMs: behavior.exitsAfterMs };
@@ -171,10 +174,15 @@ export class FakeAgents {
     if (task === undefined || taskStateOrder[state] <= taskStateOrder[task.Status.State]) return;
     const now = this.#world.clock.now();
     const Ports = state === 'running' ? this.#checkPorts(task) : undefined;
-    const State = Ports?.State === 'pending' ? 'starting' : state;
+    const readiness = state === 'running' ? this.#behaviorOf(task).readiness : undefined;
+    const Probes = {
+      ...(Ports && { Ports }),
+      ...(readiness && { Readiness: { State: readiness, Message: readiness } }),
+    };
+    const State = Ports?.State === 'pending' || readiness === 'pending' ? 'starting' : state;
     const object: Task = {
       ...task,
-      Status: { Timestamp: timestamp(now), State, Message: State, ...(Ports && { Probes: { Ports } }) },
+      Status: { Timestamp: timestamp(now), State, Message: State, ...((Ports || readiness) && { Probes }) },
       Internal: observedAt(task, State, now),
     };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);

@@ -49,9 +49,8 @@ export class RouteWorld extends StackWorld {
   }
 
   /** Returns `404`, `503` if any request can fail, or the service and the images that respond, as in `web app:1+app:2`. */
-  get(url: string): string {
+  get(url: string, records = [...allRecords(this.view)]): string {
     const [host = '', ...segments] = url.split('/');
-    const records = [...allRecords(this.view)];
     const routes = records.flatMap((each) =>
       each.Kind === 'service' ? (each.Routes ?? []).map((route) => ({ ...route, owner: each })) : [],
     );
@@ -76,9 +75,10 @@ export class RouteWorld extends StackWorld {
   override apply(transactions: readonly Transaction[]): void {
     super.apply(transactions);
     // The constructors of the base classes call this method before the fields exist.
-    if (!(#seen in this)) return;
-    for (const [url, responses] of this.#seen ?? []) {
-      const response = this.get(url);
+    if (!(#seen in this) || this.#seen === undefined) return;
+    const records = [...allRecords(this.view)];
+    for (const [url, responses] of this.#seen) {
+      const response = this.get(url, records);
       if (response !== responses.at(-1)) responses.push(response);
     }
   }

@@ -27,7 +27,7 @@ function open({ name, headers, ...options }: Target): http.ClientRequest {
 }
 
 export async function send(target: Target): Promise<Reply> {
-  const request = open({ ...target, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const request = open({ signal: AbortSignal.timeout(TIMEOUT_MS), ...target });
   const [response] = (await once(request, 'response')) as [http.IncomingMessage];
   const body = await text(response);
   const echo = body.startsWith('{') ? (JSON.parse(body) as Echo) : undefined;
