@@ -24,6 +24,7 @@ export default defineConfig({
   test: {
     // Use more workers than CPUs, because tests of whole nodes spend much of their time waiting for elections.
     maxWorkers: 3,
+    coverage: { include: ['src/**/*.ts'], reporter: ['text-summary', 'html', 'lcovonly'] },
     projects: [
       {
         // Use bundled helper threads, as production does. Each would otherwise load hundreds of source files.
