@@ -2,7 +2,7 @@
 // Prepares this checkout by installing the npm packages from the lock file and the required system packages.
 // This script runs before anything is installed, so it must work on Node.js 18 without dependencies.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 
@@ -104,14 +104,25 @@ const services = {
 /** The npm packages that are allowed to run install scripts. */
 const installScriptAllowlist = [];
 
+/** The purposes that do not require Linux. */
+const portablePurposes = ['build', 'docs', 'test'];
+
+/** The major version of Node.js that runs the sources. */
+const NODE_MAJOR = 24;
+
 const purpose = process.argv[2] === '--for' ? process.argv[3] : undefined;
 if (!Object.hasOwn(packages, purpose ?? '')) fail(`usage: setup.mjs --for ${Object.keys(packages).join('|')}`);
+const isLinux = process.platform === 'linux';
+const commandInContainer = `.devcontainer/run npm run ${process.env.npm_lifecycle_event ?? 'start'}`;
+if (!isLinux && !portablePurposes.includes(purpose))
+  fail(`this command requires Linux. To run it with Docker, use: ${commandInContainer}`);
 installNpmPackages();
 if ((purpose === 'docs' || purpose === 'full') && !isInstalled('site')) {
   log('installing the npm packages of the documentation site');
   run('npm', ['ci', '--prefix', 'site', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
 }
-await installSystemPackages([...(prerequisites[purpose] ?? []), purpose].flatMap((name) => packages[name]));
+if (isLinux)
+  await installSystemPackages([...(prerequisites[purpose] ?? []), purpose].flatMap((name) => packages[name]));
 
 function installNpmPackages() {
   if (isInstalled('.') && existsSync('node_modules/.bin/node')) return;
@@ -120,8 +131,20 @@ function installNpmPackages() {
   // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
   if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', '--ignore-scripts', '--loglevel=error']);
   if (installScriptAllowlist.length > 0) run('npm', ['rebuild', '--ignore-scripts=false', ...installScriptAllowlist]);
-  if (!existsSync('node_modules/.bin/node'))
-    fail(`no build of Node 24 for ${process.platform} on ${process.arch}: Ruche runs on Linux, x64 and arm64`);
+  if (!existsSync('node_modules/.bin/node')) linkRunningNode();
+}
+
+/** The lock file has Node.js only for Linux on x64 and arm64. Other platforms use the one that runs this script. */
+function linkRunningNode() {
+  if (Number.parseInt(process.versions.node, 10) < NODE_MAJOR)
+    fail(
+      `on ${process.platform} ${process.arch}, install Node.js ${NODE_MAJOR} from https://nodejs.org/en/download and try again`,
+    );
+  log(`using ${process.execPath}, because the pinned Node.js was not installed on this platform`);
+  mkdirSync('node_modules/.bin', { recursive: true });
+  // An upgrade of Node.js can leave a broken link.
+  rmSync('node_modules/.bin/node', { force: true });
+  symlinkSync(process.execPath, 'node_modules/.bin/node');
 }
 
 /** Returns whether npm's record of the last completed installation matches the lock file. */
@@ -143,7 +166,8 @@ async function installSystemPackages(required) {
   const command = `apt-get install --no-install-recommends ${names.join(' ')}`;
   log('the following system packages are missing:');
   for (const [name, description] of missing) log(`  ${name.padEnd(34)}${description}`);
-  if (!existsSync('/usr/bin/apt-get')) fail('install them with the system package manager, then try again');
+  if (!existsSync('/usr/bin/apt-get'))
+    fail(`install them with the system package manager and try again, or use Docker: ${commandInContainer}`);
   if (process.getuid() !== 0) {
     if (purpose !== 'start')
       return log(`anything that requires them will be skipped. To install them, run: sudo ${command}`);

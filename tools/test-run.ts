@@ -19,6 +19,8 @@ export async function createRunDirectory(): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), PREFIX));
   // Some tests run a daemon as another user, who needs access to the files below this directory.
   chmodSync(directory, 0o755);
+  // Only Linux has /proc, which tells whether the owner is still running.
+  if (process.platform !== 'linux') return directory;
   const file = join(directory, OWNER_FILE);
   writeFileSync(`${file}.new`, JSON.stringify(await identify(process.pid)));
   renameSync(`${file}.new`, file);
@@ -53,7 +55,7 @@ export async function removeRun(directory: string): Promise<void> {
   // With cgroup v1, the processes of a paused container do not exit until they are thawed.
   for (const cgroup of owners.flatMap((owner) => subdirectories(join('/sys/fs/cgroup/freezer', owner), 1)))
     ifExists(() => writeFileSync(join(cgroup, 'freezer.state'), 'THAWED'));
-  await removeCgroups(owners);
+  if (process.platform === 'linux') await removeCgroups(owners);
   await rm(directory, { recursive: true, force: true, maxRetries: 5 });
 }
 

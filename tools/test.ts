@@ -12,6 +12,7 @@ import { messageOf } from '../src/base/index.ts';
 import { killNow } from '../src/os/index.ts';
 import { LOGS_DIRECTORY } from '../test/support/daemon-logs.ts';
 import { isSoak } from '../test/support/tier.ts';
+import { pureFolders } from '../test/tidy/rules.ts';
 import { fetchRunc, whyRuncIsUnavailable, writeRunc } from './package/runc.ts';
 import { canAffect, changesOfBranch, takeSnapshot } from './test-changes.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
@@ -71,6 +72,7 @@ if (options.list) {
   process.exit(0);
 }
 
+const isLinux = process.platform === 'linux';
 const isRoot = process.getuid?.() === 0;
 const tier = options.full ? (isSoak ? 'soak' : 'full') : 'fast';
 const deadlineMinutes = STEP_DEADLINE_MINUTES[options.vm ? 'vm' : tier];
@@ -118,7 +120,9 @@ async function runFastTier(): Promise<void> {
   await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
   await runInForeground({ name: 'web types', command: ['node_modules/.bin/tsc', '-p', 'web'] });
   await runInForeground({ name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] });
-  await runInForeground(vitest('unit', 'vitest.config.ts', ['--project=unit']));
+  await runInForeground(vitest('unit', 'vitest.config.ts', ['--project=unit', ...(isLinux ? [] : pureFolders)]));
+  if (!isLinux)
+    results.skippedSuites.push({ name: 'unit', reason: `requires Linux, except for ${pureFolders.join(', ')}` });
   const hasBundle = await buildBundle();
   process.stdout.write(await simulations);
   if (canRunOnKernel(['smoke'], hasBundle)) await runEndToEnd('smoke', ['test/smoke/']);
@@ -203,8 +207,8 @@ async function buildBundle(): Promise<boolean> {
 
 /** Returns whether suites that start real daemons can run. If they cannot, it records them as skipped. */
 function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean {
-  if (isRoot && hasBundle) return true;
-  const reason = isRoot ? 'the bundle failed to build' : 'requires root';
+  if (isLinux && isRoot && hasBundle) return true;
+  const reason = hasBundle ? 'requires root on Linux' : 'the bundle failed to build';
   results.skippedSuites.push(...suites.map((name) => ({ name, reason })));
   return false;
 }
@@ -270,7 +274,8 @@ async function runStep(step: Step, output: number | 'inherit'): Promise<StepResu
 function spawnStep({ name, command, env }: Step, reportFile: string, output: number | 'inherit'): Promise<number> {
   return new Promise((resolve, reject) => {
     // The kernel kills the step if the runner is killed.
-    const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
+    const [program = '', ...args] = isLinux ? ['setpriv', '--pdeathsig', 'KILL', ...command] : command;
+    const child = spawn(program, args, {
       detached: true,
       stdio: ['ignore', output, output],
       env: {

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, readlink, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -18,12 +18,18 @@ afterEach(() => rm(directory, { recursive: true }));
  * Runs the setup script in an empty checkout with a fake `npm` that runs the given shell commands for `ci` and
  * `rebuild`. Returns the npm subcommands that were called.
  */
-async function runSetup(npm: { readonly ci: string; readonly rebuild: string }): Promise<string[]> {
+async function runSetup(
+  npm: { readonly ci: string; readonly rebuild: string },
+  { purpose = 'build', platform = 'linux', node = process.versions.node } = {},
+): Promise<string[]> {
   await mkdir(join(directory, 'bin'));
   const cases = `case $1 in ci) ${npm.ci};; rebuild) ${npm.rebuild};; esac`;
   await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> calls\n${cases}\n`, { mode: 0o755 });
-  const env = { ...process.env, PATH: `${directory}/bin:${process.env.PATH}` };
-  await run(process.execPath, [resolve('tools/setup.mjs'), '--for', 'build'], { cwd: directory, env });
+  const env = { ...process.env, PATH: `${directory}/bin:${process.env.PATH}`, npm_lifecycle_event: purpose };
+  const host = `Object.defineProperty(process, 'platform', { value: '${platform}' });
+    Object.defineProperty(process.versions, 'node', { value: '${node}' });`;
+  const args = [`--import=data:text/javascript,${host}`, resolve('tools/setup.mjs'), '--for', purpose];
+  await run(process.execPath, args, { cwd: directory, env });
   return (await readFile(join(directory, 'calls'), 'utf8')).trim().split('\n');
 }
 
@@ -35,6 +41,19 @@ test('skips npm rebuild when npm ci links the Node.js binary', async () => {
   expect(await runSetup({ ci: link, rebuild: ':' })).toEqual(['ci']);
 });
 
-test('reports an error when no Node.js build exists for the host', async () => {
-  await expect(runSetup({ ci: ':', rebuild: ':' })).rejects.toThrow(/no build of Node 24 for linux on/);
+const withoutNode = { ci: ':', rebuild: ':' };
+
+test('uses the running Node.js on a platform without a pinned one', async () => {
+  await runSetup(withoutNode, { purpose: 'test', platform: 'darwin' });
+  expect(await readlink(join(directory, 'node_modules/.bin/node'))).toBe(process.execPath);
+});
+
+test('asks for a newer Node.js if the running one is needed and too old', async () => {
+  await expect(runSetup(withoutNode, { platform: 'darwin', node: '22.1.0' })).rejects.toThrow('install Node.js 24');
+});
+
+test('points to the dev container for a command that requires Linux', async () => {
+  await expect(runSetup(withoutNode, { purpose: 'start', platform: 'darwin' })).rejects.toThrow(
+    '.devcontainer/run npm run start',
+  );
 });

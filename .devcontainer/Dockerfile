@@ -1,0 +1,9 @@
+# The platform on which the tests run. `npm start` and `npm test` install everything else that they need.
+FROM debian:12
+RUN apt-get update && apt-get install -y --no-install-recommends \
+    ca-certificates curl docker.io git kmod nodejs npm procps python3
+COPY entrypoint.sh /usr/local/bin/
+# overlayfs cannot keep the files of containers on another overlayfs.
+VOLUME /tmp /var/lib/ruche-lab
+ENTRYPOINT ["sh", "/usr/local/bin/entrypoint.sh"]
+CMD ["sleep", "infinity"]
