@@ -1,7 +1,10 @@
 import { defineConfig } from 'vitest/config';
 import { isFastTier } from './test/support/tier.ts';
 import { bundleHelpers } from './tools/bundle.ts';
+import { shareCompileCache } from './tools/compile-cache.ts';
 import { SLOW_UNIT_FILES } from './tools/test-suites.ts';
+
+shareCompileCache();
 
 const shared = {
   exclude: isFastTier ? [...SLOW_UNIT_FILES] : [],

@@ -2,6 +2,9 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { POLL_INTERVAL_MS, TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/timing.ts';
+import { shareCompileCache } from './tools/compile-cache.ts';
+
+shareCompileCache();
 
 /** Bounds the memory of a run on a machine with many cores. */
 const MAX_WORKERS = 8;
