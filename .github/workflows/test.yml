@@ -19,6 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: .devcontainer/run npm test
+      - run: .devcontainer/run npm run lint:promises
       - uses: actions/upload-artifact@v6
         if: always()
         with:

@@ -190,7 +190,7 @@ class BusyNode {
       if (message.kind === 'openSession') {
         this.#sessions += 1;
         connection.send({ kind: 'session', version: 1, sessionId: `s${this.#sessions}`, heartbeatPeriodMs: 5000 });
-        this.#sendComplete();
+        void this.#sendComplete();
       } else if (message.kind === 'heartbeat') connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs: 5000 });
       else if (message.kind === 'applied') this.#applied = message.fence.index;
       else if (message.kind === 'statuses') {

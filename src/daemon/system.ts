@@ -69,7 +69,7 @@ export const fairSchedule: Schedule = (deliver) => {
       budgetStartedAt = undefined;
     });
   }
-  if (now - budgetStartedAt < DELIVERY_BUDGET_MS) Promise.resolve().then(deliver);
+  if (now - budgetStartedAt < DELIVERY_BUDGET_MS) void Promise.resolve().then(deliver);
   else setImmediate(deliver);
 };
 

@@ -46,7 +46,7 @@ export async function sendBytes(
 
 export function abortOnClose(stream: Stream<Uint8Array, undefined>): AbortSignal {
   const controller = new AbortController();
-  stream.closed.then((reason) => controller.abort(reason ?? streamEnded()));
+  void stream.closed.then((reason) => controller.abort(reason ?? streamEnded()));
   return controller.signal;
 }
 

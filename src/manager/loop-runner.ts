@@ -113,7 +113,7 @@ export class LoopRunner {
     const generation = this.#generation;
     // Defer to a later turn, so that one pass covers all commits of this turn, and so that applying and reconciling do
     // not form one long step.
-    this.#options.nextTurn().then(() => this.#reconcileWhileDirty(generation));
+    void this.#options.nextTurn().then(() => this.#reconcileWhileDirty(generation));
   }
 
   async #reconcileWhileDirty(generation: number): Promise<void> {

@@ -184,7 +184,7 @@ export class Proposer {
     if (this.#isSending) return;
     this.#isSending = true;
     // Defer to a microtask, so that transactions submitted in the same turn share an entry.
-    Promise.resolve().then(() => this.#sendAll());
+    void Promise.resolve().then(() => this.#sendAll());
   }
 
   async #sendAll(): Promise<void> {

@@ -167,7 +167,7 @@ export const operateService: Rule = (context) =>
 
 /** The handler calls `authorizeRun`, because the service can change until the run is stored. */
 export const runService: Rule = async (context) => {
-  operateService(context);
+  await operateService(context);
   // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.
   await context.exchange.readBody(MAX_REQUEST_BYTES);
   return undefined;

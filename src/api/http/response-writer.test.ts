@@ -61,7 +61,7 @@ test('stops encoding a list after one slice and disconnects a client that never 
 
 test('disconnects a client that does not read a complete response', () => {
   const response = new PausedResponse();
-  writeResponse(asResponse(response), { kind: 'text', status: 200, text: 'x'.repeat(10_000) }, {});
+  void writeResponse(asResponse(response), { kind: 'text', status: 200, text: 'x'.repeat(10_000) }, {});
   vi.advanceTimersByTime(STALLED_READER_MS - 1);
   expect(response.destroyed).toBe(false);
   vi.advanceTimersByTime(1);

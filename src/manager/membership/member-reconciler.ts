@@ -78,7 +78,7 @@ export class MemberReconciler {
     this.#isReconciling = true;
     this.#cancelTimer();
     // Yield to the event loop first, because the store may be in the middle of applying an entry.
-    this.#options.nextTurn().then(() => this.#reconcileWhileDirty());
+    void this.#options.nextTurn().then(() => this.#reconcileWhileDirty());
   }
 
   async #reconcileWhileDirty(): Promise<void> {

@@ -114,7 +114,7 @@ export class RaftRunner {
   #scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#isStopped) return;
     this.#isFlushScheduled = true;
-    Promise.resolve().then(() => this.flush());
+    void Promise.resolve().then(() => this.flush());
   }
 
   #startCommitNoticeTimer(): void {

@@ -69,7 +69,7 @@ export function peerTransport(peers: Peers, onForbidden: (by: NodeId) => void = 
       else if (existing === undefined) {
         const outbound = { buffered: [message] };
         outbounds.set(key, outbound);
-        open(to, channel, outbound);
+        void open(to, channel, outbound);
       } else if (existing.buffered.length < MAX_BUFFERED_MESSAGES) existing.buffered.push(message);
     },
     listen: (newListener): Cancel => {

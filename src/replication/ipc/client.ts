@@ -213,7 +213,7 @@ export class RaftClient implements MemberLog {
       const wait = this.#handle(message);
       if (wait === undefined) continue;
       this.#isProcessing = true;
-      wait.then(() => this.#processInbox());
+      void wait.then(() => this.#processInbox());
       return;
     }
   }

@@ -37,7 +37,7 @@ test('advances time only after all promises triggered by an event have settled',
   const timeline = new Timeline(new SeededRandom(1));
   const seen: string[] = [];
   timeline.after(1, () => {
-    (async () => {
+    void (async () => {
       for (let iteration = 0; iteration < 50; iteration++) await undefined;
       seen.push('after fifty promises');
     })();

@@ -54,7 +54,7 @@ export class Client {
     this.#inFlight.set(key, target.manager);
     count(`request ${request.kind}`);
     trace('client', `${requestNumber} ${formatRequest(request)}`);
-    this.#execute(target, request, { requestNumber, key }).then((response) => {
+    void this.#execute(target, request, { requestNumber, key }).then((response) => {
       if (this.#inFlight.get(key) === target.manager) this.#inFlight.delete(key);
       trace('client', `${requestNumber} ${response}`);
       count(`response ${response}`);
@@ -71,7 +71,7 @@ export class Client {
     }
     const requestNumber = ++this.#requestCount;
     trace('client', `${requestNumber} ${JSON.stringify(action)}`);
-    sendStackAction(target, action, random).then((response) => {
+    void sendStackAction(target, action, random).then((response) => {
       trace('client', `${requestNumber} ${response}`);
       count(`response to ${action.kind} of a stack: ${response}`);
     });

@@ -40,7 +40,7 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
 
   onMessage(listener: (message: Receive) => void): void {
     this.#messageListener = listener;
-    for (const message of this.#buffered.splice(0)) this.process.nextTick().then(() => this.#deliver(message));
+    for (const message of this.#buffered.splice(0)) void this.process.nextTick().then(() => this.#deliver(message));
   }
 
   onClose(listener: (reason: string) => void): void {
@@ -86,6 +86,6 @@ export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
 
   #notifyClosed(reason: string): void {
     const listener = this.#closeListener;
-    if (listener !== undefined) this.process.nextTick().then(() => listener(reason));
+    if (listener !== undefined) void this.process.nextTick().then(() => listener(reason));
   }
 }

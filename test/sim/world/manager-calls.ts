@@ -68,7 +68,7 @@ export class ManagerCalls {
       const fail = (reason: string) => reject(rpcError('peer-unreachable', { reason }));
       const to = this.#managers.get(target);
       if (to?.process.isAlive !== true) {
-        from.process.nextTick().then(() => fail('no manager is listening'));
+        void from.process.nextTick().then(() => fail('no manager is listening'));
         return;
       }
       const responses = this.#channel(to, from, (item) =>

@@ -333,7 +333,7 @@ export class World {
     const others = joinWithinMs === undefined ? all : all.filter(({ isManager }) => isManager);
     for (const [index, host] of all.slice(others.length).entries())
       this.#registrar.scheduleJoin(host, ms(((joinWithinMs ?? 0) * index) / all.length));
-    manager
+    void manager
       .update((_view, now) => ({
         preconditions: [],
         changes: others.map((host) => ({ kind: 'put', table: 'node', object: buildNode(host, now), newVersion: true })),

@@ -45,7 +45,7 @@ export function memoryCluster(roles: Record<string, NodeRole>, schedule?: Schedu
   const network = new MemoryNetwork(schedule);
   const events: RecordedEvents = { rejections: [], failures: [] };
   const soon: Schedule = (run) => {
-    Promise.resolve().then(run);
+    void Promise.resolve().then(run);
   };
   let seed = 0;
   const certificateOf = (name: string): PeerCertificate => ({

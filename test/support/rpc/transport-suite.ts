@@ -102,7 +102,7 @@ export function testTransport(
     test('disconnects a slow receiver', async () => {
       const reason = new Promise<string>((resolve) => agent.onClose(resolve));
       let isClosed = false;
-      reason.then(() => {
+      void reason.then(() => {
         isClosed = true;
       });
       const bytes = new Uint8Array(20 * 1024);

@@ -100,7 +100,7 @@ export class AssignmentSender {
     if (this.#dirty.size === 0 || this.#isFlushing) return;
     this.#isFlushing = true;
     // Defer to a microtask, so that all entries applied in this turn form one update.
-    Promise.resolve().then(() => this.#flush());
+    void Promise.resolve().then(() => this.#flush());
   }
 
   /** Sends the session its complete assignments. */
@@ -133,7 +133,7 @@ export class AssignmentSender {
   #broadcastSoon(): void {
     if (this.#stale.size === 0 || this.#isBroadcasting || this.#cancelPause !== undefined) return;
     this.#isBroadcasting = true;
-    Promise.resolve().then(() => this.#broadcast());
+    void Promise.resolve().then(() => this.#broadcast());
   }
 
   async #broadcast(): Promise<void> {
@@ -200,7 +200,7 @@ export class AssignmentSender {
     const backlog = session.backlog();
     if (backlog === undefined) return false;
     this.#blocked.add(session);
-    backlog.then(() => {
+    void backlog.then(() => {
       this.#blocked.delete(session);
       this.#scheduleIfPending(session);
     });

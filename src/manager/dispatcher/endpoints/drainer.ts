@@ -117,7 +117,7 @@ export class EndpointDrainer {
     group.index = this.#options.view.index;
     group.tasks.push({ taskId: ID, nodeId: NodeID, since: this.#options.clock.now() });
     // Defer to a microtask, so that all entries applied in this turn share their rounds.
-    if (!this.#waiting.has(key)) Promise.resolve().then(() => this.#startRounds());
+    if (!this.#waiting.has(key)) void Promise.resolve().then(() => this.#startRounds());
     this.#waiting.set(key, group);
   }
 

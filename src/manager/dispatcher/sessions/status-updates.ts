@@ -83,7 +83,7 @@ export class StatusUpdater {
     if (!this.#isWriting) {
       this.#isWriting = true;
       // Defer to a microtask, so that batches that arrive together share one proposal.
-      Promise.resolve().then(() => this.#writeAll());
+      void Promise.resolve().then(() => this.#writeAll());
     }
     return true;
   }

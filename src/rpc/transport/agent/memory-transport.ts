@@ -22,7 +22,7 @@ export interface MemoryPair {
 
 /** The default schedule, whose order does not depend on a clock. Production code yields to the event loop instead. */
 export const nextMicrotask: Schedule = (deliver) => {
-  Promise.resolve().then(deliver);
+  void Promise.resolve().then(deliver);
 };
 
 /**

@@ -38,7 +38,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
 
   constructor(options: StreamConnectionOptions<Send, Receive>) {
     this.#options = options;
-    options.stream.closed.then((cause) => {
+    void options.stream.closed.then((cause) => {
       this.#cancelTimeout();
       // If there is a listener, it reads the remaining messages first and then closes the connection.
       if (this.#messageListener === undefined) this.#markClosed(cause === undefined ? PEER_CLOSED : cause.message);
@@ -50,7 +50,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
   addInput(stream: Stream<never, Envelope<Receive>>): void {
     if (this.#closeReason !== undefined) stream.reset(rpcError('stream-ended', { name: 'the session' }));
     else if (this.#messageListener === undefined) this.#inputs.push(stream);
-    else this.#listen(stream);
+    else void this.#listen(stream);
   }
 
   send(message: Send): void {
@@ -74,7 +74,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
   onMessage(listener: (message: Receive) => void): void {
     assert(this.#messageListener === undefined, 'the message listener is already set');
     this.#messageListener = listener;
-    for (const input of this.#inputs.splice(0)) this.#listen(input);
+    for (const input of this.#inputs.splice(0)) void this.#listen(input);
   }
 
   onClose(listener: (reason: string) => void): void {
@@ -139,7 +139,7 @@ export class StreamConnection<Send extends HasKind, Receive extends HasKind> imp
     this.#output = { stream, pending: [] };
     if (this.#closeReason !== undefined) this.#dropOutput();
     for (const message of pending) if (!stream.trySend(message)) this.#abort('the log queue is full');
-    stream.closed.then((cause) => {
+    void stream.closed.then((cause) => {
       if (cause !== undefined) this.#abort(cause.message);
     });
   }

@@ -72,9 +72,9 @@ export class SessionServer {
       reassemblyBudget,
     });
     register(stream, opened);
-    opened.closed.then((reason) => call.fail(reason ?? rpcError('stream-ended', { name })));
+    void opened.closed.then((reason) => call.fail(reason ?? rpcError('stream-ended', { name })));
     const handled = this.#runStreamHandler(service, decoded, { call, opened });
-    Promise.all([handled, opened.closed]).then(() => this.#finish(method));
+    void Promise.all([handled, opened.closed]).then(() => this.#finish(method));
   }
 
   /** Resets the stream if the handler throws. */
