@@ -17,12 +17,15 @@ export const e2eSuites: readonly string[] = readdirSync(E2E_DIRECTORY, { withFil
 /** The full tier runs these suites only if they are named, because they take too long. */
 export const soakOnlySuites: readonly string[] = ['game-day'];
 
-/** The fast tier leaves these files to the suite `unit`. Each takes ten seconds or more. */
+/** The fast tier leaves these files to the suite `unit`. Most take ten seconds or more. */
 export const SLOW_UNIT_FILES: readonly string[] = [
+  'src/node/backup/backup.test.ts',
+  'src/node/backup/schedule.test.ts',
   'src/node/lifecycle/busy-store.test.ts',
   'src/node/lifecycle/certificates.test.ts',
   'src/node/lifecycle/force-new-cluster.test.ts',
   'src/node/lifecycle/managers.test.ts',
+  'src/node/lifecycle/worker.test.ts',
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
   'test/sim/multi-manager.test.ts',

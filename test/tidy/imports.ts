@@ -24,6 +24,13 @@ export function sourceFiles(folder: string): SourceFile[] {
     .sort((a, b) => a.path.localeCompare(b.path));
 }
 
+/** Returns the TypeScript files in the root of the repository. */
+export function configurationFiles(): SourceFile[] {
+  return readdirSync(root)
+    .filter((name) => name.endsWith('.ts'))
+    .map(read);
+}
+
 function read(path: string): SourceFile {
   const text = readFileSync(join(root, path), 'utf8');
   const imports = [

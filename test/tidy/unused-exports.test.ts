@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type SourceFile, sourceFiles } from './imports.ts';
+import { configurationFiles, type SourceFile, sourceFiles } from './imports.ts';
 
 const DECLARATION = /^export (?:async |abstract )?(?:function\*?|const|class|interface|type) (\w+)/gm;
 const REEXPORT = /^export (type )?\{[^}]*\} from/gm;
@@ -20,7 +20,8 @@ function unusedExports(files: readonly Pick<SourceFile, 'path' | 'text'>[]): str
 }
 
 test('every export is used', () => {
-  expect(unusedExports(['src', 'test', 'tools', 'bench', 'web'].flatMap(sourceFiles))).toEqual([]);
+  const sources = ['src', 'test', 'tools', 'bench', 'web'].flatMap(sourceFiles);
+  expect(unusedExports([...sources, ...configurationFiles()])).toEqual([]);
 });
 
 test('a re-export is not a use', () => {

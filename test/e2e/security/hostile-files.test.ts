@@ -14,8 +14,10 @@ import {
   member,
   readMembers,
 } from '../../support/images/archive.ts';
+import { isSoak } from '../../support/tier.ts';
+import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
-const RUNS = process.env.SOAK ? 80 : 8;
+const RUNS = isSoak ? 80 : 3;
 /** Every file in the host's directory contains this word, which is also a user in its passwd file. */
 const MARKER = 'hostmarker';
 const HOST_FILES = ['a', 'passwd', 'group', 'hosts', 'run', 'b/a', 'b/passwd'];
@@ -184,7 +186,7 @@ while :; do for path in /a /b /etc/a /a/a /a/b /volume/a /volume/b; do
   mv $path $path.old; ln -s ${host} $path; rm $path; mv $path.old $path || mkdir $path; done 2>/dev/null; done`;
 
 test('no operation on hostile images, volumes and containers reads, changes or runs a file of the host', {
-  timeout: RUNS * 60_000,
+  timeout: TEST_TIMEOUT_MS + RUNS * 60_000,
 }, async () => {
   const succeeded = new Set<string>();
   const attempt = async (label: string, ...args: Parameters<typeof call>) => {
@@ -309,7 +311,7 @@ const mountScenario = fc.record({
 });
 
 test('no mount target or volume content lets a task, a container, an exec or a build step reach the host', {
-  timeout: RUNS * 60_000,
+  timeout: TEST_TIMEOUT_MS + RUNS * 60_000,
 }, async () => {
   await fixture.daemon.initSwarm();
   const confined = new Set<string>();

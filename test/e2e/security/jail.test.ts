@@ -90,7 +90,8 @@ describe('a helper task', () => {
   });
 
   test('may wait for its input for longer than the stall timeout', async () => {
-    await start(write, { input: inputThen(() => sleep(6000)), stallTimeoutMs: 5000 });
+    // The timeout also covers the start of the helper, which takes seconds on a busy machine.
+    await start(write, { input: inputThen(() => sleep(21_000)), stallTimeoutMs: 20_000 });
     expect(await readdir(shared)).toEqual(['first', 'second']);
   });
 

@@ -72,7 +72,10 @@ const loggedWarnings = (): LogLine[] =>
  * @param from If set, only warnings about these addresses count.
  */
 async function warningsDuring(attack: () => unknown, lines = 1, from?: readonly string[]): Promise<readonly LogLine[]> {
-  const logged = () => loggedWarnings().filter(({ address = '' }) => from?.includes(address) ?? true);
+  // A busy machine causes warnings of its own, which name neither a peer nor an error.
+  const isRelevant = ({ address = '', code }: LogLine) =>
+    from?.includes(address) ?? (address !== '' || code !== undefined);
+  const logged = () => loggedWarnings().filter(isRelevant);
   const before = logged().length;
   await attack();
   await expect.poll(() => logged().length).toBeGreaterThanOrEqual(before + lines);
