@@ -121,8 +121,9 @@ function failuresOf(module: TestModule): string[] {
 }
 
 /** Formats an error with its diff, and without the stack frames of vitest itself. */
-function formatError({ message, stack = '', diff }: SerializedError): string {
+function formatError({ message, stack = '', diff, cause }: SerializedError): string {
   const lines = stack.split('\n').filter((line) => !line.includes('/node_modules/'));
+  if (cause?.message !== undefined) lines.push(`Caused by: ${formatError(cause)}`);
   return [...(stack.includes(message) ? [] : [message]), ...lines, ...(typeof diff === 'string' ? [diff] : [])].join(
     '\n',
   );

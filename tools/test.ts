@@ -169,17 +169,16 @@ function reasonToSkip(suite: string): string | undefined {
   return commit && `passed at ${commit.slice(0, 8)}, and no change since then can affect it (--resume)`;
 }
 
-/**
- * Runs end-to-end tests, and then each failed file once more, alone. Unit tests are never repeated, because a second run
- * would hide what a test with random input has found.
- */
+/** Runs end-to-end tests, and then each failed file once more, alone. */
 async function runEndToEnd(name: string, filters: readonly string[]): Promise<void> {
   const { failedFiles } = await runInForeground(endToEnd(name, filters));
   if (failedFiles.length > MAX_REPEATED_FILES) {
     process.stdout.write(`More than ${MAX_REPEATED_FILES} files have failed, so they are not repeated.\n`);
     return;
   }
-  for (const [index, file] of failedFiles.entries())
+  // A file with random input would get other input, and its success would hide what the first run has found.
+  const repeatable = failedFiles.filter((file) => !/'fast-check'|env\.SEED/.test(readFileSync(file, 'utf8')));
+  for (const [index, file] of repeatable.entries())
     await runInForeground(endToEnd(`${name}-repeat-${index + 1}`, [file]));
 }
 

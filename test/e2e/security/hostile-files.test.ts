@@ -288,7 +288,9 @@ const ESCAPE = [
   `for file in /dev/null /proc/keys /proc/timer_list ${SETTING}; do (echo 77 >$file); done`,
   '(echo 77); (echo 77 >&0)',
   `grep -q 77 ${SETTING} && exit 77`,
-  `for file in /dev/own /sys/own /own ../../../../../../../..${host}/a; do test -e $file && exit 77; done`,
+  'for file in /dev/own /sys/own /own; do test -e $file && exit 77; done',
+  // A mount whose target is a link to this path creates a directory there, inside the container. The host has a file.
+  `test -f ../../../../../../../..${host}/a && exit 77`,
   'exit 42',
 ].join('; ');
 

@@ -83,15 +83,18 @@ describe('a helper task', () => {
     for (const pid of await helpers()) process.kill(pid, signal);
   };
 
+  /** This also covers the start of the helper from its sources, which takes many seconds on a busy machine. */
+  const stallTimeoutMs = 25_000;
+
   test('is abandoned and killed if it makes no progress', async () => {
-    const task = start(write, { input: inputThen(signalHelpers('SIGSTOP')), stallTimeoutMs: 5000 });
+    const task = start(write, { input: inputThen(signalHelpers('SIGSTOP')), stallTimeoutMs });
     await expect(task).rejects.toMatchObject({ code: 'helper-task-stalled' });
+    expect(await readdir(shared), 'the helper has stalled before it was stopped').toContain('first');
     await waitFor('the helper has exited', async () => (await helpers()).length === 0);
   });
 
   test('may wait for its input for longer than the stall timeout', async () => {
-    // The timeout also covers the start of the helper, which takes seconds on a busy machine.
-    await start(write, { input: inputThen(() => sleep(21_000)), stallTimeoutMs: 20_000 });
+    await start(write, { input: inputThen(() => sleep(stallTimeoutMs + 1_000)), stallTimeoutMs });
     expect(await readdir(shared)).toEqual(['first', 'second']);
   });
 
