@@ -1,6 +1,6 @@
 // A current Docker as the reference of differential tests. The fast tier must not use this module.
 import { existsSync } from 'node:fs';
-import { mkdir, symlink } from 'node:fs/promises';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { succeedOnline } from './command.ts';
@@ -51,15 +51,29 @@ export async function startReferenceDocker(name: string, network?: NetworkNamesp
   await succeedOnline('flock', install, { timeoutMs: REFERENCE_DOCKER_TIMEOUT_MS });
   const programs = join(CACHE_DIRECTORY, 'bin');
   const compose = hasMicromamba ? await installFromConda('docker-compose=5') : undefined;
+  const bake = hasMicromamba ? await installFromConda('docker-buildx') : undefined;
   const dockerd = await startDockerd(name, network, { programs });
   const DOCKER_CONFIG = join(dockerd.directory, 'client');
   const plugins = join(DOCKER_CONFIG, 'cli-plugins');
   await mkdir(plugins, { recursive: true });
-  await symlink(join(programs, 'docker-buildx'), join(plugins, 'docker-buildx'));
+  const buildx = join(plugins, 'docker-buildx');
+  if (bake === undefined) await symlink(join(programs, 'docker-buildx'), buildx);
+  else await writeFile(buildx, buildxWrapper(programs, bake), { mode: 0o755 });
   if (compose !== undefined) await symlink(join(compose, 'bin/docker-compose'), join(plugins, 'docker-compose'));
   const PATH = [programs, process.env.PATH].join(delimiter);
   return {
     dockerd,
     env: { PATH, DOCKER_CONFIG, DOCKER_HOST: `unix://${dockerd.socket}`, DOCKER_CONTEXT: '', DOCKER_BUILDKIT: '1' },
   };
+}
+
+/** Compose builds with `buildx bake`, and it needs a later version than Debian's. conda-forge's is one, but it does not know its version. */
+function buildxWrapper(programs: string, condaPrefix: string): string {
+  return `#!/bin/sh
+case " $* " in
+  " docker-cli-plugin-metadata ") "${condaPrefix}/bin/docker-buildx" "$@" | sed s/v0.0.0+unknown/v0.34.0/ ;;
+  *" bake "*) exec "${condaPrefix}/bin/docker-buildx" "$@" ;;
+  *) exec "${programs}/docker-buildx" "$@" ;;
+esac
+`;
 }

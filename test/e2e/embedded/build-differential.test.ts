@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { readTar } from '../../../src/images/tar/reader.ts';
 import { run, succeed } from '../../support/command.ts';
+import { requiresMicromamba } from '../../support/conda.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import {
@@ -126,6 +127,15 @@ describe('builds match BuildKit', { ...requiresReferenceDocker, timeout: BUILD_T
   }, REFERENCE_DOCKER_TIMEOUT_MS);
 
   afterAll(() => cleanup.disposeAsync());
+
+  test('the reference is Docker 26, and it builds and runs Compose projects', requiresMicromamba, async () => {
+    expect(await theirs.succeed(['version', '--format={{.Client.Version}} {{.Server.Version}}'])).toMatch(
+      /^26\.\S+ 26\./,
+    );
+    await writeDockerfile('FROM busybox\nCOPY --link b.txt /\nCMD echo copied $(cat /b.txt)');
+    const project = JSON.stringify({ services: { app: { build: context, network_mode: 'none' } } });
+    expect(await theirs.succeed(['compose', '-p', 'reference', '-f', '-', 'up'], project)).toContain('copied b');
+  });
 
   test.for(SCENARIOS)('builds the same image: $name', async ({ name, dockerfile, flags = [] }) => {
     await writeDockerfile(dockerfile);
