@@ -69,7 +69,7 @@ EXPOSE §UNSET
 ENV PORTS="81 82/udp"
 EXPOSE 80 53/UDP 7000-7002 §PORTS 8080:90
 STOPSIGNAL §{UNSET:-SIGINT}
-RUN ${ENVIRONMENT} > /env; echo "a <<b" §(( 1<<A )) \
+RUN ${ENVIRONMENT} > /env; echo "a <<b" §(( A<<1 )) \
   # This line is removed.
   "b  #c" > /text
 RUN ["sh", "-c", "echo \"§0 §1\" > /exec", "§A", "\u00e9"]
@@ -140,6 +140,7 @@ COPY dir a /became-directory
 COPY a b.txt .
 COPY --chown=nobody a /named
 COPY --chown=nobody:stranger a /unknown-group
+COPY --chown=12:stranger a /numeric-user
 COPY --chown=stranger a /unknown-user
 COPY --chmod=700 dir /mode/directory
 COPY --chmod=4711 a /mode2/file/`,

@@ -134,14 +134,18 @@ async function resolveOwner(
   layers: readonly string[],
 ): Promise<{ uid: number; gid: number }> {
   const accounts = await readAccounts(layers);
-  // Real Dockerfiles depend on BuildKit's rule that an unknown name means root.
-  const orRoot = async (name: string, file: keyof typeof accounts) => {
+  // Real Dockerfiles depend on BuildKit's rule that an unknown name is no error.
+  const known = async (name: string, file: keyof typeof accounts) => {
+    if (name === 'root') return '0';
     if (/^\d*$/.test(name) || accounts[file].split('\n').some((line) => line.trim().startsWith(`${name}:`)))
       return name;
-    if (name !== 'root') await write(`[Warning] ${name} is not in the image's /etc/${file}, so root is used instead\n`);
-    return '0';
+    const fallback = file === 'passwd' ? 'root' : "the user's group";
+    await write(`[Warning] ${name} is not in the image's /etc/${file}, so ${fallback} is used instead\n`);
+    return '';
   };
-  const [user = '', group = /^\d+$/.test(user) ? user : ''] = owner.split(':');
-  const { uid, gid } = resolveUser(`${await orRoot(user, 'passwd')}:${await orRoot(group, 'group')}`, [], accounts);
+  const [userName = '', groupName = ''] = owner.split(':');
+  const user = (await known(userName, 'passwd')) || '0';
+  const group = (await known(groupName, 'group')) || (/^\d+$/.test(user) ? user : '');
+  const { uid, gid } = resolveUser(`${user}:${group}`, [], accounts);
   return { uid, gid };
 }
