@@ -62,7 +62,7 @@ export class VolumeMarks {
     }, signal);
   }
 
-  /** Keeps a prune from deleting data that has just arrived, until the leader has sent its ID. */
+  /** Keeps a prune from deleting data without an ID: it has just arrived, or other data has replaced it. */
   async protect(Name: string, signal: AbortSignal): Promise<void> {
     const Fingerprint = await this.#storage.fingerprint(Name, signal);
     if (Fingerprint === undefined) return;

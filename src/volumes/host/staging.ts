@@ -172,7 +172,10 @@ export async function swap(
   for (const one of found) {
     await discard(engines, one);
     const { Name } = keptVolume(one);
-    if ((await engines.engine.findVolume(Name, never)) !== undefined) keptVolumes.push(Name);
+    if ((await engines.engine.findVolume(Name, never)) === undefined) continue;
+    // It can be the only copy of what a mistaken import or restore has replaced.
+    await marks.protect(Name, never);
+    keptVolumes.push(Name);
   }
   return { keptVolumes };
 }

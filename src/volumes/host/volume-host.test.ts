@@ -105,6 +105,13 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     }
   });
 
+  test('protects the data that a swap has replaced from a prune', async () => {
+    const { host, stage } = await open();
+    const swap = await stage(newData);
+    await swap();
+    expect(await host.marks.isProtected('shop_data-before-op', never)).toBe(true);
+  });
+
   test('refuses a swap if the staged volume was pruned and created again', async () => {
     const { pathOf, engines, stage } = await open();
     const swap = await stage(newData);
