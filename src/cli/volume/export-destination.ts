@@ -1,7 +1,7 @@
 /** Saves an export on the user's machine. Containers have written its files, so they are not trusted. */
 import { createWriteStream, existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { type TarHeader, validateTar } from '../../images/tar/index.ts';
@@ -14,6 +14,7 @@ const SETUID_AND_SETGID = 0o6000;
 /** Returns what the name of a destination stands for. It throws if the destination exists. */
 export function checkDestination(path: string): 'tar' | 'gzip' | 'directory' {
   if (existsSync(path)) throw cliError('output-file-exists', { file: path });
+  if (!existsSync(dirname(path))) throw usageError(`the directory ${dirname(path)} does not exist; create it first`);
   if (path.endsWith('.tar')) return 'tar';
   if (/\.(tar\.gz|tgz)$/.test(path)) return 'gzip';
   if (path === '-' || /\.(tar\.\w+|zip|gz)$/.test(path))

@@ -70,3 +70,7 @@ test.each([
   await save('in.tar', names.map(member));
   expect((await openImportSource(join(root, 'in.tar'))).warning).toEqual(warning);
 });
+
+test('names the missing directory of a destination', async () => {
+  await expect(save('missing/out.tar', [])).rejects.toThrow('missing does not exist');
+});
