@@ -163,7 +163,6 @@ export {
   type AcceptedRequest,
   type AnonymousData,
   acceptStackRequest,
-  anonymousPaths,
   asRevisionService,
   type Candidate,
   type CandidateContext,
@@ -171,6 +170,7 @@ export {
   candidateOfRequest,
   candidateOfRevision,
   contentOf,
+  dataAtRisk,
   dataLeftBehind,
   decideRotation,
   decideSubmission,
@@ -223,6 +223,7 @@ export {
 } from './update/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './visibility/visible-view.ts';
 export {
+  anonymousPaths,
   dataQueryOf,
   describeRecordProblem,
   describeVolumeRecord,

@@ -475,12 +475,14 @@ export {
   isHostPath,
   isIgnoredMount,
   isNodeLocal,
+  isOverlappingData,
   isWithinPath,
   localVolumeMounts,
   normalPath,
   potentialDataMounts,
   recordedMounts,
   volumeAffinityOf,
+  writtenDataNames,
 } from './service/local-volumes.ts';
 export {
   isShippingLogDriver,
@@ -564,7 +566,7 @@ export {
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export { type UpdateReason, updateReasonOf } from './service/update-reason.ts';
-export { acceptServiceSpec, isImageName } from './service/validate.ts';
+export { acceptServiceSpec, acceptSpecBeforeImageVolumes, checkDataLabels, isImageName } from './service/validate.ts';
 export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
 export {
   dependencyConditions,

@@ -51,7 +51,7 @@ export function formatPlan(plan: Plan, { notes = [], warnings = [] }: LocalNotes
     section('bold', 'Notes:', notes.map(printable)),
     section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
     section('yellow', 'Warnings:', [...warnings, ...plan.Warnings].map(printable)),
-    section('red', 'Data that is left behind:', plan.DataWarnings.map(printable)),
+    section('red', 'Data that is left behind or at risk:', plan.DataWarnings.map(printable)),
     section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
     isUnchanged ? [`The stack ${plan.Stack} is unchanged. Revision ${plan.Revision} is running.`] : formatSummary(plan),
   ];

@@ -56,7 +56,7 @@ test('a script applies a routine plan by its fingerprint, and sends nothing for 
 
 test.each<[string, Partial<Plan>]>([
   ['removes shop_web', { Changes: [{ ...web, Action: 'remove' }] }],
-  ['leaves data behind', { DataWarnings: ['a volume'] }],
+  ['leaves data behind or puts it at risk', { DataWarnings: ['a volume'] }],
   ['has tasks that do not fit', { Fit: { State: 'does-not-fit', Unplaced: [] } }],
 ])('a script needs --yes for a plan that %s', async (risk, fields) => {
   await expect(submit({ ...routine, ...fields })).rejects.toThrow(`this plan ${risk}; to apply it, add --yes`);

@@ -121,7 +121,7 @@ function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undef
   const writable = mounts.find(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);
   if (writable === undefined && !hasHostPort && !usesHostNetwork && !usesDevices) {
-    place.note('An update starts the new task before it stops the old one.');
+    place.note('An update starts the new task before it stops the old one, unless its image has a VOLUME with data.');
     return { Parallelism: 1, Order: 'start-first' };
   }
   const shared = usesDevices ? 'device' : 'port';

@@ -20,6 +20,7 @@ test('selects services with their indirect dependencies, and only the objects th
   expect(stack.services.map(({ key }) => key)).toEqual(['db', 'api', 'web']);
   expect(stackRequestOf(stack)).toMatchObject({
     Partial: true,
+    Unselected: [expect.stringMatching(`^${stack.name}_`)],
     Networks: [{ Name: `${stack.name}_default` }],
     Secrets: [{ Name: `${stack.name}_password` }],
     Configs: [{ Name: `${stack.name}_site` }],

@@ -25,6 +25,7 @@ export function selectServices(stack: Stack, keys: readonly string[]): Stack {
   return {
     ...stack,
     isPartial: true,
+    unselected: stack.services.filter((service) => !selected.has(service)).map(({ spec }) => spec.Name ?? ''),
     services,
     networks: stack.networks.filter(({ name }) => networks.includes(name)),
     volumes: stack.volumes.filter((volume) => services.some(({ key }) => volume.services.includes(key))),

@@ -10,6 +10,8 @@ export interface Stack {
   readonly name: string;
   /** Set if this is a selection of the project's services. Its deployment removes no service. */
   readonly isPartial?: true;
+  /** The full names of the services that the selection leaves out. */
+  readonly unselected?: readonly string[];
   /** Each service follows the services that it depends on. */
   readonly services: readonly StackService[];
   /** The other lists are sorted by name. They contain only objects that a service uses. */

@@ -1,6 +1,6 @@
 import {
   acceptContainerLabels,
-  acceptServiceSpec,
+  acceptSpecBeforeImageVolumes,
   type ContainerSpec,
   checkDnsName,
   type ServiceSpec,
@@ -69,7 +69,7 @@ function specFailure(spec: ServiceSpec): string | undefined {
     Configs: container.Configs?.map((config) => ({ ...config, ConfigID: config.ConfigName ?? '' })) ?? [],
   };
   const complete = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
-  return failureOf(() => acceptContainerLabels(acceptServiceSpec(complete)));
+  return failureOf(() => acceptContainerLabels(acceptSpecBeforeImageVolumes(complete)));
 }
 
 /** Returns a minimal spec for each field of a spec, with the field's Compose key. */

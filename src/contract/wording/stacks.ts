@@ -23,7 +23,7 @@ export function describeEffects(change: ServiceChange): string {
   const { Started, Replaced, Stopped } = change.Tasks;
   const isJob = Mode.endsWith('-job');
   const effects = [
-    Stopped > 0 && `stops ${tasks(Stopped)}${Action === 'remove' ? ' at the end' : ''}`,
+    Stopped > 0 && `stops ${tasks(Stopped)}`,
     Started > 0 && (isJob ? 'runs the job' : `starts ${tasks(Started)}`),
     Replaced > 0 && `replaces ${tasks(Replaced)}${describeRollout(Replaced, Rollout)}`,
   ].filter((effect) => effect !== false);
@@ -54,7 +54,7 @@ export function planRisks({ Changes, DataWarnings, Fit }: Plan): string[] {
   const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
   return [
     removed.length > 0 && `removes ${formatList(removed)}`,
-    DataWarnings.length > 0 && 'leaves data behind',
+    DataWarnings.length > 0 && 'leaves data behind or puts it at risk',
     Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
   ].filter((risk) => risk !== false);
 }

@@ -6,6 +6,7 @@ import {
   STACK_LABEL,
   serviceModeKind,
   stackId,
+  writtenDataNames,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
@@ -45,7 +46,7 @@ export function chooseReplica(view: View, service: Service, choice: ReplicaChoic
   const inSlot = known.filter(({ slot }) => choice.slot === undefined || slot === choice.slot);
   if (choice.slot !== undefined && inSlot.length === 0) throw refused(`no replica has run in slot ${choice.slot}`);
 
-  const hasLocalData = localVolumeMounts(TaskTemplate).length > 0;
+  const hasLocalData = writtenDataNames(service.Spec).length > 0;
   const sites = hasLocalData && inSlot.length === 0 ? sitesInStack(view, service) : inSlot;
   const replica = sites.find(({ nodeId }) => choice.nodeId === undefined || nodeId === choice.nodeId);
   const [first] = sites;
@@ -70,8 +71,8 @@ export function chooseReplica(view: View, service: Service, choice: ReplicaChoic
  * a database does not prevent that, because the two containers do not see each other's processes.
  */
 export function checkDataIsShareable(view: View, service: Service): void {
-  const { Name = '', TaskTemplate } = service.Spec;
-  if (localVolumeMounts(TaskTemplate).length === 0) return;
+  const { Name = '' } = service.Spec;
+  if (writtenDataNames(service.Spec).length === 0) return;
   if (![...view.tasksOfService(service.ID)].some((task) => isLive(task) && !isTerminal(task.Status.State))) return;
   const reason = 'its own command would run twice on the same volume; name a command';
   throw controlError('run-refused', { service: Name, reason });

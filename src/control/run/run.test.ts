@@ -124,6 +124,15 @@ describe('a run of a service with a local volume', () => {
     for (const key of ['db', 'tool']) expect(taskOf(world, createRun(world, key)).NodeID).toBe(NodeID);
   });
 
+  test('treats a required host path like a volume', () => {
+    const container = { Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/data' }] } as const;
+    const options = { container, Labels: { 'ruche.volume.affinity': 'require' } };
+    const world = deployed(service('db', 'db:1', options), service('tool', 'db:1', { ...options, ...replicas(0) }));
+    const { NodeID } = world.assignedTask(world.named('db').ID);
+    expect(() => createRun(world, 'db', { command: [] })).toThrow('would run twice');
+    expect(taskOf(world, createRun(world, 'tool')).NodeID).toBe(NodeID);
+  });
+
   test('is refused if it would miss the data or run the same program on it twice', () => {
     const unused = service('new', 'db:1', { ...volume('other'), ...replicas(0) });
     const world = deployed(service('db', 'db:1', volume('data')), unused);

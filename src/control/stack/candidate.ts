@@ -32,10 +32,10 @@ import { controlError } from '../errors.ts';
 import { payloadsOf, successorOf } from '../rotated/index.ts';
 import { StagedView } from '../runtime/staged-view.ts';
 import { isLive } from '../tasks/index.ts';
-import { keepDeclaredSites } from '../volumes/index.ts';
+import { keepDeclaredSites, keepImplicitVolumes } from '../volumes/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation, type WriteContext } from '../writes/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from './find.ts';
-import { keepImplicitVolumes } from './implicit-volumes.ts';
+import { describePartialHandover } from './handover.ts';
 import { chooseVersion, versionsByName } from './payloads.ts';
 import { type AcceptedRequest, about, invalidStack } from './request.ts';
 
@@ -89,18 +89,26 @@ export function candidateOfRequest(view: View, request: AcceptedRequest, context
     }),
   );
   const candidate = resolver.candidate('deploy', Services);
-  return request.isPartial ? withOtherServices(candidate) : candidate;
+  return request.isPartial ? withOtherServices(candidate, request.unselected) : candidate;
 }
 
 /** Adds the stack's other services as they run now, so that every revision describes the whole stack. */
-function withOtherServices(candidate: Candidate): Candidate {
+function withOtherServices(candidate: Candidate, unselected: ReadonlySet<string>): Candidate {
   const { view, stack, content } = candidate;
   const stored = view.get('stack', stackId(stack));
   const previous = stored && contentOf(view, stored, stored.Current ?? latestRecord(stored).Number);
   const selected = new Set(content.Services.map(({ Spec }) => nameOfSpec(Spec)));
   const others = liveContent(view, stack, previous, selected);
+  const liveServices = servicesOfStack(view, stack);
+  const dropped = others.Services.filter(({ Spec }) => !unselected.has(nameOfSpec(Spec)));
+  const [handover] = content.Services.flatMap((desired) => {
+    const name = nameOfSpec(desired.Spec);
+    const change = { name, live: liveServices.get(name), desired };
+    return dropped.flatMap(({ Spec }) => describePartialHandover(change, Spec) ?? []);
+  });
   return {
     ...candidate,
+    conflict: handover,
     kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
       // The selected services depend only on each other, so they can come first.
@@ -140,11 +148,13 @@ export function candidateOfRevision(
   for (const payload of Payloads) resolver.keepPayload(payload, number);
   const networkNames = new Map(Networks.map(({ ID, Name }) => [ID, Name]));
   const liveServices = servicesOfStack(view, stack.Spec.Name);
+  // If the image of such a revision had a `VOLUME` below a mount, it would have been named. So that mount has the files.
+  const keepsNested = !hasNamedItsVolumes(stack, number);
   const copies = Services.map((service) =>
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
       const named = mapNetworks(
-        keepImplicitVolumes(view, service.Spec, live?.Spec),
+        keepImplicitVolumes(view, service.Spec, live?.Spec, { keepsNested }),
         (id) => networkNames.get(id) ?? id,
       );
       const Spec = markVolumeClaims(resolver.withNetworkIds(named), context.permissions, live?.Spec);
@@ -154,6 +164,12 @@ export function candidateOfRevision(
     }),
   );
   return { ...resolver.candidate('rollback', copies), copyOf: number };
+}
+
+function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {
+  const record = stack.History.find((each) => each.Number === number);
+  if (record?.CopyOf !== undefined) return hasNamedItsVolumes(stack, record.CopyOf);
+  return record?.Origin === 'deploy' && stack.TracksDataSince !== undefined && number >= stack.TracksDataSince;
 }
 
 /** Returns the empty revision that removes a stack. */

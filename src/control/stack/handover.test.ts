@@ -10,10 +10,10 @@ const db = (key: string, image = 'db:1') =>
   });
 
 /** Deploys a database that is slow to stop. `finish` checks that it never runs twice, or on another node. */
-function deployed() {
+function deployed(first = db('db')) {
   const world = new StackWorld();
   world.agents.setBehavior('db:1', { stopMs: 8_000 });
-  world.deploy([db('db')]);
+  world.deploy([first]);
   const home = world.assignedTask(world.named('db').ID).NodeID;
   const finish = () =>
     world.finish(() => {
@@ -49,4 +49,22 @@ test('a rename is not rolled back after another image has opened the data', () =
   const { world, finish } = deployed();
   world.start([db('postgres', 'crash:1')]);
   expect(finish()).toMatchObject({ State: 'failed', Notes: [expect.stringContaining('has already run')] });
+});
+
+test('a partial deployment refuses a rename, but adds a service that shares a volume', () => {
+  const { world } = deployed();
+  const added = [service('postgres', 'db:1', { container: { Mounts } })];
+  expect(() => world.start(added, { Partial: true })).toThrow('takes over the data of shop_db');
+  expect(world.deploy(added, { Partial: true, Unselected: ['shop_db'] }).State).toBe('succeeded');
+});
+
+test.each(['/srv', '/srv/db/files'])('a rename that mounts %s instead of /srv/db is a handover', (path) => {
+  const mounting = (key: string, Source: string) =>
+    service(key, 'db:1', {
+      container: { Mounts: [{ Type: 'bind', Source, Target: Source }] },
+      Labels: { 'ruche.volume.affinity': 'require' },
+    });
+  const { world, finish } = deployed(mounting('db', '/srv/db'));
+  world.start([mounting('postgres', path)]);
+  expect(finish().State).toBe('succeeded');
 });

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { job, type RequestedService, StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { runToCompletion } from '../runtime/steps.ts';
 import { implicitMounts } from '../volumes/index.ts';
+import { serviceRollback, serviceUpdate } from '../writes/index.ts';
+import { dataAtRisk } from './effects.ts';
 import { type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
 import { acceptStackRequest } from './request.ts';
 
@@ -88,4 +90,71 @@ test('refuses a rename while the data is still anonymous, and keeps the named vo
   plan(world, [service('db', 'db:1')]).deploy();
   world.rollBack(1);
   expect(implicitMounts(world.named('db').Spec)).toMatchObject([{ Source: NAME }]);
+});
+
+test('refuses a rename in a partial deployment, which would start empty', () => {
+  const renamed = plan(new StackWorld(), [service('pg', 'db:1')]).specs.map((Spec) => ({ Spec }));
+  expect(() => deployed().start(renamed, { Partial: true })).toThrow('takes over the data of shop_db');
+});
+
+test('asks before anonymous data becomes scratch space', () => {
+  const world = new StackWorld();
+  world.deploy([service('db', 'db:1')]);
+  const { questions } = plan(world, [service('db', 'db:1', { Mode: { Replicated: { Replicas: 2 } } })]);
+  expect(questions).toEqual([expect.stringContaining('scratch space')]);
+});
+
+test('counts the volume of an image for the labels of backups and canaries', () => {
+  const world = new StackWorld();
+  const backedUp = [service('db', 'db:1', { Labels: { 'ruche.backup.schedule': '0 3 * * *' } })];
+  expect(plan(world, backedUp).names).toEqual([NAME]);
+  expect(() => plan(world, backedUp, { ...declared, volumes: [] })).toThrow('nothing to back up');
+  const withCanary = [service('db', 'db:1', { Labels: { 'ruche.update.canary': '1' } })];
+  expect(() => plan(world, withCanary)).toThrow('cannot share the data in /var/lib/db');
+});
+
+test('keeps the volume in an update from the docker CLI, unless its path is ignored', () => {
+  const world = deployed();
+  const update = (Labels: Record<string, string>) => {
+    const request = {
+      spec: service('db', 'db:2', { Labels }).Spec ?? {},
+      credentials: undefined,
+      permissions: undefined,
+    };
+    const write = serviceUpdate(world.view, world.named('db'), request, {
+      now: world.clock.now(),
+      random: world.random,
+    });
+    world.apply([write.transaction]);
+    return { warnings: write.warnings, mounts: implicitMounts(world.named('db').Spec) };
+  };
+  expect(update({})).toMatchObject({ warnings: [expect.stringContaining(NAME)], mounts: [{ Source: NAME }] });
+  expect(update({ 'ruche.volume.ignore': '/var/lib/db' })).toEqual({ warnings: [], mounts: [] });
+});
+
+test('keeps the volume when the service is rolled back to a spec from before it was named', () => {
+  const world = new StackWorld();
+  world.deploy([service('db', 'db:1')]);
+  plan(world, [service('db', 'db:2')]).deploy();
+  const { transaction, warnings } = serviceRollback(world.view, world.named('db'), world.clock.now());
+  world.apply([transaction]);
+  expect(warnings).toEqual([expect.stringContaining(NAME)]);
+  expect([world.images, implicitMounts(world.named('db').Spec)]).toMatchObject([{ db: 'db:1' }, [{ Source: NAME }]]);
+});
+
+test('asks if a new image hides files with a VOLUME, and uncovers them in a rollback', () => {
+  const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/var/lib' }] } as const;
+  const world = new StackWorld();
+  world.deploy([service('db', 'db:1', { container })]);
+  const { changes } = world.start(plan(world, [service('db', 'db:2', { container })]).specs.map((Spec) => ({ Spec })));
+  expect(dataAtRisk(world.view, 'shop', changes)).toEqual([expect.stringContaining('hides the files')]);
+  world.finish();
+  world.rollBack();
+  expect(implicitMounts(world.named('db').Spec)).toEqual([]);
+});
+
+test('gives the volume to a renamed service if the other new one mounts its own at that path', () => {
+  const container = { Mounts: [{ Type: 'volume', Source: 'shop_stats', Target: '/var/lib/db' }] } as const;
+  const services = [service('pg', 'db:1'), service('stats', 'db:1', { container })];
+  expect(plan(deployed(), services)).toMatchObject({ names: [NAME], questions: [] });
 });

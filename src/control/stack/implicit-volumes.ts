@@ -5,16 +5,15 @@
 
 import { formatList } from '../../base/index.ts';
 import {
+  checkDataLabels,
   describeVolumes,
   desiredReplicas,
   IMPLICIT_VOLUME_LABEL,
   isAutoscaled,
-  isIgnoredMount,
   isJob,
   isWithinPath,
   type Mount,
   type NodeId,
-  normalPath,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
@@ -26,11 +25,21 @@ import {
 import type { View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 import { newestOf } from '../tasks/index.ts';
-import { effectiveSpec, hasRun, hasVolumeRecords, implicitMounts, volumeOriginOf } from '../volumes/index.ts';
+import {
+  anonymousPaths,
+  effectiveSpec,
+  hasRun,
+  hasVolumeRecords,
+  implicitMounts,
+  isAnonymous,
+  mountsOf,
+  targetOf,
+  volumeOriginOf,
+  withImplicitMounts,
+} from '../volumes/index.ts';
 import { nameOfSpec, servicesOfStack } from './find.ts';
-import type { AcceptedRequest } from './request.ts';
+import { type AcceptedRequest, about } from './request.ts';
 
-const AFFINITY_LABEL = 'ruche.volume.affinity';
 const SCRATCH_PATHS = ['/tmp', '/run', '/var/run', '/var/cache', '/var/log'];
 const MAX_PATH_CHARACTERS_IN_NAME = 100;
 
@@ -57,14 +66,6 @@ export interface ImplicitVolumes {
   readonly questions: readonly string[];
 }
 
-/** Returns the paths at which a service gets an anonymous volume. A mount of a parent directory does not replace the `VOLUME` of an image. */
-export function anonymousPaths(spec: ServiceSpec, imageVolumes: readonly string[]): string[] {
-  const mounts = mountsOf(spec);
-  const declared = mounts.filter(isAnonymous).map(targetOf);
-  const inherited = imageVolumes.filter((path) => !mounts.some((mount) => targetOf(mount) === path));
-  return [...new Set([...declared, ...inherited])].filter((Target) => !isIgnoredMount(spec, { Target })).sort();
-}
-
 /**
  * Adds a named mount for each anonymous volume that counts as data.
  *
@@ -77,6 +78,7 @@ export function nameImplicitVolumes(
 ): ImplicitVolumes {
   const namer = new Namer(view, request, images);
   const services = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
+  for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
   const { anonymous, warnings, questions } = namer;
   return { request: { ...request, services }, anonymous, warnings, questions };
 }
@@ -161,6 +163,7 @@ class Namer {
         !this.#live.has(other) &&
         volumeOf(other) === undefined &&
         !isJob(each) &&
+        anonymousPaths(each, this.#images.get(other)?.volumes ?? [path]).includes(path) &&
         volumeOriginOf(each, path).Repository === Repository,
     );
     if (match !== undefined && otherMatches.length === 0 && successors.length === 1) return match;
@@ -179,13 +182,15 @@ class Namer {
     const live = this.#live.get(name);
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
     const reason = scratchReason(this.#view, spec, path);
+    const hasBuiltFiles = this.#images.get(name)?.withBuiltFiles.includes(path);
     if (reason !== undefined) {
-      this.warnings.push(
-        `${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`,
-      );
+      // The data of a service that has no named volume yet is deleted with its container.
+      const hasData = live !== undefined && !hasBuiltFiles && this.#hasAnonymousData(live.Spec, path);
+      const list = hasData ? this.questions : this.warnings;
+      list.push(`${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`);
       return undefined;
     }
-    if (this.#images.get(name)?.withBuiltFiles.includes(path)) {
+    if (hasBuiltFiles) {
       // The files can be code, which a release must replace, or a seeded database.
       const list = live === undefined ? this.questions : this.warnings;
       list.push(`${name}: the built image has files in ${path}, so each new task gets those files again; ${advice}`);
@@ -215,15 +220,14 @@ class Namer {
     const { Repository } = volumeOriginOf(spec, path);
     for (const [other, { Spec }] of this.#live) {
       const isPredecessor = !this.#specs.has(other) && volumeOriginOf(Spec, path).Repository === Repository;
-      if (
-        !isPredecessor ||
-        scratchReason(this.#view, Spec, path) !== undefined ||
-        !anonymousPaths(Spec, [path]).includes(path)
-      )
-        continue;
+      if (!isPredecessor || !this.#hasAnonymousData(Spec, path)) continue;
       const reason = `${other} has its data in an anonymous volume at ${path}, which ${spec.Name} would not get; deploy once without the rename, or discard the data with "docker service rm ${other}"`;
       throw controlError('stack-conflict', { reason });
     }
+  }
+
+  #hasAnonymousData(spec: ServiceSpec, path: string): boolean {
+    return scratchReason(this.#view, spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
   }
 
   #mount(spec: ServiceSpec, Source: string, Target: string): Mount {
@@ -241,54 +245,10 @@ function scratchReason(view: View, spec: ServiceSpec, path: string): string | un
   if (SCRATCH_PATHS.some((scratch) => isWithinPath(path, scratch))) return 'that path is for temporary files';
   if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
   if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
-  if (volumeAffinityOf(spec) === 'none') return `the service has ${AFFINITY_LABEL}=none`;
+  if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';
   return hasVolumeRecords(view) ? undefined : 'the cluster has not finished its upgrade';
-}
-
-/**
- * Gives an older spec of a service the implicit volumes that a newer one has, if their data exists. A revision from before they were named
- * would otherwise start empty. Returns `older` itself if it lacks none.
- */
-export function keepImplicitVolumes(view: View, older: ServiceSpec, newer: ServiceSpec | undefined): ServiceSpec {
-  const missing = implicitMounts(newer).filter((mount) => {
-    const [record] = view.find('volumeRecord', 'volume', mount.Source ?? '');
-    const path = targetOf(mount);
-    return (
-      record !== undefined &&
-      anonymousPaths(older, [path]).includes(path) &&
-      scratchReason(view, older, path) === undefined
-    );
-  });
-  return withImplicitMounts(older, missing);
-}
-
-/** Data ties the tasks to their node, and the old task must stop before the new one opens it. */
-function withImplicitMounts(spec: ServiceSpec, added: readonly Mount[]): ServiceSpec {
-  if (added.length === 0) return spec;
-  const { TaskTemplate, UpdateConfig, RollbackConfig } = spec;
-  const others = mountsOf(spec).filter((mount) => !added.some(({ Target }) => Target === targetOf(mount)));
-  const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Mounts: [...others, ...added] };
-  return {
-    ...spec,
-    Labels: { [AFFINITY_LABEL]: 'require', ...spec.Labels },
-    TaskTemplate: { ...TaskTemplate, ContainerSpec },
-    ...(UpdateConfig && { UpdateConfig: { ...UpdateConfig, Order: 'stop-first' } }),
-    ...(RollbackConfig && { RollbackConfig: { ...RollbackConfig, Order: 'stop-first' } }),
-  };
 }
 
 function hasSeveralReplicas(spec: ServiceSpec): boolean {
   return desiredReplicas(spec) > 1 || isAutoscaled(spec);
-}
-
-function mountsOf(spec: ServiceSpec): readonly Mount[] {
-  return spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-}
-
-function targetOf({ Target = '' }: Mount): string {
-  return normalPath(Target);
-}
-
-function isAnonymous({ Type, Source, ReadOnly, VolumeOptions }: Mount): boolean {
-  return Type === 'volume' && !Source && !ReadOnly && VolumeOptions?.DriverConfig === undefined;
 }

@@ -17,7 +17,14 @@ export {
   removalCandidate,
 } from './candidate.ts';
 export { compareStack, matchesRevision, type ServiceChange } from './compare.ts';
-export { asRevisionService, dataLeftBehind, describePlannedData, manualChanges, taskEffects } from './effects.ts';
+export {
+  asRevisionService,
+  dataAtRisk,
+  dataLeftBehind,
+  describePlannedData,
+  manualChanges,
+  taskEffects,
+} from './effects.ts';
 export { type FoundVolume, type VolumeInventory, volumesToLookUp, withExistingVolumes } from './existing-data.ts';
 export { cancelDeployment } from './failure.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './failure-log.ts';
@@ -25,7 +32,6 @@ export { contentOf, latestRecord, servicesOfStack } from './find.ts';
 export { predictFit } from './fit.ts';
 export {
   type AnonymousData,
-  anonymousPaths,
   type ImagePaths,
   type ImplicitVolumes,
   nameImplicitVolumes,

@@ -2,7 +2,7 @@ import { RucheError } from '../../base/index.ts';
 import {
   acceptConfigSpec,
   acceptSecretSpec,
-  acceptServiceSpec,
+  acceptSpecBeforeImageVolumes,
   type ConfigSpec,
   dependencyConditions,
   hostClaims,
@@ -39,6 +39,8 @@ export interface AcceptedRequest {
   readonly built: ReadonlySet<string>;
   /** Whether the stack's other services stay. */
   readonly isPartial: boolean;
+  /** The names of the project's services that a partial deployment leaves out. */
+  readonly unselected: ReadonlySet<string>;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
 }
@@ -74,7 +76,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
   for (const { Spec: requested = {}, DependsOn = [], RegistryAuth, PullPolicy = 'always' } of Services) {
     const name = nameOfSpec(requested);
     const service = about(`service ${name}`, () => ({
-      Spec: acceptServiceSpec(withNamesAsIds(requested)),
+      Spec: acceptSpecBeforeImageVolumes(withNamesAsIds(requested)),
       DependsOn: acceptDependencies(DependsOn, services),
       ...(RegistryAuth && { Credentials: { RegistryAuth } }),
     }));
@@ -98,6 +100,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     services: [...services.values()],
     built,
     isPartial: request.Partial === true,
+    unselected: new Set(request.Unselected),
     pullPolicies: policies,
     networks: Networks,
     payloads,

@@ -22,6 +22,7 @@ import {
 import type { Change, View } from '../../store/index.ts';
 import { keepRotations } from '../rotated/index.ts';
 import { isDirty, isLive } from '../tasks/index.ts';
+import { keepImplicitVolumes } from '../volumes/implicit-mounts.ts';
 import { chooseCanary } from './canary.ts';
 import { withRolledBackImage } from './rolled-back-images.ts';
 import { isPaused, isRolling, isSpecProcessed } from './status.ts';
@@ -104,9 +105,14 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
 /**
  * Returns the spec that a rollback gives a service, if it has a previous one. A rotation may have replaced a leaked secret,
  * so the rollback keeps it. The exception is an unfinished update that is nothing but the rotation: the service may be
- * unable to run with the new content, and the earlier one cannot be read to rotate back to it.
+ * unable to run with the new content, and the earlier one cannot be read to rotate back to it. Implicit volumes stay too.
  */
 export function specToRestore(view: View, service: Service): ServiceSpec | undefined {
+  const previous = previousWithRotations(view, service);
+  return previous && keepImplicitVolumes(view, previous, service.Spec);
+}
+
+function previousWithRotations(view: View, service: Service): ServiceSpec | undefined {
   const { Spec, PreviousSpec, Internal } = service;
   if (PreviousSpec === undefined) return undefined;
   const rotated = keepRotations(view, PreviousSpec, Spec);

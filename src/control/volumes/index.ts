@@ -4,6 +4,14 @@ export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.t
 export { areClaimsOutdated } from './claims.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
+  anonymousPaths,
+  isAnonymous,
+  keepImplicitVolumes,
+  mountsOf,
+  targetOf,
+  withImplicitMounts,
+} from './implicit-mounts.ts';
+export {
   findDeclaredSite,
   findStartingSite,
   findVolumeSite,

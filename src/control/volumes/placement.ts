@@ -5,7 +5,7 @@ import {
   bindingOf,
   claimKey,
   isHostPath,
-  isWithinPath,
+  isOverlappingData,
   matchesConstraints,
   type Node,
   type NodeId,
@@ -128,7 +128,7 @@ export function copiesOf(view: View, { name, stack }: VolumeUse): VolumeRecord[]
   if (!isHostPath(name)) return namesakes;
   const own = namesakes.filter(({ Stack }) => Stack === stack);
   const ofStack = stack === undefined ? [] : [...view.find('volumeRecord', 'stack', stack)];
-  const nested = ofStack.filter(({ Name }) => isWithinPath(name, Name) || isWithinPath(Name, name));
+  const nested = ofStack.filter(({ Name }) => isOverlappingData(name, Name));
   return [own, nested].find((records) => records.length > 0) ?? namesakes;
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Mount, ServiceSpec } from '../../model/index.ts';
-import { serviceWarnings } from './service-warnings.ts';
+import { manualUpdateWarnings, serviceWarnings } from './service-warnings.ts';
 
 const resources = (Reservations: object, Limits: object) =>
   serviceWarnings({ TaskTemplate: { Resources: { Reservations, Limits } } });
@@ -55,4 +55,19 @@ test('warns about the log limits that the embedded engine does not apply', () =>
   expect(serviceWarnings({ TaskTemplate: { LogDriver } })).toEqual([
     expect.stringContaining('fluentd-max-retries has no effect'),
   ]);
+});
+
+test('warns when required data gets a second writer or loses its protection', () => {
+  const spec: ServiceSpec = {
+    Labels: { 'ruche.volume.affinity': 'require' },
+    Mode: { Replicated: { Replicas: 1 } },
+    TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/data' }] } },
+  };
+  expect(serviceWarnings({ ...spec, UpdateConfig: { Order: 'start-first' } })).toEqual([
+    expect.stringContaining('host path /srv/db'),
+  ]);
+  const updating = (change: ServiceSpec) => manualUpdateWarnings(spec, { ...spec, ...change });
+  expect(updating({})).toEqual([]);
+  expect(updating({ Mode: { Replicated: { Replicas: 2 } } })).toEqual([expect.stringContaining('its own copy')]);
+  expect(updating({ Labels: {} })).toEqual([expect.stringContaining('can move away')]);
 });

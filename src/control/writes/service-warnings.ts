@@ -1,13 +1,17 @@
 import { formatBytes, formatList } from '../../base/index.ts';
 import {
   classifyContainerLabels,
+  dataNameOf,
   describeVolumes,
+  desiredReplicas,
+  hasRequiredData,
   haveSameTaskEffects,
   isEquivalentSpec,
   isJob,
   isPredefinedNetwork,
   limits,
   localVolumeMounts,
+  potentialDataMounts,
   recordedMounts,
   reservations,
   rollbackPolicy,
@@ -17,7 +21,9 @@ import {
   taskSpecOf,
   updatePolicy,
   volumeAffinityOf,
+  writtenDataNames,
 } from '../../model/index.ts';
+import { implicitMounts } from '../volumes/index.ts';
 
 /** Returns the warnings that depend only on the spec. */
 export function serviceWarnings(spec: ServiceSpec): readonly string[] {
@@ -58,6 +64,35 @@ export function updateWarnings(
   if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && haveSameTaskEffects(before.Labels, after.Labels))
     return added;
   return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
+}
+
+/** Names the implicit volumes that a service keeps although the requested spec lacks them. */
+export function keptVolumeWarnings(requested: ServiceSpec, stored: ServiceSpec): readonly string[] {
+  const requestedNames = implicitMounts(requested).map(dataNameOf);
+  return implicitMounts(stored)
+    .filter((mount) => !requestedNames.includes(dataNameOf(mount)))
+    .map(
+      ({ Source, Target }) =>
+        `the service keeps the volume ${Source}, which has the data in ${Target}: to run without it, list that path in the label ruche.volume.ignore`,
+    );
+}
+
+/** Warns about the risks to required data in an update that has no plan, such as one from the docker CLI. */
+export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const names = hasRequiredData(before) ? potentialDataMounts(after).map(dataNameOf) : [];
+  if (names.length === 0) return [];
+  const warnings: string[] = [];
+  if (after.Labels?.['ruche.volume.affinity'] === undefined)
+    warnings.push(
+      `without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(names)}: add the label, or use "ruche deploy"`,
+    );
+  const common = names.filter((name) => !name.includes('{{'));
+  const isOnePerNode = after.TaskTemplate?.Placement?.MaxReplicas === 1;
+  if (desiredReplicas(before) === 1 && desiredReplicas(after) > 1 && common.length > 0 && !isOnePerNode)
+    warnings.push(
+      `each node has its own copy of ${describeVolumes(common)}, and replicas on one node write to the same files, which can corrupt a database`,
+    );
+  return warnings;
 }
 
 /** These warnings are repeated on every update, because the client may have sent the label in order to use it. */
@@ -124,9 +159,9 @@ function volumeWarnings(spec: ServiceSpec): readonly string[] {
   return [...sharedVolumeWarnings(spec, 'update'), ...sharedVolumeWarnings(spec, 'rollback')];
 }
 
-/** Warns if the old and the new task write to the same local volumes during an update or a rollback. */
+/** Warns if the old and the new task write to the same data during an update or a rollback. */
 function sharedVolumeWarnings(spec: ServiceSpec, kind: 'update' | 'rollback'): readonly string[] {
-  const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);
+  const names = writtenDataNames(spec);
   const { order } = kind === 'update' ? updatePolicy(spec) : rollbackPolicy(spec);
   if (names.length === 0 || isJob(spec) || order !== 'start-first') return [];
   return [

@@ -2,9 +2,11 @@ import { baseError, type Instant } from '../../base/index.ts';
 import {
   acceptContainerLabels,
   acceptServiceSpec,
+  checkDataLabels,
   checkReferencesExist,
   configReferences,
   desiredReplicas,
+  equalCanonical,
   findUnsupportedField,
   hasHttpRoutes,
   isEquivalentSpec,
@@ -41,12 +43,18 @@ import {
 } from '../ingress/index.ts';
 import { unchanged } from '../runtime/writes.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
-import { keepDeclaredSites } from '../volumes/index.ts';
+import { keepDeclaredSites, keepImplicitVolumes } from '../volumes/index.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
-import { ignoredLabelWarnings, serviceWarnings, updateWarnings } from './service-warnings.ts';
+import {
+  ignoredLabelWarnings,
+  keptVolumeWarnings,
+  manualUpdateWarnings,
+  serviceWarnings,
+  updateWarnings,
+} from './service-warnings.ts';
 import { initialMeta, timeOfDay, type Write, type WriteContext } from './write.ts';
 
 export interface ServiceRequest extends KnownImage {
@@ -139,7 +147,9 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const accepted = request.isAccepted
     ? validated
     : acceptContainerLabels(markVolumeClaims(validated, request.permissions, service.Spec), service.Spec);
-  const resolved = resolveSpec(view, accepted, service.ID, request);
+  const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
+  if (withData !== accepted) checkDataLabels(withData);
+  const resolved = resolveSpec(view, withData, service.ID, request);
   const spec = request.isAccepted ? resolved : keepDeclaredSites(view, service, resolved);
   const image = chooseImage(view, service, spec, request, context.random);
   const now = timeOfDay(view, context.now);
@@ -149,6 +159,8 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const change = updateSpec(view, service, update, now);
   const warnings = [...changeWarnings(view, service, spec, 'update'), ...imageWarnings(spec, image, request)];
   warnings.push(...(scaling?.warnings ?? []));
+  if (!request.isAccepted)
+    warnings.push(...keptVolumeWarnings(accepted, spec), ...manualUpdateWarnings(service.Spec, spec));
   if (spec !== resolved) warnings.push(SITES_KEPT_WARNING);
   const transaction = specTransaction(view, service, spec, change, request.routeOwners);
   const { PreviousSpec: stable, Internal } = change.object;
@@ -192,7 +204,10 @@ export function serviceRollback(view: View, service: Service, now: Instant, find
   const spec = resolveSpec(view, previous, service.ID, findNetwork ? { findNetwork } : {});
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
   const warnings = changeWarnings(view, service, spec, 'rollback');
-  if (previous !== service.PreviousSpec) warnings.push(ROTATION_KEPT_WARNING);
+  const { PreviousSpec = previous } = service;
+  warnings.push(...keptVolumeWarnings(PreviousSpec, previous));
+  const keepsRotation = !equalCanonical(previous, keepImplicitVolumes(view, PreviousSpec, service.Spec));
+  if (keepsRotation) warnings.push(ROTATION_KEPT_WARNING);
   return {
     id: service.ID,
     name: service.Spec.Name ?? '',

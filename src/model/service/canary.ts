@@ -1,7 +1,8 @@
 import { modelError } from '../errors.ts';
 import { labelValue } from '../labels/lookup.ts';
 import { MAX_CANARY_REPLICAS } from '../labels/value-types.ts';
-import { localVolumeMounts } from './local-volumes.ts';
+import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
+import { dataMounts, localVolumeMounts } from './local-volumes.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
 import { hasFixedHostPort } from './ports.ts';
 import type { Service } from './service.ts';
@@ -46,6 +47,14 @@ export function checkCanaryLabels(spec: ServiceSpec): void {
   const reject = (reason: string) => modelError('canary-unsupported', { reason });
   if (serviceModeKind(spec) !== 'replicated') throw reject('only a replicated service has a share of tasks to try');
   if (hasFixedHostPort(spec)) throw reject('clients reach a fixed host port on one node, not through a load balancer');
+  // These mounts are easy to overlook, and they may only be scratch space.
+  const unnamed = dataMounts(spec).find(
+    ({ Type, VolumeOptions }) => Type !== 'volume' || VolumeOptions?.Labels?.[IMPLICIT_VOLUME_LABEL] !== undefined,
+  );
+  if (unnamed !== undefined)
+    throw reject(
+      `two versions cannot share the data in ${unnamed.Target}, unless the label ruche.volume.ignore lists that path as scratch space or shared storage`,
+    );
   if (localVolumeMounts(spec.TaskTemplate).length > 0)
     throw reject('the old version might not be able to use a local volume that the new one has written');
 }

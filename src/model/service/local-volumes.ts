@@ -68,6 +68,11 @@ export function isWithinPath(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`);
 }
 
+/** Reports whether two names of records have files in common: they are equal, or one is a host path below the other. */
+export function isOverlappingData(a: string, b: string): boolean {
+  return isWithinPath(a, b) || isWithinPath(b, a);
+}
+
 function isDataPath({ Type = 'bind', Source = '' }: Mount): boolean {
   if (Type !== 'bind' || PER_TASK_NAME.test(Source)) return false;
   const path = normalPath(Source);
@@ -99,6 +104,11 @@ export function recordedMounts(spec: ServiceSpec): readonly Mount[] {
 /** Returns the recorded mounts that a service writes to. */
 export function dataMounts(spec: ServiceSpec): readonly Mount[] {
   return recordedMounts(spec).filter(({ ReadOnly }) => ReadOnly !== true);
+}
+
+/** Returns the names of the local volumes and of the recorded host paths that a service writes to. */
+export function writtenDataNames(spec: ServiceSpec): string[] {
+  return [...new Set([...localVolumeMounts(spec.TaskTemplate), ...dataMounts(spec)].map(dataNameOf))];
 }
 
 /** Returns what `dataMounts` would with required affinity, which includes host paths. */

@@ -39,12 +39,25 @@ const MAX_COUNT = 2n ** 63n - 1n;
  * `serviceUpdate`, which also check its container labels, name, ports, secrets and networks.
  */
 export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number = NEWEST_MINOR): ServiceSpec {
+  const spec = acceptSpecBeforeImageVolumes(requested, apiMinor);
+  checkBackupLabels(spec);
+  return spec;
+}
+
+/** Like `acceptServiceSpec`, for a deployment that has yet to add the volumes of the image. It must then call `checkDataLabels`. */
+export function acceptSpecBeforeImageVolumes(requested: ServiceSpec, apiMinor: number = NEWEST_MINOR): ServiceSpec {
   // Drop the fields that are newer than the client's API version before validating.
   const canonicalSpec = canonical(serviceSpecSchema, requested, apiMinor);
   checkConversion(canonicalSpec, apiMinor);
   const spec = convertedServiceSpec(canonicalSpec, apiMinor);
   checkServiceSpec(spec);
   return spec;
+}
+
+/** Throws if a label needs data that the service lacks, or cannot work with the data that it has. */
+export function checkDataLabels(spec: ServiceSpec): void {
+  checkCanaryLabels(spec);
+  checkBackupLabels(spec);
 }
 
 /** Runs SwarmKit's control API checks on a canonical spec, and then rejects specs that could never work. */
@@ -59,7 +72,6 @@ function checkServiceSpec(spec: ServiceSpec): void {
   checkLabels(spec.Labels, 'service');
   checkHttpRoutes(spec);
   checkCanaryLabels(spec);
-  checkBackupLabels(spec);
   checkCronLabels(spec);
   checkAutoscaleLabels(spec);
   checkExclusiveSpec(spec);

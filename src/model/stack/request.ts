@@ -42,6 +42,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Configs: list(configSpecSchema),
   /** Keeps the services of the stack that are not listed as they are, instead of removing them. */
   Partial: bool(),
+  /** With `Partial`, the names of the project's other services. No service may take over the data of one that is in neither list. */
+  Unselected: list(string()),
   TimeoutSeconds: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

@@ -4,6 +4,7 @@ import {
   asRevisionService,
   type Candidate,
   contentOf,
+  dataAtRisk,
   dataLeftBehind,
   describePlannedData,
   manualChanges,
@@ -84,7 +85,10 @@ export function describePlan(decision: Decision, showsValues: boolean): Plan {
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: describePlannedData(candidate.view, changes),
-    DataWarnings: dataLeftBehind(view, candidate.stack, changes),
+    DataWarnings: [
+      ...dataLeftBehind(view, candidate.stack, changes),
+      ...dataAtRisk(candidate.view, candidate.stack, changes),
+    ],
     Warnings: [...candidate.warnings, ...submission.warnings],
   };
 }
