@@ -40,6 +40,14 @@ export function isToBeRemoved({ isRemoved, desired }: TaskMachine): boolean {
   return isRemoved || desired === 'remove';
 }
 
+/**
+ * Returns whether the engine may be starting the container, although it reports it as created. An engine can complete a
+ * request after the agent has canceled it or has restarted. Only the removal of the container rules that out.
+ */
+export function mayStillStart({ status, container }: TaskMachine): boolean {
+  return status.State === 'starting' && container?.phase === 'created';
+}
+
 /** Returns whether load balancers may be sending connections to the task. They never do for an unassigned task. */
 export function isServing({ policy, status, container, isRemoved }: TaskMachine): boolean {
   return policy.isLoadBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
@@ -69,9 +77,10 @@ export function observe(machine: TaskMachine, now: Instant, monotonicNow: Instan
 }
 
 /** A container that has run reports its own exit. Until a pending step finishes, it is unknown whether one has. */
-function hasExpiredUnstarted({ lease, step, needsInspect, container }: TaskMachine): boolean {
+function hasExpiredUnstarted(machine: TaskMachine): boolean {
+  const { lease, step, needsInspect, container } = machine;
   const hasStarted = container !== undefined && container.phase !== 'created';
-  return lease?.phase === 'expired' && step === undefined && !needsInspect && !hasStarted;
+  return lease?.phase === 'expired' && step === undefined && !needsInspect && !hasStarted && !mayStillStart(machine);
 }
 
 /** Copies the statuses of the probes to the task's status. The timestamp stays, because the state has not changed. */
@@ -99,7 +108,7 @@ function livenessError({ probes }: TaskMachine): TaskError | undefined {
 function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   // Until the pending step finishes, it is unknown whether there is a container to stop.
   if (machine.needsInspect || (machine.step !== undefined && machine.step.kind !== 'stop')) return undefined;
-  if (machine.container?.phase === 'running') return undefined;
+  if (machine.container?.phase === 'running' || mayStillStart(machine)) return undefined;
   return transition(machine, 'shutdown', { message: 'shutdown', at: now });
 }
 

@@ -1,7 +1,7 @@
 import { dataNameOf, describeVolumes, isTerminal, type Mount, potentialDataMounts } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 import type { TaskEntry } from '../state/task-manager-state.ts';
-import { isToBeRemoved, shouldRun } from './observe.ts';
+import { isToBeRemoved, mayStillStart, shouldRun } from './observe.ts';
 
 type Entry = Pick<TaskEntry, 'task' | 'template' | 'machine'>;
 
@@ -29,7 +29,8 @@ export function predecessorError(entry: Entry, entries: Iterable<Entry>): Error 
 }
 
 function isStopping({ machine }: Entry): boolean {
-  const mayWrite = machine.container?.phase === 'running' || machine.step?.kind === 'start' || machine.needsInspect;
+  const isStarting = machine.step?.kind === 'start' || mayStillStart(machine);
+  const mayWrite = machine.container?.phase === 'running' || isStarting || machine.needsInspect;
   return mayWrite && (!shouldRun(machine) || isTerminal(machine.status.State));
 }
 

@@ -306,8 +306,19 @@ describe('desired state changes', () => {
     expect(task.effects).toContainEqual({ kind: 'cancel', token: task.machine.nextToken - 1 });
     task.failed('canceled', true);
     if (task.step === 'inspect') task.done(step === 'start' ? created : undefined);
+    if (step === 'start') {
+      // The engine may still complete the start, so a successor has to wait for the removal.
+      expect([task.machine.status.State, task.step]).toEqual(['starting', 'remove']);
+      task.done();
+    }
     expect(task.machine.status).toMatchObject({ State: 'shutdown', Message: 'shutdown' });
     expect(nextDeadline(task.machine)).toBeUndefined();
+  });
+
+  test('removes a container that a previous process may have asked the engine to start', () => {
+    const task = new TaskHarness('starting', 'shutdown').listed(created);
+    expect([task.machine.status.State, task.step]).toEqual(['starting', 'remove']);
+    expect(task.done().machine.status.State).toBe('shutdown');
   });
 
   test('stops a container whose start won the race against cancellation', () => {

@@ -17,7 +17,15 @@ import { stopGraceMs } from '../container/spec.ts';
 import { pendingStatuses } from '../probes/tracker.ts';
 import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
-import { isAwaitingHealth, isDraining, isServing, isToBeRemoved, observe, shouldRun } from './observe.ts';
+import {
+  isAwaitingHealth,
+  isDraining,
+  isServing,
+  isToBeRemoved,
+  mayStillStart,
+  observe,
+  shouldRun,
+} from './observe.ts';
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
@@ -331,8 +339,10 @@ function nextStep(machine: TaskMachine): StepKind | undefined {
   if (isDraining(machine)) return undefined;
   // Remove the container without waiting for the managers to record the exit and unassign the task.
   if (isToBeRemoved(machine)) return container === undefined ? undefined : isRunning ? stop : 'remove';
-  if (isTerminal(status.State) || !shouldRun(machine) || machine.stopCause !== undefined)
+  if (isTerminal(status.State) || !shouldRun(machine) || machine.stopCause !== undefined) {
+    if (mayStillStart(machine)) return 'remove';
     return isRunning ? stop : undefined;
+  }
   if (machine.offlineRestart !== undefined)
     return machine.offlineRestart.phase === 'starting' && !isRunning ? 'start' : undefined;
   switch (status.State) {

@@ -291,9 +291,9 @@ export class TaskManager {
   onContainerEvent(event: ContainerEvent): void {
     const taskId = this.#containers.ownerOf(event.labels);
     if (taskId === undefined) return;
-    // Only the agent starts task containers, and the start step returns more detail than the event.
-    if (event.kind === 'started') return;
     const entry = this.#entries.get(taskId);
+    // The start step returns more detail than the event, unless the step was canceled and took effect late.
+    if (event.kind === 'started' && entry !== undefined && shouldRun(entry.machine)) return;
     if (entry !== undefined) {
       const { container, step } = entry.machine;
       // If a step caused the event, the step's result reports the outcome.

@@ -83,9 +83,12 @@ describe('PostgreSQL with backups on S3', { ...requirements, timeout: 600_000 },
   async function destroy(node: string): Promise<void> {
     await labOk(['kill', '--lab', swarm.lab.name, node]);
     await rm(join(hostPaths(swarm.lab, { name: node }).state, 'engine/volumes'), { recursive: true });
+    const isDown = async () => (await docker(`node inspect --format {{.Status.State}} ${node}`)) === 'down';
+    await waitFor('the node is down', isDown);
+    // A task with required data is replaced only when its node is removed.
+    await docker(`node rm ${node}`);
     const isWaiting = async () => (await docker('service ps --no-trunc shop_db')).includes(`waiting for ${node}`);
     await waitFor('the task waits for its data', isWaiting);
-    await docker(`node rm ${node}`);
   }
 
   beforeAll(async () => {
