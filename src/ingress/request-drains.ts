@@ -85,7 +85,7 @@ export class RequestDrains {
   /** The counters of a server include its WebSockets, which would never end on their own. */
   async #disregardTunnels(oldWorkers: readonly number[]): Promise<void> {
     const startedAt = this.#clock.now();
-    const responses = await this.#askWorkers(oldWorkers, 'show sess');
+    const responses = await this.#askWorkers(oldWorkers, 'show sess all');
     const busy = responses && new Set(responses.flatMap(parseRequests));
     const now = this.#clock.now();
     this.#nextListingAt = now + LISTING_PAUSE_FACTOR * (now - startedAt);

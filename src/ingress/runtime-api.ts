@@ -91,12 +91,13 @@ export function parseBusyServers(response: string): readonly string[] {
   });
 }
 
-/** Returns the servers that have requests in progress as `BACKEND/SERVER`, from the response to `show sess`. */
+/** Returns the servers that have requests in progress as `BACKEND/SERVER`, from the response to `show sess all`. */
 export function parseRequests(response: string): readonly string[] {
-  return response.split('\n').flatMap((line) => {
-    const [, backend, server] = / be=(\S+) srv=(\S+)/.exec(line) ?? [];
-    // HAProxy removes the analyzers of both directions when a stream becomes a tunnel, such as a WebSocket.
-    const isTunnel = line.match(/,an=0+h/g)?.length === 2;
-    return server === undefined || isTunnel ? [] : `${backend}/${server}`;
+  return response.split(/^0x/m).flatMap((stream) => {
+    const backend = /^ +backend=(\S+)/m.exec(stream)?.[1];
+    const server = /^ +server=(\S+)/m.exec(stream)?.[1];
+    // Only the status identifies a WebSocket. HAProxy also tunnels a response that has neither a length nor chunks.
+    const isUpgraded = /^ +txn=.* status=101 /m.test(stream);
+    return server === undefined || isUpgraded ? [] : `${backend}/${server}`;
   });
 }

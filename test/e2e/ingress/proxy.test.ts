@@ -609,7 +609,10 @@ test('loses no request if a host name moves and its old task stops while the rel
   expect([next, (await load.stop()).failures]).toEqual(['t2', []]);
 });
 
-test('reports a task as busy until its streamed response ends, even if its route is gone', async () => {
+test.each([
+  'chunked',
+  'close-delimited',
+])('reports a task as busy until its %s response ends, even if its route is gone', async (framing) => {
   const server = await listen(createHttpServer(), port, '127.0.1.1');
   onTestFinished(() => void server.close().closeAllConnections());
   records.putService('web', { host: 'web.test', port, tls: 'off' });
@@ -617,6 +620,7 @@ test('reports a task as busy until its streamed response ends, even if its route
   await apply();
   const status = statusOf(plain('web.test'));
   const [, response] = (await once(server, 'request')) as [unknown, ServerResponse];
+  if (framing === 'close-delimited') response.setHeader('Connection', 'close').removeHeader('Transfer-Encoding');
   response.write('first part');
   records.putService('web', {});
   await apply();
