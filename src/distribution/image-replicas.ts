@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { type Clock, type Instant, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
-import type { Engine, ImageLayers } from '../engine/index.ts';
+import type { Engine, ImageLayers, OnCopyProgress } from '../engine/index.ts';
 import {
   describeImage,
   type ImageSource,
@@ -45,11 +45,16 @@ export interface ImageReplicasOptions {
 /** `nearby` covers this node's engine and the workers that are connected to it. `cluster` adds the other managers. */
 type Reach = 'nearby' | 'cluster';
 
+type CopiedBytes = Parameters<OnCopyProgress>;
+
+/** Tries to get a copy from one place, and reports whether the image was there. */
+type CopyStep = (signal: AbortSignal, report: (bytes: CopiedBytes) => void) => Promise<boolean>;
+
 /** A manager's copies of the images without a registry. It gets them on request, from wherever they are. */
 export class ImageReplicas {
   readonly #options: ImageReplicasOptions;
   readonly #search: ImageSearch;
-  readonly #flights = new SingleFlight<boolean, never>();
+  readonly #flights = new SingleFlight<boolean, CopiedBytes>();
   readonly #exporting = new Semaphore(MAX_CONCURRENT_EXPORTS);
   readonly #copying = new Semaphore(MAX_CONCURRENT_COPIES);
   readonly #retainedAt = new Map<string, Instant>();
@@ -108,23 +113,24 @@ export class ImageReplicas {
   /**
    * Resolves when this node has a complete copy. Concurrent callers share the transfers.
    *
+   * @param onProgress Receives the progress of a copy from another manager.
    * @throws {RucheError} `image-unknown` if no node within reach has the image, or else the first failure of a transfer.
    */
-  async ensure(id: string, reach: Reach, signal: AbortSignal): Promise<void> {
+  async ensure(id: string, reach: Reach, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<void> {
     this.retain(id);
     if (await this.has(id)) return;
-    const steps: Array<[string, (signal: AbortSignal) => Promise<boolean>]> = [
+    const steps: Array<[string, CopyStep]> = [
       ['engine', (inner) => this.#copyFromEngine(id, inner)],
-      ['managers', (inner) => this.#copyFromManagers(id, inner)],
+      ['managers', (inner, report) => this.#copyFromManagers(id, inner, (...bytes) => report(bytes))],
       ['workers', () => this.#copyFromWorkers(id)],
     ];
+    const waiter = { signal, onProgress: (bytes: CopiedBytes) => onProgress?.(...bytes) };
     let failure: unknown;
     for (const [place, copy] of steps) {
       if (place === 'managers' && reach === 'nearby') continue;
       try {
-        const copyAndKeep = (inner: AbortSignal) => copy(inner).finally(() => this.retain(id));
-        if (await this.#flights.run(`${place} ${id}`, { signal, onProgress: () => undefined }, copyAndKeep))
-          return this.#options.onChange(id);
+        const copyAndKeep: CopyStep = (inner, report) => copy(inner, report).finally(() => this.retain(id));
+        if (await this.#flights.run(`${place} ${id}`, waiter, copyAndKeep)) return this.#options.onChange(id);
       } catch (error) {
         signal.throwIfAborted();
         failure ??= error;
@@ -169,7 +175,7 @@ export class ImageReplicas {
     return true;
   }
 
-  async #copyFromManagers(id: string, signal: AbortSignal): Promise<boolean> {
+  async #copyFromManagers(id: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<boolean> {
     const { nodeId, managersFor, log } = this.#options;
     let failure: Error | undefined;
     for (const manager of managersFor(id)) {
@@ -180,7 +186,8 @@ export class ImageReplicas {
         await source.sizes(signal);
         hasImage = true;
         const store = await this.store();
-        await this.#copying.run(() => store.copyFrom(source, parseDigest(id, 'the image ID'), signal), signal);
+        const digest = parseDigest(id, 'the image ID');
+        await this.#copying.run(() => store.copyFrom(source, digest, signal, onProgress), signal);
         log.info({ image: id, manager }, 'stored a copy of an image from another manager');
         return true;
       } catch (error) {

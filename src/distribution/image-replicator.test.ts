@@ -166,6 +166,17 @@ test('copies a needed image to all managers, and then only the layers that a new
   expect(new Set(managers.a.served)).toEqual(new Set([v2.id, computeDigest(top2)]));
 });
 
+test('reports the missing bytes of a copy between managers, also to a caller that joins it', async () => {
+  const { replicas } = managers.b;
+  await replicas.ensure(v1.id, 'cluster', signal);
+  const reports: number[][] = [];
+  await Promise.all([
+    replicas.ensure(v2.id, 'cluster', signal),
+    replicas.ensure(v2.id, 'cluster', signal, (...bytes) => reports.push(bytes)),
+  ]);
+  expect(reports.at(-1)).toEqual([top2.length, top2.length]);
+});
+
 test('a worker fetches only the layers that it lacks, also after the source of the image has died', async () => {
   deploy(v1.id);
   await replicated(v1.id);

@@ -99,13 +99,28 @@ export class ReplicaStore {
   }
 
   /** Copies the blobs of an image that this store lacks. The blobs that arrive before a failure are kept for a retry. */
-  async copyFrom(source: ImageSource, id: Digest, signal: AbortSignal): Promise<void> {
+  async copyFrom(
+    source: ImageSource,
+    id: Digest,
+    signal: AbortSignal,
+    onProgress?: (copiedBytes: number, totalBytes: number) => void,
+  ): Promise<void> {
     const { config, layers } = await readContents(source, id, signal);
     await this.#withLease(async (lease) => {
       for (const digest of [id, ...layers.map((layer) => layer.digest)]) lease.pin(digest);
       await this.addConfig(config);
-      for (const layer of layers)
-        if (!this.hasBlob(layer.digest)) await this.#add(layer, source.read(layer.digest, signal), signal);
+      const missing = layers.filter(({ digest }) => !this.hasBlob(digest));
+      const totalBytes = missing.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      let copiedBytes = 0;
+      async function* read(digest: Digest): AsyncGenerator<Buffer> {
+        for await (const chunk of source.read(digest, signal)) {
+          copiedBytes += chunk.length;
+          onProgress?.(copiedBytes, totalBytes);
+          yield chunk;
+        }
+      }
+      // The copy of another image can add a layer in the meantime.
+      for (const layer of layers) if (!this.hasBlob(layer.digest)) await this.#add(layer, read(layer.digest), signal);
     });
   }
 

@@ -170,7 +170,9 @@ export class MemberImages implements ImagesPort {
     if (id === undefined || node.layers === undefined) return await wholeArchive();
     try {
       const source =
-        manager === nodeId ? await this.#ownSource(id, signal) : managerSource({ peers, clock }, manager, id);
+        manager === nodeId
+          ? await this.#ownSource(id, signal, onProgress)
+          : managerSource({ peers, clock }, manager, id);
       const loader = { ...node, layers: node.layers, log, onProgress };
       return { isAvailable: true, id: await loadLayers(loader, source, id, signal) };
     } catch (error) {
@@ -192,8 +194,8 @@ export class MemberImages implements ImagesPort {
     return [...others.filter(isConnected), ...others.filter((manager) => !isConnected(manager))];
   }
 
-  async #ownSource(id: string, signal: AbortSignal): Promise<ImageSource> {
-    await this.#replicas.ensure(id, 'cluster', signal);
+  async #ownSource(id: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<ImageSource> {
+    await this.#replicas.ensure(id, 'cluster', signal, onProgress);
     return this.#replicas.source(id);
   }
 
