@@ -112,6 +112,8 @@ class TransferGoal {
   readonly #revision: ReturnType<typeof revisionInProgress>;
   readonly #specs: readonly ServiceSpec[];
   readonly #owners: ReturnType<typeof routeOwners>;
+  /** The addresses that the other services of the stack should get, by host name. */
+  readonly #addressesOfOthers: ReadonlyMap<string, readonly RouteAddress[]>;
   /** The results that need a scan of tasks. Many addresses share each of them. */
   readonly #known = new Map<Service | HttpRoute, boolean>();
 
@@ -124,12 +126,17 @@ class TransferGoal {
     this.#revision = stack === undefined ? undefined : revisionInProgress(view, stack);
     this.#specs = (this.#revision?.services ?? live).map(({ Spec }) => Spec);
     this.#owners = routeOwners(this.#specs);
+    const otherRoutes = this.#specs.flatMap(({ Name, Labels }) =>
+      Name === service.Spec.Name ? [] : httpRoutes(Labels),
+    );
+    this.#addressesOfOthers = Map.groupBy(routeAddresses(otherRoutes), ({ Host }) => Host);
   }
 
   /** Reports whether the service gets an address now, whose requests go to `route` of `holder`. */
   mayTake(address: RouteAddress, holder: Service, route: HttpRoute): boolean {
     // After a deployment that was not rolled back, both services can want the address. It then stays where it is.
     if (!this.#wants(this.#service, address) || this.#wants(holder, address)) return false;
+    if (this.#awaitsLongerPath(address, holder) && this.#works(holder, route)) return false;
     if (this.#isReady(this.#service, address)) return true;
     return !this.#works(holder, route) && this.#worksFor(this.#service, address);
   }
@@ -143,6 +150,20 @@ class TransferGoal {
     if (this.#wants(owner, address)) return true;
     const awaitsOwnRoute = (owner.Internal.RouteTransfer?.Withheld.length ?? 0) > 0;
     return awaitsOwnRoute || (this.#revision !== undefined && !this.#isReady(owner, address));
+  }
+
+  /**
+   * When a service is split, `/` must move after `/api`, or its new service would get the requests for both meanwhile. Only
+   * a holder that is to be removed can wait for that. The update of any other one may be what `/api` is waiting for.
+   */
+  #awaitsLongerPath({ Host, Path }: RouteAddress, holder: Service): boolean {
+    if (this.#revision === undefined || this.#revision.isRollback) return false;
+    if (this.#specs.some(({ Name }) => Name === holder.Spec.Name)) return false;
+    const prefix = Path === '/' ? Path : `${Path}/`;
+    return (this.#addressesOfOthers.get(Host) ?? []).some((other) => {
+      const current = other.Path.startsWith(prefix) ? routeHolder(this.#view, other) : undefined;
+      return current?.service.ID === holder.ID && current.route.Path.length <= Path.length;
+    });
   }
 
   #wants({ Spec }: Service, address: RouteAddress): boolean {
