@@ -19,6 +19,14 @@ function on(...networks: string[]): RequestedService[] {
   return ['db', 'app'].map((key) => routed(key, 'app:1', [], { TaskTemplate }));
 }
 
+/** Returns a database and a client without `depends_on`. */
+function neighbors(image: string, alias: string): RequestedService[] {
+  const named = (name: string) => ({ TaskTemplate: { Networks: [{ Target: 'shop_one', Aliases: [name] }] } });
+  return [service('db', image, named(alias)), service('app', 'app:1', named('app'))];
+}
+
+const secure = service('web', 'app:1', { Labels: { 'ruche.http.host': 'a.test', 'ruche.http.port': '80' } });
+
 function warningsOf(before: RequestedService[], after: RequestedService[]): string {
   const world = new RouteWorld();
   world.deploy(before, { Networks });
@@ -38,6 +46,11 @@ test.each([
   ['will no longer serve a.test/', [web(1)], [routed('web', 'app:1', ['b.test/'])]],
   ['the new target port', [web(1, port())], [web(2, port(81))]],
   ['shop_db: it leaves the network shop_one, so the running tasks of shop_app', on('one'), on('two')],
+  ['shop_db: expect an outage for any service that uses it', neighbors('db:1', 'db'), neighbors('db:2', 'db')],
+  ['no longer reach it by the network alias pg', neighbors('db:1', 'pg'), neighbors('db:1', 'db')],
+  ['a.test: requests are redirected to HTTPS at once', [web(1)], [secure]],
+  ['a.test: the stack will no longer serve it over HTTPS', [secure], [web(1)]],
+  ['unless its running tasks already serve http on port 81', [web(1)], [routed('web', 'app:1', [`${A}:81`])]],
 ])('the plan warns: %s', (text, before, after) => {
   expect(warningsOf(before, after)).toContain(text);
 });
@@ -45,6 +58,7 @@ test.each([
 test.each([
   ['a start-first update', [web(1, port())], [web(2, port())]],
   ['a stop-first update of two replicas', [web(1, replicas(2))], [web(2, { ...replicas(2), ...stopFirst() })]],
+  ['a new port of new tasks', [web(1)], [routed('web', 'app:2', [`${A}:81`])]],
   ['scaling up', [web(1, stopFirst())], [web(1, { ...replicas(2), ...stopFirst() })]],
   ['a service without clients', [service('mail', 'app:1')], [service('mail', 'app:2')]],
   ['the first step to a new network', on('one'), on('one', 'two')],

@@ -1,6 +1,8 @@
 /** The outages that a deployment causes even if every new task works. */
 import { formatList } from '../../base/index.ts';
 import {
+  type HttpRoute,
+  hasRouteAddress,
   httpRoutes,
   isJob,
   isPredefinedNetwork,
@@ -14,7 +16,7 @@ import {
   updatePolicy,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { type RouteOwners, routeHolder, routeOwners } from '../ingress/index.ts';
+import { type RouteOwners, routeHolder, routeOwners, workingTasks } from '../ingress/index.ts';
 import { isKnownReady, isLive } from '../tasks/index.ts';
 import type { ServiceChange } from './compare.ts';
 import { replicasAfter, taskEffects } from './effects.ts';
@@ -42,12 +44,15 @@ export function outageWarnings(view: View, changes: readonly ServiceChange[]): s
   return [
     ...handoverWarnings(changes),
     ...routeGapWarnings(view, changes),
+    ...tlsWarnings(serving, specs),
     ...[...changed, ...releases].flatMap((change) => stopWarnings(view, change, changes)),
     ...changed.flatMap((change) => [
       ...rollbackWarnings(view, change),
       ...droppedRouteWarnings(change, owners),
+      ...routeTargetWarnings(view, change),
       ...(handingOver.has(change.name) ? [] : portWarnings(change, specs)),
       ...networkWarnings(view, change, serving),
+      ...aliasWarnings(change, serving),
     ]),
   ];
 }
@@ -61,7 +66,6 @@ function servingChanges(view: View, changes: readonly ServiceChange[]): ServingC
   });
 }
 
-/** A service without a route, a port or a dependent service has no known clients. */
 function stopWarnings(view: View, change: ServingChange, changes: readonly ServiceChange[]): string[] {
   const { name, live } = change;
   const cause = causeOfStop(view, change);
@@ -75,7 +79,16 @@ function stopWarnings(view: View, change: ServingChange, changes: readonly Servi
     ...((live.Spec.EndpointSpec?.Ports ?? []).length > 0 ? ['its published ports'] : []),
     ...dependents.map((dependent) => dependent.name),
   ];
+  // Many files omit `depends_on`, because Swarm ignores it.
+  if (affected.length === 0 && hasNeighbors(change, changes)) affected.push('any service that uses it');
   return affected.length === 0 ? [] : [`${name}: expect an outage for ${formatList(affected)}, because ${cause}`];
+}
+
+/** Reports whether another service of the stack shares a network with this one. */
+function hasNeighbors({ name, live }: ServingChange, changes: readonly ServiceChange[]): boolean {
+  const networks = networksOf(live.Spec);
+  const others = changes.flatMap((other) => (other.name === name ? [] : (other.live ?? [])));
+  return others.some(({ Spec }) => !isJob(Spec) && !networksOf(Spec).isDisjointFrom(networks));
 }
 
 /** Explains why a service will be without a ready task, if it will. */
@@ -114,6 +127,37 @@ function droppedRouteWarnings({ name, live }: ServingChange, owners: RouteOwners
   return [`${name}: the stack will no longer serve ${formatList(dropped.map(formatAddress))}`];
 }
 
+/** Without new tasks, there are no old ones that keep serving while a new port or protocol is tried. */
+function routeTargetWarnings(view: View, { name, live, desired, startsTasks }: ServingChange): string[] {
+  if (startsTasks) return [];
+  const working = servedRoutes(live).filter((route) => workingTasks(view, live, route).length > 0);
+  return httpRoutes(desired?.Spec.Labels).flatMap((route) => {
+    const { Port, Protocol } = route;
+    const different = working.filter((before) => before.Port !== Port || before.Protocol !== Protocol);
+    const addresses = routeAddresses([route]).filter((address) => hasRouteAddress(different, address));
+    if (addresses.length === 0) return [];
+    return `${name}: expect an outage for ${formatList(addresses.map(formatAddress))}, unless its running tasks already serve ${Protocol} on port ${Port}`;
+  });
+}
+
+/** The redirect to HTTPS starts before the host name has a certificate, and a certificate ends with its last route. */
+function tlsWarnings(serving: readonly ServingChange[], specs: readonly ServiceSpec[]): string[] {
+  const before = tlsByHost(serving.flatMap(({ live }) => servedRoutes(live)));
+  const after = tlsByHost(specs.flatMap(({ Labels }) => httpRoutes(Labels)));
+  return [...after].flatMap(([host, hasTls]) => {
+    if (!before.has(host) || before.get(host) === hasTls) return [];
+    return hasTls
+      ? `${host}: requests are redirected to HTTPS at once, and can fail until it has a certificate`
+      : `${host}: the stack will no longer serve it over HTTPS`;
+  });
+}
+
+/** Returns for each host name whether any of its routes has TLS. */
+function tlsByHost(routes: readonly HttpRoute[]): ReadonlyMap<string, boolean> {
+  const secure = new Set(routes.flatMap(({ Hosts, Tls }) => (Tls === 'off' ? [] : Hosts)));
+  return new Map(routes.flatMap(({ Hosts }) => Hosts).map((host) => [host, secure.has(host)]));
+}
+
 /** Unlike a route, a published port has one service and one target at a time. */
 function portWarnings({ name, live, desired }: ServingChange, specs: readonly ServiceSpec[]): string[] {
   const before = live.Spec.EndpointSpec?.Ports ?? [];
@@ -146,6 +190,17 @@ function networkWarnings(view: View, { name, live, desired }: ServingChange, all
   const clients = formatList(cutOff.map((other) => other.name));
   return [
     `${name}: it leaves the network ${networks}, so the running tasks of ${clients} can no longer reach it; if they need it, first deploy with both the old and the new network`,
+  ];
+}
+
+/** An alias also ends with the spec, before its clients have been replaced. */
+function aliasWarnings(change: ServingChange, all: readonly ServingChange[]): string[] {
+  const { name, live, desired } = change;
+  const aliasesOf = (spec: ServiceSpec) => new Set(taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases));
+  const dropped = desired === undefined ? [] : [...aliasesOf(live.Spec).difference(aliasesOf(desired.Spec))];
+  if (dropped.length === 0 || !hasNeighbors(change, all)) return [];
+  return [
+    `${name}: running tasks can no longer reach it by the network alias ${formatList(dropped)}; if they need it, first deploy with both the old and the new name`,
   ];
 }
 
