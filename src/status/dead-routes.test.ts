@@ -13,7 +13,8 @@ test('a route without a working task is a problem of its stack, but a route that
     {
       Key: `route/${world.named('web').ID}`,
       Stack: 'shop',
-      Message: 'no task of shop_web serves b.test/: the proxy cannot connect: closed ports: 81',
+      Message:
+        'no task of shop_web serves b.test/: the proxy cannot connect: closed ports: 81; if the route still responds, it uses its previous port until the task or the proxy restarts',
     },
     { Key: `route/${world.named('api').ID}`, Stack: 'shop', Message: expect.stringContaining('no task is ready') },
   ]);

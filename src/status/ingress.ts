@@ -17,6 +17,7 @@ import {
   INGRESS,
   INGRESS_CA_ID,
   isIngressNode,
+  isReady,
   labelValue,
   type Network,
   type Node,
@@ -196,13 +197,18 @@ function routeStatuses(view: View, service: Service, certificateOf: CertificateL
 /** The other service is not named, because a wildcard can belong to another stack. */
 const WITHHELD = { Tasks: 0, Withheld: true, Problem: 'its requests go to another service' } as const;
 
+const KEPT_PORT_NOTE = 'if the route still responds, it uses its previous port until the task or the proxy restarts';
+
 function describeDeadRoute(view: View, { ID, Spec }: Service, { Port }: HttpRoute): string {
   if (serviceModeKind(Spec) === 'replicated' && desiredReplicas(Spec) === 0)
     return 'the service is scaled to 0 replicas';
   const refusing = [...view.tasksOfService(ID)].find(
     ({ DesiredState, Status }) => DesiredState === 'running' && Status.Probes?.Ports?.Closed.includes(Port),
   );
-  return (refusing && closedPortProblem(refusing.Status)) ?? `no task is ready: run "ruche explain ${Spec.Name}"`;
+  const problem = refusing && closedPortProblem(refusing.Status);
+  if (refusing === undefined || problem === undefined) return `no task is ready: run "ruche explain ${Spec.Name}"`;
+  // Only the proxies know whether they have kept an earlier port of a ready task.
+  return isReady(refusing.Status) ? `${problem}; ${KEPT_PORT_NOTE}` : problem;
 }
 
 /** Returns one problem for each service that has a route without a working task. */
