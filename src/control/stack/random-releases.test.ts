@@ -9,11 +9,12 @@ import {
   URLS,
   warnsAbout,
 } from '../../../test/support/ingress/random-releases.ts';
-import { randomCases } from '../../../test/support/tier.ts';
+import { isFastTier, randomCases, repetitions } from '../../../test/support/tier.ts';
 import { isAutoscaled, servedRoutes } from '../../model/index.ts';
 import { servicesOfStack } from './find.ts';
 
-const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? randomCases(8)) }, (_, index) => index + 1);
+const SEED_COUNT = randomCases(isFastTier ? 10 : repetitions(600));
+const SEEDS = Array.from({ length: Number(process.env.ROUTE_SEEDS ?? SEED_COUNT) }, (_, index) => index + 1);
 const RELEASES = 5;
 
 function expectedResponse(project: Project, url: string): string {
