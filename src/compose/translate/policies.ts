@@ -96,7 +96,14 @@ export function translateRollouts(service: ComposeService, facts: RolloutInputs,
   }
   const defaults = update_config?.order === undefined ? defaultUpdate(facts, place) : undefined;
   const UpdateConfig = update_config ? { ...defaults, ...translateRollout(update_config) } : defaults;
+  const configuresRollback = rollback_config !== undefined || update_config?.failure_action === 'rollback';
+  if (configuresRollback && UpdateConfig?.Order === 'start-first' && !facts.mounts.some(isWritable))
+    return { UpdateConfig, RollbackConfig: { Parallelism: 1, Order: 'start-first', ...RollbackConfig } };
   return compact<ServiceSpec>({ UpdateConfig, RollbackConfig });
+}
+
+function isWritable({ Type, ReadOnly }: Mount): boolean {
+  return Type !== 'tmpfs' && !ReadOnly;
 }
 
 function translateRollout(rollout: ComposeRollout): UpdateConfig {
@@ -118,7 +125,7 @@ function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undef
     return undefined;
   }
   const { mounts, ports, usesHostNetwork, usesDevices } = facts;
-  const writable = mounts.find(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
+  const writable = mounts.find(isWritable);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);
   if (writable === undefined && !hasHostPort && !usesHostNetwork && !usesDevices) {
     place.note('An update starts the new task before it stops the old one, unless its image has a VOLUME with data.');

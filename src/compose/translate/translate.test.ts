@@ -66,6 +66,16 @@ describe('services', () => {
     expect(specOf(keys).UpdateConfig?.Order).toBe(order);
   });
 
+  test.each([
+    ['deploy: {update_config: {failure_action: rollback}}', 'start-first'],
+    ['deploy: {rollback_config: {parallelism: 0}}', 'start-first'],
+    ['deploy: {rollback_config: {order: stop-first}}', 'stop-first'],
+    ['deploy: {rollback_config: {delay: 1s}, update_config: {order: stop-first}}', undefined],
+    ['volumes: [data:/a]\ndeploy: {rollback_config: {delay: 1s}}', undefined],
+  ])('chooses the rollback order for %j', (keys, order) => {
+    expect(specOf(keys).RollbackConfig?.Order).toBe(order);
+  });
+
   test('orders services by their dependencies, and makes a job of one that must complete', () => {
     const stack = stackOf(serviceCase('depends_on: {other: {condition: service_completed_successfully}}'));
     expect(stack.services).toMatchObject([

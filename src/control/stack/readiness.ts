@@ -225,9 +225,12 @@ function assessReplica(view: View, service: Service, tasks: readonly Task[], sin
   const completion = isForJob ? tasks.find(({ Status }) => Status.State === 'complete') : undefined;
   if (completion !== undefined) return { stage: 'ready', task: completion };
   const final = tasks.some(isLive) ? undefined : finalTask(view, service, tasks);
-  // A service that is not restarted may exit successfully. A rotation changes the spec of a job without a new run.
-  if (final !== undefined && (isForJob || current.includes(final)))
-    return { stage: final.Status.State === 'complete' ? 'ready' : 'failed', task: final };
+  // A rotation changes the spec of a job without a new run.
+  if (final !== undefined && (isForJob || current.includes(final))) {
+    // A service that is not restarted may exit successfully, unless that leaves a route without a task.
+    const hasSucceeded = final.Status.State === 'complete' && !hasHttpRoutes(service.Spec.Labels);
+    return { stage: hasSucceeded ? 'ready' : 'failed', task: final };
+  }
 
   const live = current.filter(isLive);
   const running = live.find((task) => isKnownReady(view, task) && hasOpenRoutePorts(view, service, task));

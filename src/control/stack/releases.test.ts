@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../test/support/control/route-world.ts';
 import { job, Labels, type RequestedService, service } from '../../../test/support/control/stack-world.ts';
+import { rolloutPolicy } from '../update/replace-slot.ts';
 
 const web = (version: number, options: Parameters<typeof service>[2] = {}) => service('web', `web:${version}`, options);
 const mail = service('mail', 'mail:1');
@@ -17,6 +18,41 @@ function crashMail(world: RouteWorld, exitsAfterMs = 1_000): void {
   world.agents.setBehavior('mail:1', { exitsAfterMs, exitCode: 1 });
   for (const task of world.running(world.named('mail').ID)) world.agents.exit(task, 1);
 }
+
+describe('a routed service', () => {
+  const site = (image: string, options: Parameters<typeof service>[2] = {}) =>
+    routed('web', image, ['a.test/'], options);
+
+  test.each(['none', 'on-failure'] as const)('must not exit with 0 under the restart condition %s', (Condition) => {
+    const exiting = site('daemon:1', { TaskTemplate: { RestartPolicy: { Condition } } });
+    const [first, second] = [released(), released([site('web:1')])];
+    for (const { agents } of [first, second]) agents.setBehavior('daemon:1', { exitsAfterMs: 0 });
+    const Failure = { Message: 'the container exited with code 0' };
+    expect(first.deploy([exiting])).toMatchObject({ State: 'failed', Failure });
+    second.watch('a.test/');
+    expect(second.deploy([exiting])).toMatchObject({ State: 'rolled-back', Failure });
+    expect(second.responses('a.test/')).toEqual(['web web:1']);
+  });
+
+  test('rolls itself back in the order of its updates', () => {
+    const UpdateConfig = { Order: 'start-first', Parallelism: 1, FailureAction: 'rollback', Monitor: 30e9 } as const;
+    const options = {
+      UpdateConfig,
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { RestartPolicy: { Delay: 90e9 } },
+    };
+    const world = released([site('web:1', options)]);
+    world.agents.setBehavior('web:1', { startMs: 10_000 });
+    world.start([site('web:2', options)]);
+    world.run(15);
+    world.watch('a.test/');
+    for (const task of world.running(world.named('web').ID).slice(1)) world.agents.exit(task, 1);
+    world.run(1);
+    expect(rolloutPolicy(world.named('web')).order).toBe('start-first');
+    expect(world.finish().State).toBe('rolled-back');
+    expect(world.responses('a.test/')).not.toContain('503');
+  });
+});
 
 describe('an unchanged service', () => {
   test.each(['any', 'none'] as const)('that was failing only warns, with the restart condition %s', (Condition) => {

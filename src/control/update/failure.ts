@@ -1,6 +1,7 @@
 import {
   configReferences,
   formatDuration,
+  hasHttpRoutes,
   isPredefinedNetwork,
   isTerminal,
   msToNanos,
@@ -78,6 +79,8 @@ function isMonitored(view: View, service: Service, task: Task): boolean {
 
 /** Reports whether a task exited with code 0 and is not to be restarted. Swarm counts this as a failure. */
 function isSuccessfulExit(view: View, service: Service, task: Task): boolean {
+  // A route needs a task that keeps running.
+  if (hasHttpRoutes(service.Spec.Labels)) return false;
   return task.Status.State === 'complete' && restartPolicy(taskSpec(view, service, task)).condition !== 'any';
 }
 

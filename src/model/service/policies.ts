@@ -66,8 +66,13 @@ export function updatePolicy(spec: ServiceSpec): RolloutRules {
   return rolloutRules(spec.UpdateConfig);
 }
 
+/** Swarm's default order would interrupt the routes of a stateless service, so it rolls back in the order of its updates. */
 export function rollbackPolicy(spec: ServiceSpec): RolloutRules {
-  return rolloutRules(spec.RollbackConfig);
+  const rules = rolloutRules(spec.RollbackConfig);
+  if (spec.RollbackConfig !== undefined || !hasHttpRoutes(spec.Labels)) return rules;
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  const isStateless = mounts.every(({ Type, ReadOnly }) => Type === 'tmpfs' || ReadOnly);
+  return isStateless ? { ...rules, order: updatePolicy(spec).order } : rules;
 }
 
 // As in Swarm, parallelism is 1 if the whole block is absent, but unlimited if only the field is absent.
@@ -215,8 +220,8 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
   const { Name, Labels, TaskTemplate = {}, Mode, UpdateConfig, RollbackConfig, ...rest } = spec;
   const filled = {
     TaskTemplate: taskWithDefaults(TaskTemplate),
-    UpdateConfig: rolloutWithDefaults(UpdateConfig, msToNanos(updatePolicy(spec).monitorMs)),
-    RollbackConfig: rolloutWithDefaults(RollbackConfig, msToNanos(rollbackPolicy(spec).monitorMs)),
+    UpdateConfig: rolloutWithDefaults(UpdateConfig, updatePolicy(spec)),
+    RollbackConfig: rolloutWithDefaults(RollbackConfig, rollbackPolicy(spec)),
   };
   return { ...(Name && { Name }), ...(Labels && { Labels }), ...filled, ...(Mode && { Mode }), ...rest };
 }
@@ -235,9 +240,9 @@ function taskWithDefaults(task: TaskSpec): TaskSpec {
   };
 }
 
-function rolloutWithDefaults(config: UpdateConfig | undefined, monitor: number): UpdateConfig {
+function rolloutWithDefaults(config: UpdateConfig | undefined, { order, monitorMs }: RolloutRules): UpdateConfig {
   const base = config ?? { Parallelism: 1 };
-  return { FailureAction: 'pause', Order: 'stop-first', ...base, Monitor: config?.Monitor ?? monitor };
+  return { FailureAction: 'pause', Order: order, ...base, Monitor: config?.Monitor ?? msToNanos(monitorMs) };
 }
 
 /** Whether the service's tasks have DNS records while they are starting. */
