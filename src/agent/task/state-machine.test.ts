@@ -541,3 +541,12 @@ function expectMatchingReasons({ Reason, ErrReason, ...texts }: TaskStatus): voi
   expect(Reason).toBe(reasonOf(texts));
   expect(ErrReason).toBe(errorReasonOf(texts));
 }
+
+test('a listing of the containers does not erase the progress of an image transfer', () => {
+  const task = new TaskHarness().listed();
+  const text = 'waiting for a manager to provide the image';
+  const { machine } = advance(task.machine, { kind: 'waiting', token: task.machine.nextToken - 1, text }, task.now);
+  task.machine = machine;
+  expect(task.listed().machine.status.Err).toBe(text);
+  expect(task.done().machine.status.Err).toBeUndefined();
+});

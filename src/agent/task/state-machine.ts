@@ -205,8 +205,9 @@ function applyListed(
   const isIdle = machine.step === undefined;
   const current = isIdle ? mergeContainer(machine, container) : machine.container;
   const needsInspect = machine.needsInspect && !isIdle;
+  const awaitsImage = !isIdle && machine.blockedReason?.reason === 'image-pending';
   // The engine is responding, so a failed step is retried immediately. Its error stays visible until it succeeds.
-  const blockedReason = machine.failures === 0 ? undefined : machine.blockedReason;
+  const blockedReason = machine.failures === 0 && !awaitsImage ? undefined : machine.blockedReason;
   const fresh = { isListed: true, needsInspect, retryAt: undefined, blockedReason };
   const listed = { ...machine, ...fresh, container: current };
   const hadRun = machine.status.State === 'starting' || machine.status.State === 'running';
