@@ -362,7 +362,7 @@ export class Connections {
 
   #tick(session: Session, state: ConnectionState): void {
     session.tick();
-    state.idleTicks = session.isIdle ? state.idleTicks + 1 : 0;
+    state.idleTicks = session.checkIdle() ? state.idleTicks + 1 : 0;
     if (!session.isDialer || state.target === undefined || session.isClosed) return;
     const isSpare = this.current(state.target, session.channel) !== session;
     const maxIdleTicks = isSpare

@@ -218,6 +218,21 @@ describe('connections', () => {
     expect(textOf(await server.call('b' as NodeId, large, x))).toBe('x');
   });
 
+  test('keeps a bulk connection that carries only short calls', async () => {
+    const { node, clock } = memoryCluster({ a: 'manager', w: 'worker' });
+    const [manager, worker] = [node('a'), node('w')];
+    const large = { ...echo, name: 'large', channel: 'bulk' } as const;
+    manager.handleCall(echo, (request) => request);
+    worker.handleCall(large, (request) => request);
+    await worker.call(a, echo, x);
+    for (let second = 0; second < 70; second++) {
+      // A connection that this tick closes would fail the call, because the manager learns of that too late.
+      clock.advance(1_000);
+      expect(textOf(await manager.call(w, large, x))).toBe('x');
+      await waitForDelivery();
+    }
+  });
+
   test('redials on the next call after a connection is rejected at the hello', async () => {
     const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' });
     const errors = [rpcError('certificate-rejected', { problem: 'it is not listed yet' })];

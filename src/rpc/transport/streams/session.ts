@@ -61,6 +61,7 @@ export class Session implements Multiplexer {
   readonly #options: SessionOptions;
   readonly #reader: FrameReader;
   readonly #handlers = new Map<number, StreamHandler>();
+  #wasUsed = false;
   readonly #deadlines: Deadlines;
   readonly #server: SessionServer;
   #sendQueue: SendQueue;
@@ -138,9 +139,11 @@ export class Session implements Multiplexer {
     this.#heartbeats = { stream, extraTicks: Math.max(0, Math.ceil(intervalMs / TICK_MS) - 1) };
   }
 
-  /** Whether no calls or streams are open. */
-  get isIdle(): boolean {
-    return this.#handlers.size === 0 && this.#server.count === 0;
+  /** Whether no calls or streams are open, and none were opened since the previous check. */
+  checkIdle(): boolean {
+    const wasUsed = this.#wasUsed;
+    this.#wasUsed = false;
+    return !wasUsed && this.#handlers.size === 0 && this.#server.count === 0;
   }
 
   get writer(): SendQueue['writer'] {
@@ -232,6 +235,7 @@ export class Session implements Multiplexer {
   }
 
   #add(stream: number, handler: StreamHandler): void {
+    this.#wasUsed = true;
     this.#handlers.set(stream, handler);
     this.#deadlines.watch(handler.deadline);
   }
@@ -352,6 +356,7 @@ export class Session implements Multiplexer {
     const name = body.toString('latin1', 5, nameEnd);
     try {
       const { service, from } = host.admit(name, this);
+      this.#wasUsed = true;
       this.#server.serve(service, from, { stream, request: body.subarray(nameEnd), timeoutMs: body.readUInt32BE(0) });
     } catch (error) {
       this.#writeReset(stream, error);
