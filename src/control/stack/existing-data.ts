@@ -112,6 +112,7 @@ export function withExistingVolumes(
     if (found.some(({ IsShared }) => IsShared)) continue;
     const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
+    warnings.push(...describeUncheckedNodes(view, lookup, copies, inventory));
     if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
@@ -139,6 +140,24 @@ function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boole
   const declared = spec.Labels?.['ruche.volume.nodes']?.split(',').map((name) => name.trim());
   const hostname = hostnameOfData(view, { ...volume, Hostname: '' });
   return satisfiesConstraints(view, spec, volume) && (declared?.includes(hostname) ?? true);
+}
+
+/** Warns if a service is about to start empty while a node that may have its data cannot be queried. */
+function describeUncheckedNodes(
+  view: View,
+  { spec, use }: VolumeLookup,
+  copies: readonly FoundVolume[],
+  { unreachable }: VolumeInventory,
+): string[] {
+  // A missing external volume is an error.
+  if (use.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
+  const candidates = unreachable.filter((hostname) =>
+    view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: use.name })),
+  );
+  if (candidates.length === 0) return [];
+  return [
+    `${spec.Name}: the ${describeVolumes([use.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
+  ];
 }
 
 function describeAmbiguity(

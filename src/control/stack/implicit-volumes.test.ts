@@ -77,10 +77,18 @@ test('gives the volume to a renamed service, and not to a later service with the
 test.each([
   ['another repository', [service('pg', 'other:1')]],
   ['two new services', [service('a', 'db:1'), service('b', 'db:1')]],
-])('asks instead of guessing the heir: %s', (_doubt, services) => {
-  const { names, questions } = plan(deployed(), services);
-  expect(names).not.toContain(NAME);
-  expect(questions).toContainEqual(expect.stringContaining(NAME));
+])('refuses to guess the heir: %s', (_doubt, services) => {
+  expect(() => plan(deployed(), services)).toThrow(`mount a volume with "name: ${NAME}"`);
+});
+
+test.each([NAME, 'shop_new'])('accepts a doubtful rename that mounts %s', (Source) => {
+  const container = { Mounts: [{ Type: 'volume', Source, Target: '/var/lib/db' }] } as const;
+  expect(plan(deployed(), [service('pg', 'other:1', { container })]).names).toEqual([]);
+});
+
+test('accepts a new service with the same path beside a clear rename', () => {
+  const services = [service('cache', 'other:1'), service('pg', 'db:1')];
+  expect(plan(deployed(), services).names).toEqual(['shop_cache.var-lib-db', NAME]);
 });
 
 test('refuses a rename while the data is still anonymous, and keeps the named volume in a rollback', () => {

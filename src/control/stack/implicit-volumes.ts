@@ -147,33 +147,37 @@ class Namer {
     }
   }
 
-  /** Returns the volume that a service has had at a path, also under another name if there is no doubt about that. */
+  /** Returns the volume that a service has had at a path, also under another name. It throws if there is doubt about that. */
   #findVolume(spec: ServiceSpec, path: string): string | undefined {
-    const { Service: name, Repository } = volumeOriginOf(spec, path);
-    const atPath = this.#known.filter(({ Path }) => Path === path);
-    const volumeOf = (service: string) => atPath.find(({ Service }) => Service === service)?.Name;
-    if (volumeOf(name) !== undefined || this.#live.has(name) || isJob(spec)) return volumeOf(name);
+    const name = nameOfSpec(spec);
+    const own = this.#volumeOf(name, path);
+    if (own !== undefined || this.#live.has(name) || isJob(spec)) return own;
 
-    const unused = atPath.filter(({ Service }) => !this.#specs.has(Service));
-    const [match, ...otherMatches] = new Set(
-      unused.filter((volume) => volume.Repository === Repository).map(({ Name }) => Name),
-    );
+    const unused = this.#known.filter(({ Service, Path }) => Path === path && !this.#specs.has(Service));
+    const inherited = unused.find((volume) => this.#heirOf(volume, unused) === name);
+    const doubtful = unused.filter((volume) => this.#heirOf(volume, unused) === undefined).map(({ Name }) => Name);
+    if (inherited !== undefined || doubtful.length === 0) return inherited?.Name;
+    // A confirmation is not enough, because a script confirms everything.
+    const reason = `${name}: ${path} would start empty, although a removed service has left data for that path in ${describeVolumes([...new Set(doubtful)])}; to use it, mount a volume with "name: ${doubtful[0]}" there, or to start empty, mount a new named volume`;
+    throw controlError('stack-conflict', { reason });
+  }
+
+  #volumeOf(service: string, path: string): string | undefined {
+    return this.#known.find(({ Service, Path }) => Service === service && Path === path)?.Name;
+  }
+
+  /** Returns the new service that gets one of the unused volumes at a path, if each is the only one with that repository. */
+  #heirOf({ Name, Path, Repository }: KnownVolume, unused: readonly KnownVolume[]): string | undefined {
+    if (unused.some((other) => other.Repository === Repository && other.Name !== Name)) return undefined;
     const successors = [...this.#specs].filter(
-      ([other, each]) =>
-        !this.#live.has(other) &&
-        volumeOf(other) === undefined &&
-        !isJob(each) &&
-        anonymousPaths(each, this.#images.get(other)?.volumes ?? [path]).includes(path) &&
-        volumeOriginOf(each, path).Repository === Repository,
+      ([name, spec]) =>
+        !this.#live.has(name) &&
+        this.#volumeOf(name, Path) === undefined &&
+        !isJob(spec) &&
+        anonymousPaths(spec, this.#images.get(name)?.volumes ?? [Path]).includes(Path) &&
+        volumeOriginOf(spec, Path).Repository === Repository,
     );
-    if (match !== undefined && otherMatches.length === 0 && successors.length === 1) return match;
-    if (unused.length > 0) {
-      const volumes = describeVolumes([...new Set(unused.map(({ Name }) => Name))]);
-      this.questions.push(
-        `${name}: ${path} starts empty, although a removed service has left data for that path in ${volumes}; to use it, mount a volume with that name`,
-      );
-    }
-    return undefined;
+    return successors.length === 1 ? successors[0]?.[0] : undefined;
   }
 
   /** Returns the name of a new volume, or `undefined` if the path is scratch space. */
